@@ -21,6 +21,8 @@ NO_ANSWER: Chunks = ()
 Handlers = Mapping[tuple[int, int], ServedApi]
 """What serves a request, by API key and version."""
 
+ANONYMOUS: Final = "User:ANONYMOUS"
+
 TIMED_MAX: Final = 256
 """The number of timed calls kept until the driver takes them."""
 
@@ -78,6 +80,7 @@ class Session:
 
     __slots__ = (
         "backlog",
+        "by_token",
         "calls",
         "closing",
         "conn",
@@ -89,6 +92,7 @@ class Session:
         "local",
         "paused",
         "peer",
+        "principal",
         "software",
         "timed",
         "waited",
@@ -118,6 +122,9 @@ class Session:
         """The call that is timed now; at most one at a time."""
         self.software = ("", "")
         """The name and the version of the client library, if it sent them (KIP-511)."""
+        self.principal = ANONYMOUS
+        """Who the client has proven to be, as `User:NAME`.  `by_token`: it did so with a delegation token."""
+        self.by_token = False
 
     def begin(self, call: Call, out: Out) -> None:
         """Add a request.  At the bounds the node stops reading from the connection, and TCP slows the client down."""

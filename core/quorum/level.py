@@ -40,6 +40,15 @@ NEWEST: Final = 2
 SETTINGS_OF_KAFKA: Final = 2
 """Settings of topics that the first release does not know (`config.topic.IDLE`), and an empty cleanup.policy."""
 
+COMPACTION: Final = 2
+"""Compacted topics: logs with gaps between offsets, and segments that replace others."""
+
+TRANSACTIONS: Final = 2
+"""Transactional batches, markers, and the records of `__transaction_state`."""
+
+SECURITY: Final = 2
+"""Metadata records for ACLs, quotas, SCRAM users and delegation tokens."""
+
 
 def current(image: Image) -> int:
     """The level of the cluster.  `FIRST` is never written to the log: nodes of the first release would not start."""

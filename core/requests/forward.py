@@ -32,7 +32,6 @@ FORWARD_MS: Final = 60_000
 
 RETRY_MS_FIRST: Final = 100
 RETRY_MS_MAX: Final = 400
-ANYONE: Final = encode_versioned(DefaultPrincipalData(type="User", name="ANONYMOUS"), 0)
 NOWHERE: Final = bytes(4)
 
 
@@ -144,6 +143,7 @@ class DecidedSession(Session):
         outer = passed.call.session
         super().__init__(outer.conn, outer.peer, outer.local, in_flight_max=1, backlog=outer.backlog)
         self.listener = outer.listener
+        self.principal, self.by_token = outer.principal, outer.by_token
         self.passed = passed
 
     def finish(self, call: Call, answer: Chunks, out: Out) -> None:
@@ -161,9 +161,10 @@ class DecidedSession(Session):
 def _envelope(call: Call) -> EnvelopeRequest:
     """The request as the client sent it, with the client's identity and address."""
     frame = payload(encode_request(call.api_key, call.version, call.correlation_id, call.client_id, call.body))
-    return EnvelopeRequest(
-        request_data=frame, request_principal=ANYONE, client_host_address=_packed(call.session.peer[0])
-    )
+    session = call.session
+    kind, _, name = session.principal.partition(":")
+    who = encode_versioned(DefaultPrincipalData(type=kind, name=name, token_authenticated=session.by_token), 0)
+    return EnvelopeRequest(request_data=frame, request_principal=who, client_host_address=_packed(session.peer[0]))
 
 
 def _packed(host: str) -> bytes:
@@ -185,7 +186,7 @@ class EnvelopeSession(Session):
     `peer` is the client's address, as the envelope gives it, and `principal` its identity.
     """
 
-    __slots__ = ("broker", "envelope", "principal")
+    __slots__ = ("broker", "envelope")
 
     def __init__(self, broker: Broker, envelope: Call, host: str, principal: DefaultPrincipalData) -> None:
         outer = envelope.session
@@ -193,7 +194,7 @@ class EnvelopeSession(Session):
         self.listener = outer.listener
         self.broker = broker
         self.envelope = envelope
-        self.principal = principal
+        self.principal, self.by_token = f"{principal.type}:{principal.name}", principal.token_authenticated
 
     def finish(self, call: Call, answer: Chunks, out: Out) -> None:
         """If this node is no longer the active controller, that becomes the error of the envelope, which is then sent

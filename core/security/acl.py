@@ -1,0 +1,193 @@
+"""One access control entry, and the words that it is made of, with Kafka's codes.
+
+Knows: which entries are valid, which operations an entry covers, which entries a filter finds.  Does not know: where
+entries are kept (`access`), what a request needs.
+Invariant: names, principals and hosts are compared as text; only a whole `*` is a wildcard.
+"""
+
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+from odradek.core.errors import ErrorCode, Refused
+
+WILDCARD: Final = "*"
+EVERY_USER: Final = "User:*"
+CLUSTER_NAME: Final = "kafka-cluster"
+"""The only name of a resource of the type CLUSTER."""
+
+TEXT_BYTES_MAX: Final = 4096
+"""The longest name or principal in an entry."""
+
+
+class ResourceType(IntEnum):
+    """What a right is about.  ANY is for filters."""
+
+    ANY = 1
+    TOPIC = 2
+    GROUP = 3
+    CLUSTER = 4
+    TRANSACTIONAL_ID = 5
+    DELEGATION_TOKEN = 6
+    USER = 7
+
+
+class PatternType(IntEnum):
+    """How the name of an entry is compared with that of a resource (KIP-290).  ANY and MATCH are for filters."""
+
+    ANY = 1
+    MATCH = 2
+    LITERAL = 3
+    PREFIXED = 4
+
+
+class Operation(IntEnum):
+    """What a principal does with a resource.  ANY is for filters."""
+
+    ANY = 1
+    ALL = 2
+    READ = 3
+    WRITE = 4
+    CREATE = 5
+    DELETE = 6
+    ALTER = 7
+    DESCRIBE = 8
+    CLUSTER_ACTION = 9
+    DESCRIBE_CONFIGS = 10
+    ALTER_CONFIGS = 11
+    IDEMPOTENT_WRITE = 12
+    CREATE_TOKENS = 13
+    DESCRIBE_TOKENS = 14
+    TWO_PHASE_COMMIT = 15
+
+
+class Permission(IntEnum):
+    """Whether an entry grants or forbids.  ANY is for filters."""
+
+    ANY = 1
+    DENY = 2
+    ALLOW = 3
+
+
+def bits(*operations: int) -> int:
+    """A set of operations as the protocol writes it (KIP-430): bit n for the operation with code n."""
+    return sum(1 << one for one in operations)
+
+
+def _named(operations: str) -> int:
+    return bits(*(Operation[name] for name in operations.split()))
+
+
+EVERYTHING: Final = bits(*(one for one in Operation if one > Operation.ALL))
+
+APPLICABLE: Final[dict[int, int]] = {
+    ResourceType.TOPIC: _named("READ WRITE CREATE DELETE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS"),
+    ResourceType.GROUP: _named("READ DELETE DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS"),
+    ResourceType.CLUSTER: _named(
+        "CREATE ALTER DESCRIBE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS IDEMPOTENT_WRITE"
+    ),
+    ResourceType.TRANSACTIONAL_ID: _named("WRITE DESCRIBE TWO_PHASE_COMMIT"),
+    ResourceType.DELEGATION_TOKEN: _named("DESCRIBE"),
+    ResourceType.USER: _named("CREATE_TOKENS DESCRIBE_TOKENS"),
+}
+"""The operations that mean something for each type of resource."""
+
+_IMPLIED: Final[dict[int, int]] = {
+    **dict.fromkeys((Operation.READ, Operation.WRITE, Operation.DELETE, Operation.ALTER), bits(Operation.DESCRIBE)),
+    Operation.ALTER_CONFIGS: bits(Operation.DESCRIBE_CONFIGS),
+}
+
+
+class Acl(NamedTuple):
+    """An entry: `principal`, connected from `host`, may or may not do `operation` with the resources of a pattern."""
+
+    resource_type: int
+    name: str
+    pattern_type: int
+    principal: str
+    host: str
+    operation: int
+    permission: int
+
+    @property
+    def operations(self) -> int:
+        """The operations that it covers, as `bits`.  Only an entry that allows implies others."""
+        if self.operation == Operation.ALL:
+            return EVERYTHING
+        implied = _IMPLIED.get(self.operation, 0) if self.permission == Permission.ALLOW else 0
+        return 1 << self.operation | implied
+
+    def covers(self, name: str) -> bool:
+        """Whether its pattern includes the resource with this name."""
+        if self.pattern_type == PatternType.PREFIXED:
+            return name.startswith(self.name)
+        return self.name in (name, WILDCARD)
+
+    def check(self) -> None:
+        """Refuse an invalid entry with INVALID_REQUEST.  Kafka also stores a host that is no address; a DENY with it
+        would never apply."""
+        _check_codes(self, ResourceType.TOPIC, PatternType.LITERAL, Operation.ALL, Permission.DENY)
+        kind, _, user = self.principal.partition(":")
+        if max(len(text.encode(errors="replace")) for text in (self.name, self.principal, self.host)) > TEXT_BYTES_MAX:
+            why = f"Names and principals have at most {TEXT_BYTES_MAX} bytes."
+        elif not self.name:
+            why = "The resource name is empty: use * for all resources."
+        elif self.resource_type == ResourceType.CLUSTER and self.name != CLUSTER_NAME:
+            why = f"The name of the cluster resource is {CLUSTER_NAME}, not {self.name[:80]!r}."
+        elif not kind or not user:
+            why = f"The principal {self.principal[:80]!r} has no type or no name: write User:NAME."
+        elif self.host != WILDCARD and address(self.host) is None:
+            why = f"The host {self.host[:80]!r} is not an IP address: use one address, or * for all."
+        else:
+            return
+        raise Refused(ErrorCode.INVALID_REQUEST, why)
+
+
+class AclFilter(NamedTuple):
+    """Selects entries.  None and ANY select all; the pattern type MATCH selects all entries that cover the name."""
+
+    resource_type: int = ResourceType.ANY
+    name: str | None = None
+    pattern_type: int = PatternType.ANY
+    principal: str | None = None
+    host: str | None = None
+    operation: int = Operation.ANY
+    permission: int = Permission.ANY
+
+    def check(self) -> None:
+        """Refuse a filter with an unknown code with INVALID_REQUEST."""
+        _check_codes(self, ResourceType.ANY, PatternType.ANY, Operation.ANY, Permission.ANY)
+
+    def finds(self, acl: Acl) -> bool:
+        """Whether it selects this entry."""
+        if self.pattern_type == PatternType.MATCH:
+            named = self.name is None or acl.covers(self.name)
+        else:
+            named = self.name in (None, acl.name) and self.pattern_type in (PatternType.ANY, acl.pattern_type)
+        return (
+            named
+            and self.principal in (None, acl.principal)
+            and self.host in (None, acl.host)
+            and self.resource_type in (ResourceType.ANY, acl.resource_type)
+            and self.operation in (Operation.ANY, acl.operation)
+            and self.permission in (Permission.ANY, acl.permission)
+        )
+
+
+def _check_codes(one: Acl | AclFilter, *lowest: IntEnum) -> None:
+    codes = (one.resource_type, one.pattern_type, one.operation, one.permission)
+    for code, first in zip(codes, lowest, strict=True):
+        if not first <= code <= max(type(first)):
+            names = ", ".join(word.name for word in type(first) if word >= first)
+            raise Refused(ErrorCode.INVALID_REQUEST, f"{code} is not a valid {type(first).__name__}: use {names}.")
+
+
+def address(text: str) -> str | None:
+    """The one spelling of an IP address; None if the text is none.  Java writes `::1` as `0:0:0:0:0:0:0:1`, and a
+    socket for both families reports an IPv4 client as `::ffff:A.B.C.D`."""
+    from ipaddress import ip_address  # noqa: PLC0415 - a node without ACLs and quotas starts without it
+
+    try:
+        found = ip_address(text.partition("%")[0])
+    except ValueError:
+        return None
+    return str(getattr(found, "ipv4_mapped", None) or found)
