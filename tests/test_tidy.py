@@ -318,8 +318,10 @@ def test_what_the_packages_import_is_installed_with_them():
         for name in imported_by(node)
     }
     foreign = imported - sys.stdlib_module_names - {"odradek", "pytest"}  # Only pytest imports the fixtures.
+    extras = [packages for extra, packages in described["optional-dependencies"].items() if extra != "test"]
+    optional = {re.split(r"[^\w-]", one)[0] for packages in extras for one in packages}
 
-    assert {homes[name][0] for name in foreign} == declared
+    assert {homes[name][0] for name in foreign} - optional == declared
 
 
 def imported_by(node: ast.AST) -> list[str]:

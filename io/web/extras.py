@@ -1,0 +1,20 @@
+"""The check that the packages of an extra are installed.
+
+Knows: the modules that each extra brings.  Does not know: what they are used for.
+"""
+
+from importlib.util import find_spec
+
+from odradek.io.cli.terminal import Failed
+
+REGISTRY = (
+    *("bcrypt", "fastavro", "google", "google.protobuf", "google.type", "jsonschema", "referencing"),
+    *("starlette", "uvicorn"),
+)
+MODULES = {"registry": REGISTRY, "console": (*REGISTRY, "jinja2")}
+
+
+def require(extra: str, command: str) -> None:
+    """Raises `Failed` with the command that installs the extra, unless all its modules can be imported."""
+    if not all(find_spec(name) for name in MODULES[extra]):
+        raise Failed(f"`{command}` needs packages that are not installed: pip install 'odradek[{extra}]'")

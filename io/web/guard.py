@@ -1,0 +1,146 @@
+"""What every request must pass before an application sees it: Host, Origin, credentials, the size of its body.
+
+Knows: ASGI, how a page of another site can reach a server through a browser.  Does not know: paths.
+Invariant: the application gets only admitted requests, each with its whole body; `scope["user"]` is the user or None.
+"""
+
+import asyncio
+from collections.abc import Callable
+from ipaddress import ip_address
+from urllib.parse import urlsplit
+
+from starlette.datastructures import Headers
+from starlette.responses import PlainTextResponse, Response
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from odradek.io.web.site import Site
+from odradek.io.web.users import credentials
+
+BODY_WAIT_S = 30.0
+BODIES_MAX = 32
+"""Requests in progress may hold as many bytes as this number of the largest bodies."""
+
+READING = ("GET", "HEAD", "OPTIONS")
+
+Refusal = Callable[[int, str], Response]
+"""Makes the response to a rejected request from its status and one sentence."""
+
+
+def plain(status: int, text: str) -> Response:
+    """A refusal as plain text."""
+    return PlainTextResponse(f"{text}\n", status)
+
+
+class Rejected(Exception):
+    """The arguments are the status and the sentence."""
+
+
+class Guard:
+    """An ASGI application around another."""
+
+    def __init__(self, app: ASGIApp, site: Site, body_bytes_max: int, refusal: Refusal) -> None:
+        self._app = app
+        self._site = site
+        self._checks_host = site.loopback or bool(site.hosts)
+        self._body_bytes_max = body_bytes_max
+        self._refusal = refusal
+        self._held_bytes = 0
+        self._hashing = asyncio.Lock()
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":
+            await self._app(scope, receive, send)
+            return
+        headers = Headers(scope=scope)
+        body = bytearray()
+        try:
+            self._check_host(headers.get("host", "localhost"))
+            if scope["method"] not in READING:
+                self._check_origin(headers)
+            scope["user"] = await self._user(headers.get("authorization", ""))
+            await self._read(headers, receive, body)
+        except Rejected as error:
+            response = self._refusal(*error.args)
+            response.headers["X-Content-Type-Options"] = "nosniff"
+            if response.status_code == 401:
+                response.headers["WWW-Authenticate"] = 'Basic realm="odradek", charset="UTF-8"'
+            await response(scope, receive, send)
+        else:
+            await self._app(scope, _replaying(bytes(body), receive), send)
+        finally:
+            self._held_bytes -= len(body)
+
+    def _check_host(self, host: str) -> None:
+        """A foreign site can point a name of its own at this server (DNS rebinding), but not an address."""
+        if not self._checks_host:
+            return
+        name = _host_name(f"//{host}")
+        if name == "localhost" or name.endswith(".localhost") or name in self._site.hosts:
+            return
+        try:
+            ip_address(name)
+        except ValueError:
+            raise Rejected(403, f"this server is not known as {name[:100]!r}: add that with --allow-host") from None
+
+    def _check_origin(self, headers: Headers) -> None:
+        """Browsers say where a request comes from; other clients send neither header."""
+        fetched, origin = headers.get("sec-fetch-site"), headers.get("origin")
+        if fetched is not None:
+            own = fetched in ("same-origin", "none")
+        elif origin is not None:
+            own = origin.partition("://")[2] == headers.get("host") or _host_name(origin) in self._site.hosts
+        else:
+            own = True
+        if not own:
+            raise Rejected(403, "a page of another site cannot change anything here")
+
+    async def _user(self, authorization: str) -> str | None:
+        users = self._site.users
+        if users is None:
+            return None
+        given = credentials(authorization)
+        if given is None:
+            raise Rejected(401, "this server requires a user name and a password")
+        if not users.recognizes(*given):
+            async with self._hashing:  # Wrong passwords occupy one thread at most.
+                if not users.recognizes(*given) and not await asyncio.to_thread(users.verify, *given):
+                    raise Rejected(401, "the user name or the password is wrong")
+        return given[0]
+
+    async def _read(self, headers: Headers, receive: Receive, body: bytearray) -> None:
+        announced = int(headers.get("content-length", "0"))
+        more = announced > 0 or "transfer-encoding" in headers
+        try:
+            async with asyncio.timeout(BODY_WAIT_S if more else None):
+                while more and max(announced, len(body)) <= self._body_bytes_max:
+                    message = await receive()
+                    if message["type"] != "http.request":
+                        raise Rejected(400, "the connection closed inside the request")
+                    body += message["body"]
+                    self._held_bytes += len(message["body"])
+                    if self._held_bytes > BODIES_MAX * max(self._body_bytes_max, 1 << 20):
+                        raise Rejected(503, "too many large requests are in progress: try again")
+                    more = message["more_body"]
+        except TimeoutError:
+            raise Rejected(408, f"the request did not arrive within {BODY_WAIT_S:.0f} s") from None
+        if max(announced, len(body)) > self._body_bytes_max:
+            raise Rejected(413, f"the request is larger than {self._body_bytes_max} bytes")
+
+
+def _replaying(body: bytes, receive: Receive) -> Receive:
+    unread: list[Message] = [{"type": "http.request", "body": body, "more_body": False}]
+
+    async def replay() -> Message:
+        if unread:
+            return unread.pop()
+        message = await receive()
+        return await receive() if message["type"] == "http.request" else message  # An empty body was not read.
+
+    return replay
+
+
+def _host_name(url: str) -> str:
+    try:
+        return urlsplit(url).hostname or ""
+    except ValueError:
+        return ""

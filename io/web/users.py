@@ -1,0 +1,81 @@
+"""The users of a web server, from a file with lines `name:password` or `name:bcrypt-hash`.
+
+Knows: the file's format, basic authentication (RFC 7617).  Does not know: requests, or what a user may do.
+Invariant: no message shows a password.
+"""
+
+import hashlib
+import hmac
+import re
+from base64 import b64decode
+
+from odradek.io.cli.terminal import Failed
+from odradek.io.encodings import text_of
+
+FILE_BYTES_MAX = 1024 * 1024
+BCRYPT = re.compile(r"\$2[aby]\$(0[4-9]|1[0-7])\$[./A-Za-z0-9]{21}[.Oeu][./A-Za-z0-9]{31}")
+BCRYPT_BYTES_MAX = 72
+OTHER_HASH = re.compile(r"\$\w+\$|\{S?SHA\}|(MD5|OBF|CRYPT):")
+
+
+class Users:
+    """`secrets` has the password, or its bcrypt hash, of each name."""
+
+    def __init__(self, secrets: dict[str, str]) -> None:
+        self._hashes = {name: secret.encode() for name, secret in secrets.items() if BCRYPT.fullmatch(secret)}
+        self._digests = {name: _digest(secret.encode()) for name, secret in secrets.items() if name not in self._hashes}
+
+    def recognizes(self, name: str, password: bytes) -> bool:
+        """Quick: whether the password is the one in the file, or has passed `verify` before."""
+        return hmac.compare_digest(self._digests.get(name, b""), _digest(password))
+
+    def verify(self, name: str, password: bytes) -> bool:
+        """Slow: whether the password has the user's hash.  An unknown name takes as long as a known one."""
+        from bcrypt import checkpw  # noqa: PLC0415 - part of an extra
+
+        hashed = self._hashes.get(name) or next(iter(self._hashes.values()), None)
+        if hashed is None or not checkpw(password[:BCRYPT_BYTES_MAX], hashed) or name not in self._hashes:
+            return False
+        self._digests[name] = _digest(password)
+        return True
+
+
+def read_users(path: str) -> Users:
+    """Raises `Failed` and OSError."""
+    with open(path, "rb") as file:
+        data = file.read(FILE_BYTES_MAX + 1)
+    if len(data) > FILE_BYTES_MAX:
+        raise Failed(f"{path} is larger than {FILE_BYTES_MAX} bytes: it is not a file of users")
+    try:
+        lines = re.split(r"\r\n?|\n", text_of(data))
+    except UnicodeError:
+        raise Failed(f"{path} is not in the encoding that its first bytes announce: save it as UTF-8") from None
+    secrets: dict[str, str] = {}
+    for number, line in enumerate(lines, 1):
+        if not line.strip() or line.lstrip().startswith("#"):
+            continue
+        name, _, secret = (part.strip() for part in line.partition(":"))
+        if not name or not secret:
+            raise Failed(f"{path}, line {number}: write name:password, or use `htpasswd -B`")
+        if OTHER_HASH.match(secret) and not BCRYPT.fullmatch(secret):
+            raise Failed(f"{path}, line {number}: the hash is not a bcrypt hash: use `htpasswd -B`")
+        if name in secrets:
+            raise Failed(f"{path}, line {number}: the user {name!r} is listed twice")
+        secrets[name] = secret
+    if not secrets:
+        raise Failed(f"{path} has no users: add a line name:password")
+    return Users(secrets)
+
+
+def credentials(authorization: str) -> tuple[str, bytes] | None:
+    """The name and the password in the value of an Authorization header; None if it has no basic credentials."""
+    scheme, _, token = authorization.partition(" ")
+    try:
+        name, colon, password = b64decode(token.strip(), validate=True).partition(b":")
+        return (name.decode(), password) if colon and scheme.lower() == "basic" else None
+    except ValueError:
+        return None
+
+
+def _digest(password: bytes) -> bytes:
+    return hashlib.sha256(password).digest()
