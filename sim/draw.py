@@ -24,6 +24,7 @@ from odradek.sim.plan import (
     Plan,
     TopicPlan,
 )
+from odradek.sim.workloads.table import extended
 
 SAFETY_MS = 60_000
 LIVENESS_MS = 120_000
@@ -61,12 +62,14 @@ DEATH_EVERY_MS = 8_000
 NEXT_ACK_MS = 2_000
 
 
-def draw_plan(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, nodes: int = 1) -> Plan:
+def draw_plan(
+    seed: str, safety_ms: int = SAFETY_MS, within: bool = False, nodes: int = 1, workloads: tuple[str, ...] = ()
+) -> Plan:
     """The plan of a seed: the standard profile.  `within`: never beyond the fault budget.  `nodes`: machines of the
-    cluster; each is a broker and may vote."""
+    cluster; each is a broker and may vote.  `workloads`: the optional ones that extend it."""
     plan = draw_fixed(seed, safety_ms, within, nodes)
     comes = nodes > 1 and not plan.beyond and stream(seed, CHANGES).random() < CHANGING_SHARE
-    return changing(plan) if comes else plan
+    return extended(changing(plan) if comes else plan, workloads)
 
 
 def draw_fixed(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, nodes: int = 1) -> Plan:
@@ -191,10 +194,11 @@ def _asking(rng: Random, life: Life, names: tuple[str, ...]) -> Life:
     )
 
 
-def shape(safety_ms: int, nodes: int) -> str:
+def shape(safety_ms: int, nodes: int, workloads: tuple[str, ...] = ()) -> str:
     """The options that a command needs to draw the same plan from its seed."""
     length = "" if safety_ms == SAFETY_MS else f" --safety-ms {safety_ms}"
-    return length + ("" if nodes == 1 else f" --nodes {nodes}")
+    more = f" --workload {','.join(workloads)}" if workloads else ""
+    return length + ("" if nodes == 1 else f" --nodes {nodes}") + more
 
 
 def _dead(rng: Random, names: tuple[str, ...]) -> tuple[str, ...]:

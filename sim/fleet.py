@@ -9,6 +9,7 @@ import multiprocessing
 import sys
 import time
 from concurrent.futures import ProcessPoolExecutor
+from functools import partial
 from typing import NamedTuple
 
 from odradek.sim.box import box, commit
@@ -32,10 +33,10 @@ class One(NamedTuple):
     cpu_ns: int
 
 
-def run_one(seed: str, safety_ms: int, nodes: int = 1) -> One:
+def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> One:
     """Run a seed; its history is dropped, because it is large."""
     began = time.process_time_ns()
-    plan = draw_plan(seed, safety_ms, nodes=nodes)
+    plan = draw_plan(seed, safety_ms, nodes=nodes, workloads=workloads)
     outcome = perform(plan)
     outcome.history = []
     return One(seed, outcome, plan.beyond, time.process_time_ns() - began)
@@ -47,7 +48,7 @@ def _collect_seldom() -> None:
     gc.set_threshold(100_000, 5, 5)
 
 
-def fleet(first: int, last: int, jobs: int, safety_ms: int, nodes: int = 1) -> int:
+def fleet(first: int, last: int, jobs: int, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> int:
     """Run seeds `first` to `last`; the exit code is the worst of theirs."""
     began = time.monotonic()
     seeds = [str(number) for number in range(first, last + 1)]
@@ -55,10 +56,11 @@ def fleet(first: int, last: int, jobs: int, safety_ms: int, nodes: int = 1) -> i
     if sys.platform == "win32":
         jobs = min(jobs, 61)  # ProcessPoolExecutor refuses more there.
     with ProcessPoolExecutor(jobs, multiprocessing.get_context("spawn"), _collect_seldom) as pool:
-        for one in pool.map(run_one, seeds, [safety_ms] * len(seeds), [nodes] * len(seeds)):
+        for one in pool.map(partial(run_one, safety_ms=safety_ms, nodes=nodes, workloads=workloads), seeds):
             ones.append(one)
             if one.outcome.code != OK:
-                print(box(one.outcome, one.seed, f"sim run --seed {one.seed}{shape(safety_ms, nodes)}"), flush=True)
+                again = f"sim run --seed {one.seed}{shape(safety_ms, nodes, workloads)}"
+                print(box(one.outcome, one.seed, again), flush=True)
             if sys.stderr.isatty():
                 failed = sum(known.outcome.code != OK for known in ones)
                 print(f"\r{len(ones)} of {len(seeds)} seeds, {failed} failed ", end="", file=sys.stderr, flush=True)

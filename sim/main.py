@@ -24,6 +24,7 @@ from odradek.sim.shrink import shrunk
 from odradek.sim.terminal import printing
 from odradek.sim.trace import traced, walked, write_history
 from odradek.sim.twice import twice
+from odradek.sim.workloads.table import WORKLOADS, extended, known
 from odradek.specs.trace import TraceError
 
 BAD_COMMAND: Final = 64
@@ -114,6 +115,12 @@ def lasting(one: Parser) -> None:
     about = f"length of the phase with faults ({SAFETY_MS})"
     one.add_argument("--safety-ms", type=duration, default=SAFETY_MS, metavar="MS", help=about)
     one.add_argument("--nodes", type=int, default=1, choices=CLUSTERS, help="machines of the cluster (1)")
+    loading(one, "add these optional workloads")
+
+
+def loading(one: Parser, about: str) -> None:
+    about += f": {', '.join(WORKLOADS)}"
+    one.add_argument("--workload", type=workloads, default=(), metavar="NAME[,NAME]", help=about)
 
 
 def planned(one: Parser) -> None:
@@ -159,6 +166,7 @@ def replaying(one: Parser) -> None:
 
 def hunting(one: Parser) -> None:
     one.add_argument("--only", default="", metavar="ID", help="one canary")
+    loading(one, "only the canaries of these workloads")
     one.add_argument("--seeds", type=count, default=5, metavar="N", help="hunts for each, from seeds of their own (5)")
     one.add_argument("--record", metavar="FILE", help="write the quickest finds, for the test that repeats them")
 
@@ -183,6 +191,14 @@ def duration(text: str) -> int:
     return int(text)
 
 
+def workloads(text: str) -> tuple[str, ...]:
+    """Names of optional workloads."""
+    try:
+        return known(text.split(","))
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
 def span(text: str) -> tuple[int, int]:
     """The first and the last seed."""
     first, dots, last = text.partition("..")
@@ -197,19 +213,24 @@ def span(text: str) -> tuple[int, int]:
 def plan_of(options: argparse.Namespace) -> tuple[Plan, str]:
     """The plan that is asked for, and the command that runs it."""
     if getattr(options, "plan", None) is not None:
+        if options.workload:
+            refuse("--workload extends the plan of a seed; a plan in a file names its own workloads")
         return read_plan(options.plan), f"sim replay {options.plan}"
-    again = f"sim run --seed {options.seed}{shape(options.safety_ms, options.nodes)}"
+    again = f"sim run --seed {options.seed}{shape(options.safety_ms, options.nodes, options.workload)}"
     if options.deaths:
         if options.nodes < 3:
             refuse("--deaths needs others that go on: give --nodes 3")
-        return draw_deaths(options.seed, options.safety_ms, options.nodes), f"{again} --deaths"
-    return draw_plan(options.seed, options.safety_ms, nodes=options.nodes), again
+        plan = draw_deaths(options.seed, options.safety_ms, options.nodes)
+        return extended(plan, options.workload), f"{again} --deaths"
+    return draw_plan(options.seed, options.safety_ms, nodes=options.nodes, workloads=options.workload), again
 
 
 def read_plan(file: str) -> Plan:
     """The plan in a file; the command ends when there is none."""
     try:
-        return from_json(Path(file).read_text())
+        plan = from_json(Path(file).read_text())
+        known(plan.workloads)
+        return plan
     except OSError as error:
         refuse(f"{file}: {error.strerror}")
     except (ValueError, TypeError, KeyError) as error:
@@ -284,16 +305,16 @@ def shrink_seed(options: argparse.Namespace) -> int:
 
 
 def twice_seed(options: argparse.Namespace) -> int:
-    return twice(options.seed, options.safety_ms, options.nodes)
+    return twice(options.seed, options.safety_ms, options.nodes, options.workload)
 
 
 def canaries_all(options: argparse.Namespace) -> int:
-    return hunt(options.only, options.seeds, options.record)
+    return hunt(options.only, options.seeds, options.record, options.workload)
 
 
 def fleet_seeds(options: argparse.Namespace) -> int:
     first, last = options.seeds
-    return fleet(first, last, options.jobs, options.safety_ms, options.nodes)
+    return fleet(first, last, options.jobs, options.safety_ms, options.nodes, options.workload)
 
 
 if __name__ == "__main__":

@@ -99,11 +99,16 @@ class Plan:
     """How long a partition may accept no record after the death of a node; 0: no limit."""
     voters: tuple[str, ...] = ()
     """The initial voters if voters can change (KIP-853); empty if the settings fix them."""
+    workloads: tuple[str, ...] = ()
+    """The optional workloads that extended this plan; they bring their programs and checkers to the run."""
 
 
 def to_json(plan: Plan) -> str:
     """The plan for a file: sorted keys, one entry a line where it matters for reading a difference."""
-    return json.dumps(attrs.asdict(plan), indent=1, sort_keys=True) + "\n"
+    data = attrs.asdict(plan)
+    if not plan.workloads:
+        del data["workloads"]
+    return json.dumps(data, indent=1, sort_keys=True) + "\n"
 
 
 def from_json(text: str) -> Plan:
@@ -118,6 +123,7 @@ def from_json(text: str) -> Plan:
     data["off"] = tuple(data["off"])
     data["dead"] = tuple(data.get("dead", ()))
     data["voters"] = tuple(data.get("voters", ()))
+    data["workloads"] = tuple(data.get("workloads", ()))
     return Plan(**data)
 
 
@@ -134,6 +140,8 @@ def described(plan: Plan) -> list[str]:
         "net " + _options(plan.net),
         "disk " + _options(plan.disk),
     ]
+    if plan.workloads:
+        lines.append("workloads " + " ".join(plan.workloads))
     if plan.dead:
         lines.append("dead " + " ".join(plan.dead) + ", for good, when the faults stop")
     if plan.next_ack_ms:

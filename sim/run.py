@@ -7,6 +7,7 @@ Invariant: the outcome is a function of the plan; nothing outside is read.
 import traceback
 from collections.abc import Callable
 from functools import partial
+from typing import Protocol
 
 import attrs
 
@@ -44,11 +45,12 @@ from odradek.sim.faults import Faults
 from odradek.sim.formatting import format_disks
 from odradek.sim.history.judge import judge
 from odradek.sim.history.terms import Terms
-from odradek.sim.host import Host, describe
+from odradek.sim.host import Host, Watcher, describe
 from odradek.sim.model import Model
 from odradek.sim.net import Net
 from odradek.sim.owners import Owners
 from odradek.sim.plan import ClientPlan, Plan
+from odradek.sim.workloads.table import WORKLOADS
 from odradek.sim.world import Step, Violation, World
 
 OK, CRASH, WRONG, STUCK = 0, 1, 2, 3
@@ -78,6 +80,17 @@ class Outcome:
     """Processor time that the comparison with the specifications took."""
 
 
+class Tie(Watcher, Protocol):
+    """Compares every step with a specification."""
+
+    @property
+    def spent_ns(self) -> int:
+        """The processor time that it took."""
+
+    def ends(self) -> None:
+        """The run is over."""
+
+
 class Run:
     """The parts of one world."""
 
@@ -97,7 +110,7 @@ class Run:
         self.faults.lossy += [self.model.power_cut, self.watch.power_cut]
         self.watch.on_death += [self.owners.crashed]
         self.watch.on_group_removed += [self.owners.removed]
-        self.ties: list[Tied | Replication | Voters | Decisions | Changing] = []
+        self.ties: list[Tie] = []
         if plan.tied and alone:
             tied = self.model.witness = self.owners.witness = Tied(world, plan.beyond, self.told)
             self.ties.append(tied)
@@ -129,6 +142,17 @@ class Run:
             self.watch.others.append(self.waits)
         self.setup = self._client(_plain_plan("setup", 0))
         self.clients = [self._client(client) for client in plan.clients]
+        self.programs: dict[str, Callable[[Client], Program]] = {}
+        """The programs that workloads add, by `ClientPlan.kind`."""
+        self.finals: dict[str, Callable[[Client], Program]] = {"reader": lambda one: final_reader(one, self.model)}
+        """Programs that run one after the other when the cluster has settled, by the name of their client."""
+        for name in plan.workloads:
+            WORKLOADS[name].attach(self)
+
+    def tie(self, tie: Tie) -> None:
+        """Compare every step with one more specification."""
+        self.ties.append(tie)
+        self.watch.others.append(tie)
 
     def _untied(self, host: Host) -> None:
         """Most specifications do not model the loss of synced data, so they are not checked from here on."""
@@ -182,6 +206,8 @@ class Run:
                 return mover(client)
             case "registrar":
                 return registrar(client, self._disks)
+            case kind if kind in self.programs:
+                return self.programs[kind](client)
         raise ValueError(f"no program is called {client.plan.kind!r}")
 
     def _disks(self) -> dict[str, bytes]:
@@ -211,11 +237,15 @@ class Run:
             client.finish()
         self._until(lambda: all(client.done for client in self.clients), self.plan.liveness_ms, "finishing", STUCK)
         self._until(lambda: not self._unsettled(), SETTLING_MS, "settling", STUCK)
-        reader = self._client(_plain_plan("reader", self.world.now // MS))
-        self.clients.append(reader)
-        reader.begin(final_reader(reader, self.model))
-        self._until(lambda: reader.done, FINAL_MS, "the final reading", STUCK)
+        for name, program in self.finals.items():
+            self._read(name, program)
         self._judge()
+
+    def _read(self, name: str, program: Callable[[Client], Program]) -> None:
+        reader = self._client(_plain_plan(name, self.world.now // MS))
+        self.clients.append(reader)
+        reader.begin(program(reader))
+        self._until(lambda: reader.done, FINAL_MS, "the final reading", STUCK)
 
     def _until(self, reached: Callable[[], bool], ms: int, what: str, late: int) -> None:
         """Let the world run until a condition holds, at most `ms` simulated milliseconds."""

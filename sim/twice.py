@@ -21,12 +21,12 @@ SIDES: tuple[tuple[str, dict[str, str], int], ...] = (
 )
 
 
-def twice(seed: str, safety_ms: int, nodes: int = 1) -> int:
+def twice(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> int:
     """0 when both are alike."""
     with tempfile.TemporaryDirectory(prefix="sim-twice-") as folder:
         files = [Path(folder) / str(number) for number in range(len(SIDES))]
         for (_, settings, cores), file in zip(SIDES, files, strict=True):
-            elsewhere(seed, safety_ms, nodes, settings, cores, file)
+            elsewhere(seed, safety_ms, nodes, settings, cores, file, *workloads)
         first, second = (file.read_text(encoding="utf-8").splitlines() for file in files)
     found = divergence(first, second)
     if found is None:
@@ -38,10 +38,12 @@ def twice(seed: str, safety_ms: int, nodes: int = 1) -> int:
     return UNLIKE
 
 
-def elsewhere(seed: str, safety_ms: int, nodes: int, settings: dict[str, str], cores: int, file: Path) -> None:
+def elsewhere(
+    seed: str, safety_ms: int, nodes: int, settings: dict[str, str], cores: int, file: Path, *workloads: str
+) -> None:
     """Run a seed in a process of its own; the file gets its steps and at last its hash."""
     command = [sys.executable, "-m", "odradek.sim.twice", seed, str(safety_ms), str(file), str(cores), str(nodes)]
-    subprocess.run(command, env={**os.environ, **settings}, check=True)
+    subprocess.run([*command, *workloads], env={**os.environ, **settings}, check=True)
 
 
 def divergence(first: list[str], second: list[str]) -> int | None:
@@ -52,10 +54,10 @@ def divergence(first: list[str], second: list[str]) -> int | None:
     return None
 
 
-def one_side(seed: str, safety_ms: int, nodes: int, file: Path) -> None:
+def one_side(seed: str, safety_ms: int, nodes: int, file: Path, *workloads: str) -> None:
     """What the other process does."""
     with file.open("w", encoding="utf-8") as to:
-        plan = draw_plan(seed, safety_ms, nodes=nodes)
+        plan = draw_plan(seed, safety_ms, nodes=nodes, workloads=workloads)
         outcome = perform(plan, lambda step: print(step.number, step.time, step.who, step.said, file=to))
         print(f"hash {outcome.digest}, code {outcome.code} {outcome.rule}".rstrip(), file=to)
 
@@ -63,4 +65,4 @@ def one_side(seed: str, safety_ms: int, nodes: int, file: Path) -> None:
 if __name__ == "__main__":
     if int(sys.argv[4]) and hasattr(os, "sched_setaffinity"):
         os.sched_setaffinity(0, sorted(os.sched_getaffinity(0))[: int(sys.argv[4])])
-    one_side(sys.argv[1], int(sys.argv[2]), int(sys.argv[5]), Path(sys.argv[3]))
+    one_side(sys.argv[1], int(sys.argv[2]), int(sys.argv[5]), Path(sys.argv[3]), *sys.argv[6:])

@@ -19,6 +19,7 @@ from odradek.sim.canaries.voters import VOTER_CANARIES
 from odradek.sim.draw import draw_fixed
 from odradek.sim.plan import Plan
 from odradek.sim.run import OK, Enough, Outcome, perform
+from odradek.sim.workloads.table import extended
 from odradek.sim.world import Step
 
 CANARIES: Final = (*LONE_CANARIES, *CLUSTER_CANARIES, *VOTER_CANARIES)
@@ -74,7 +75,8 @@ class Fate(NamedTuple):
 def plan_of(canary: Canary, seed: str) -> Plan:
     """The plan for a hunt.  It is within the fault budget, because many checks are off beyond it.  Unless its shape
     says otherwise, it is not checked against the specifications, which would find the bug before the named checks."""
-    return canary.shape(attrs.evolve(draw_fixed(seed, within=True, nodes=canary.nodes), tied=False))
+    plan = extended(draw_fixed(seed, within=True, nodes=canary.nodes), canary.workloads)
+    return canary.shape(attrs.evolve(plan, tied=False))
 
 
 def look(canary: Canary, seed: str) -> Outcome:
@@ -153,10 +155,12 @@ def recorded(one: Fate) -> dict[str, str | int]:
     return told | {"found": f"{one.found}/{len(one.kills)}", "median": one.median}
 
 
-def hunt(only: str, hunts: int, record: str | None) -> int:
+def hunt(only: str, hunts: int, record: str | None, workloads: tuple[str, ...] = ()) -> int:
     """Hunt all canaries, or one, and print the table.  Returns 0 if each bug was found and no harmless change was
-    reported.  `record`: a file for the results; its entries for other canaries are kept."""
-    known = [canary.id for canary in CANARIES]
+    reported.  `record`: a file for the results; its entries for other canaries are kept.  `workloads`: only the
+    canaries of these."""
+    hunted = [canary for canary in CANARIES if not workloads or set(workloads) & set(canary.workloads)]
+    known = [canary.id for canary in hunted]
     if only and only not in known:
         print(f"no canary is called {only}; there are {' '.join(known)}")
         return LIVES
@@ -164,7 +168,7 @@ def hunt(only: str, hunts: int, record: str | None) -> int:
     print(ROW.format("canary", "fate", "found", "median", "most", "found by", "bug"))
     found: dict[str, dict[str, str | int]] = {}
     bad = 0
-    for canary in CANARIES:
+    for canary in hunted:
         if only not in ("", canary.id):
             continue
         if canary.rules:

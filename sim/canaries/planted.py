@@ -54,6 +54,8 @@ class Canary(NamedTuple):
     plant: Callable[[], list[Patch]]
     shape: Callable[[Plan], Plan] = as_drawn
     nodes: int = 1
+    workloads: tuple[str, ...] = ()
+    """The optional workloads that extend the plan before `shape` does."""
 
 
 @contextmanager
