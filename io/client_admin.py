@@ -7,20 +7,16 @@ Invariant: each requested topic has a result; None means success.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from odradek.core.errors import ErrorCode
 from odradek.core.wire.configs import (
     AlterConfigsRequest,
     AlterConfigsRequestAlterableConfig,
     AlterConfigsRequestAlterConfigsResource,
-    DescribeConfigsRequest,
-    DescribeConfigsResource,
-    IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsRequestAlterableConfig,
-    IncrementalAlterConfigsRequestAlterConfigsResource,
 )
 from odradek.core.wire.topics import (
+    CreatableReplicaAssignment,
     CreatableTopic,
     CreatableTopicConfig,
+    CreatePartitionsAssignment,
     CreatePartitionsRequest,
     CreatePartitionsTopic,
     CreateTopicsRequest,
@@ -28,21 +24,14 @@ from odradek.core.wire.topics import (
     DeleteTopicState,
 )
 from odradek.io.client import Client
+from odradek.io.client_configs import PASSING as PASSING  # noqa: PLC0414 - all admin modules take it from here
+from odradek.io.client_configs import TOPIC, change_request, describe_configs
 from odradek.io.client_errors import ClientError, ServerError, check
 
 TIMEOUT_MS = 30_000
 DELETE_TOPICS = 20
 INCREMENTAL = 44
 DESCRIBE_TOPIC_PARTITIONS = 75
-TOPIC = 2
-"""The resource type of a topic."""
-
-SET, DELETE = 0, 1
-DEFAULT_CONFIG = 5
-"""The source of a setting with its default value."""
-
-PASSING = (ErrorCode.NOT_CONTROLLER, ErrorCode.THROTTLING_QUOTA_EXCEEDED)
-"""The errors of admin requests that are retried; unknown topics are not among them."""
 
 Outcomes = dict[str, ServerError | None]
 
@@ -66,12 +55,20 @@ def create_topics(
     replicas: int = -1,
     configs: Mapping[str, str],
     dry: bool = False,
+    assignment: Sequence[Sequence[int]] = (),
 ) -> Outcomes:
-    """Create topics; -1 means the broker's default.  `dry`: only check whether they can be created."""
+    """Create topics; -1 means the broker's default.  `dry`: only check whether they can be created.
+    `assignment` has the replicas of each partition, instead of the two numbers."""
+    placed = tuple(
+        CreatableReplicaAssignment(partition_index=index, broker_ids=tuple(nodes))
+        for index, nodes in enumerate(assignment)
+    )
     settings = tuple([CreatableTopicConfig(name=name, value=value) for name, value in configs.items()])
     wanted = tuple(
         [
-            CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas, configs=settings)
+            CreatableTopic(
+                name=name, num_partitions=partitions, replication_factor=replicas, configs=settings, assignments=placed
+            )
             for name in names
         ]
     )
@@ -95,9 +92,10 @@ def delete_topics(client: Client, names: Iterable[str]) -> Outcomes:
     return client.persist(act, passing=PASSING)
 
 
-def grow_topic(client: Client, name: str, count: int) -> ServerError | None:
-    """Raise the number of partitions to `count`."""
-    topics = (CreatePartitionsTopic(name=name, count=count, assignments=None),)
+def grow_topic(client: Client, name: str, count: int, assignment: Sequence[Sequence[int]] = ()) -> ServerError | None:
+    """Raise the number of partitions to `count`.  `assignment` has the replicas of the new ones."""
+    placed = tuple(CreatePartitionsAssignment(broker_ids=tuple(nodes)) for nodes in assignment)
+    topics = (CreatePartitionsTopic(name=name, count=count, assignments=placed or None),)
     request = CreatePartitionsRequest(topics=topics, timeout_ms=TIMEOUT_MS)
     return _outcomes(client, request, lambda answer: answer.results)[name]
 
@@ -112,16 +110,7 @@ def alter_configs(
         if not link.has(INCREMENTAL):
             request: Any = _replacement(client, name, changes, removals, dry)
         else:
-            entries: list[tuple[str, int, str | None]] = [(key, SET, value) for key, value in changes.items()]
-            entries += [(key, DELETE, None) for key in removals]
-            rows = [
-                IncrementalAlterConfigsRequestAlterableConfig(name=key, config_operation=operation, value=value)
-                for key, operation, value in entries
-            ]
-            resource = IncrementalAlterConfigsRequestAlterConfigsResource(
-                resource_type=TOPIC, resource_name=name, configs=tuple(rows)
-            )
-            request = IncrementalAlterConfigsRequest(resources=(resource,), validate_only=dry)
+            request = change_request(TOPIC, name, {**changes, **dict.fromkeys(removals)}, dry)
         answer = link.ask(request)
         for row in answer.responses:
             check(row.error_code, f"topic {name}", row.error_message)
@@ -142,20 +131,8 @@ def _replacement(
 
 def topic_configs(client: Client, names: Iterable[str]) -> dict[str, list[Setting]]:
     """All settings of each topic, by name."""
-    resources = tuple(
-        [DescribeConfigsResource(resource_type=TOPIC, resource_name=name, configuration_keys=None) for name in names]
-    )
-
-    def act() -> dict[str, list[Setting]]:
-        answer = client.any().ask(DescribeConfigsRequest(resources=resources))
-        found = {}
-        for result in answer.results:
-            check(result.error_code, f"topic {result.resource_name}", result.error_message)
-            rows = [Setting(row.name, row.value, row.config_source == DEFAULT_CONFIG) for row in result.configs]
-            found[result.resource_name] = sorted(rows)
-        return found
-
-    return client.persist(act, passing=PASSING) if resources else {}
+    found = describe_configs(client, TOPIC, names)
+    return {name: [Setting(one.name, one.value, one.default) for one in entries] for name, entries in found.items()}
 
 
 def eligible_replicas(client: Client, names: Sequence[str]) -> Eligible:

@@ -12,6 +12,7 @@ from odradek.core.raft.voters import Endpoints, ReplicaKey
 from odradek.core.wire.brokers import UnregisterBrokerRequest
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
+from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.quorum import (
     AddRaftVoterRequest,
     AddRaftVoterRequestListener,
@@ -82,6 +83,12 @@ class Described(NamedTuple):
     nodes: tuple[Node, ...] | None
     quorum: Quorum | None
     features: tuple[Feature, ...]
+
+
+def brokers(client: Client) -> list[Node]:
+    """The live brokers with their racks, by id.  Unlike `describe_cluster` it needs no permission and no quorum."""
+    answer = client.persist(lambda: client.any().ask(MetadataRequest(topics=())))
+    return sorted(Node(row.node_id, Address(row.host, row.port), row.rack, False) for row in answer.brokers)
 
 
 def describe_cluster(client: Client) -> Described:

@@ -5,13 +5,13 @@ Invariant: a position only moves forward, past whole batches.  Every record betw
 is below the requested offset, a control record, or part of an aborted transaction.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.records.batch import Batch, check_crc, scan
+from odradek.core.records.batch import Batch, check_crc, parse, scan
 from odradek.core.records.read import Record, records
-from odradek.core.types import NO_TOPIC_ID
+from odradek.core.types import NO_TOPIC_ID, Buffer
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.io.client import Client, Patience, Place
 from odradek.io.client_errors import ClientError, ServerError, check
@@ -24,6 +24,7 @@ BY_NAME = 12
 
 FETCH_BYTES_MAX = 16 * 1024 * 1024
 PARTITION_BYTES_MAX = 1024 * 1024
+GLIMPSE_BYTES = 16 * 1024
 UNPACKED_BYTES_MAX = 256 * 1024 * 1024
 """The maximum size of an unpacked batch."""
 
@@ -43,7 +44,8 @@ class Fetcher:
     """Positions in partitions, and the records after them.
 
     `committed`: skip aborted transactions, and stop before open ones.  `restart`: where to continue, EARLIEST or
-    LATEST, when a position is beyond the end of its log.
+    LATEST, when a position is beyond the end of its log.  `raw` gets whole batches, unopened, and chunks then have no
+    records; the first batch may begin before the position.
     """
 
     def __init__(
@@ -54,6 +56,7 @@ class Fetcher:
         committed: bool = False,
         restart: int = LATEST,
         wait_ms: int = 500,
+        raw: Callable[[Place, list[memoryview]], None] | None = None,
     ) -> None:
         self.positions = positions
         self.ends: dict[Place, int] = {}
@@ -62,6 +65,7 @@ class Fetcher:
         self._committed = committed
         self._restart = restart
         self._wait_ms = wait_ms
+        self._raw = raw
         self._patience: Patience | None = None
 
     def at_end(self) -> bool:
@@ -153,25 +157,14 @@ class Fetcher:
 
     def _read(self, place: Place, data: memoryview, aborted: Iterable[Any]) -> Chunk:
         position = self.positions[place]
-        waiting = sorted([(row.first_offset, row.producer_id) for row in aborted])
-        aborting: set[int] = set()
-        found: list[Record] = []
-        batches = scan(data)
-        for batch in batches:
-            if batch.header.next_offset <= position:
-                continue
-            while waiting and waiting[0][0] <= batch.header.last_offset:
-                aborting.add(waiting.pop(0)[1])
-            if batch.header.is_control:
-                if batch.header.producer_id in aborting and _is_abort(data, batch):
-                    aborting.discard(batch.header.producer_id)
-            elif not (batch.header.is_transactional and batch.header.producer_id in aborting):
-                found.extend([record for record in _records(place, data, batch) if record.offset >= position])
-            position = batch.header.next_offset
-        if batches.torn is not None and batches.end == 0:
-            raise ClientError(f"{place} at offset {position} cannot be read: {batches.torn}")
-        self.positions[place] = position
-        return Chunk(place, found, position)
+        batches, after = _readable(place, data, position, aborted)
+        found = []
+        if self._raw is not None:
+            self._raw(place, batches)
+        else:
+            found = [record for batch in batches for record in unpacked(place, batch) if record.offset >= position]
+        self.positions[place] = after
+        return Chunk(place, found, after)
 
     def _moved_into_range(self, place: Place) -> bool:
         """Continue at the start of the log if the position was deleted, otherwise at `restart`.  False: the position is
@@ -188,14 +181,56 @@ class Fetcher:
         return True
 
 
-def _records(place: Place, data: memoryview, batch: Batch) -> list[Record]:
-    whole = data[batch.at : batch.at + batch.header.size]
-    if not check_crc(whole):
-        raise ClientError(f"the batch at offset {batch.header.base_offset} of {place} is damaged: its CRC is wrong")
+def first_record(link: Link, place: Place, offset: int) -> tuple[Record | None, int, int]:
+    """One small fetch from the leader, without retries.  Returns the first committed record from `offset` on, if the
+    response has one; the offset up to which there is none; and the number of bytes that were fetched."""
+    asked = FetchPartition(partition=place.partition, fetch_offset=offset, partition_max_bytes=GLIMPSE_BYTES)
+    topics = (FetchTopic(topic=place.topic, partitions=(asked,)),)
+    request = FetchRequest(replica_id=-1, max_bytes=GLIMPSE_BYTES, isolation_level=1, topics=topics)
+    answer = link.ask(request, highest=BY_NAME)
+    check(answer.error_code, "fetch")
+    row = next((row for topic in answer.responses for row in topic.partitions), None)
+    if row is None:  # The client is throttled.
+        return None, offset, 0
+    check(row.error_code, f"fetch from {place}")
+    data = memoryview(row.records or b"")
+    batches, after = _readable(place, data, offset, row.aborted_transactions or ())
+    found = next((record for batch in batches for record in unpacked(place, batch) if record.offset >= offset), None)
+    return found, after if found is None else found.offset, len(data)
+
+
+def _readable(place: Place, data: memoryview, position: int, aborted: Iterable[Any]) -> tuple[list[memoryview], int]:
+    """The batches from `position` on that have records for consumers, and the offset after all whole batches."""
+    waiting = sorted([(row.first_offset, row.producer_id) for row in aborted])
+    aborting: set[int] = set()
+    found = []
+    batches = scan(data)
+    for batch in batches:
+        header = batch.header
+        if header.next_offset <= position:
+            continue
+        while waiting and waiting[0][0] <= header.last_offset:
+            aborting.add(waiting.pop(0)[1])
+        if header.is_control:
+            if header.producer_id in aborting and _is_abort(data, batch):
+                aborting.discard(header.producer_id)
+        elif not (header.is_transactional and header.producer_id in aborting):
+            if not check_crc(data, batch.at):
+                raise ClientError(f"the batch at offset {header.base_offset} of {place} is damaged: its CRC is wrong")
+            if header.count:
+                found.append(data[batch.at : batch.at + header.size])
+        position = header.next_offset
+    if batches.torn is not None and batches.end == 0:
+        raise ClientError(f"{place} at offset {position} cannot be read: {batches.torn}")
+    return found, position
+
+
+def unpacked(place: Place, batch: Buffer) -> Iterator[Record]:
+    """The records of one batch.  Raises `ClientError`."""
     try:
-        return list(records(whole, decompressed_bytes_max=UNPACKED_BYTES_MAX))
+        yield from records(batch, decompressed_bytes_max=UNPACKED_BYTES_MAX)
     except Refused as error:
-        text = f"the batch at offset {batch.header.base_offset} of {place} cannot be read: {error}"
+        text = f"the batch at offset {parse(batch).base_offset} of {place} cannot be read: {error}"
         raise ClientError(text) from None
 
 

@@ -5,7 +5,7 @@ Knows: the group requests that a client may send without being a member.  Does n
 Invariant: an unknown group is an error or empty, never a guess.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -34,6 +34,19 @@ topics."""
 CONSUMER_GROUP_DESCRIBE = 69
 DEAD = "Dead"
 EMPTY = "Empty"
+
+GROUPS_AT_ONCE = 100
+"""Groups in one request: a broker answers other clients between two."""
+
+INVISIBLE = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.GROUP_AUTHORIZATION_FAILED)
+"""A listed group with such an error was deleted meanwhile, or is not for this client."""
+
+
+class Committed(NamedTuple):
+    """A committed offset, and the text that the consumer stored with it."""
+
+    offset: int
+    metadata: str
 
 
 class Listed(NamedTuple):
@@ -98,12 +111,49 @@ def _describe_classic(link: Link, name: str) -> Group:
     check(row.error_code, f"group {name}", row.error_message)
     if row.group_state == DEAD:
         raise ServerError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {name}")
+    return _classic(link, name, row)
+
+
+def _classic(link: Link, name: str, row: Any) -> Group:
     members = [
         Member(m.member_id, m.group_instance_id, m.client_id, m.client_host, _assigned(m.member_assignment))
         for m in row.members
     ]
     members.sort(key=lambda member: member.id)
     return Group(name, row.group_state, row.protocol_data, str(link.address), tuple(members))
+
+
+def groups_at(link: Link, only: Collection[str] | None = None) -> dict[str, Group]:
+    """The groups that one broker coordinates, or `only` these among them.  Nothing is retried."""
+    answer = link.ask(ListGroupsRequest())
+    check(answer.error_code, f"groups at {link.address}")
+    kinds = {row.group_id: row.group_type.lower() for row in answer.groups if only is None or row.group_id in only}
+    newer = [_describe_newer(link, name) for name, kind in kinds.items() if kind == "consumer"]
+    found = {group.name: group for group in newer if group is not None}
+    for names in _portions([name for name, kind in kinds.items() if kind in ("", "classic")]):
+        for row in link.ask(DescribeGroupsRequest(groups=names)).groups:
+            if row.error_code not in INVISIBLE:
+                check(row.error_code, f"group {row.group_id}", row.error_message)
+                if row.group_state != DEAD:
+                    found[row.group_id] = _classic(link, row.group_id, row)
+    return found
+
+
+def commits_at(link: Link, groups: Sequence[str]) -> dict[str, dict[Place, Committed]]:
+    """The committed offsets of groups that one broker coordinates.  Nothing is retried."""
+    found: dict[str, dict[Place, Committed]] = {}
+    for names in _portions(groups):
+        if link.version(OFFSET_FETCH, BY_NAME) >= 8:
+            asked = tuple(OffsetFetchRequestGroup(group_id=name, topics=None) for name in names)
+            answers = {row.group_id: row for row in link.ask(OffsetFetchRequest(groups=asked), highest=BY_NAME).groups}
+        else:
+            answers = {name: link.ask(OffsetFetchRequest(group_id=name, topics=None)) for name in names}
+        found |= {name: _commits(name, row) for name, row in answers.items() if row.error_code not in INVISIBLE}
+    return found
+
+
+def _portions(names: Sequence[str]) -> list[tuple[str, ...]]:
+    return [tuple(names[at : at + GROUPS_AT_ONCE]) for at in range(0, len(names), GROUPS_AT_ONCE)]
 
 
 def _describe_newer(link: Link, name: str) -> Group | None:
@@ -150,17 +200,22 @@ def committed_offsets(client: Client, group: str, places: Iterable[Place] | None
             older = None if rows is None else [OffsetFetchRequestTopic(name=t, partition_indexes=p) for t, p in rows]
             asked_old = OffsetFetchRequest(group_id=group, topics=None if older is None else tuple(older))
             answer = link.ask(asked_old, highest=BY_NAME)
-        check(answer.error_code, f"group {group}")
-        found = {}
-        for topic in answer.topics:
-            for row in topic.partitions:
-                place = Place(topic.name, row.partition_index)
-                check(row.error_code, f"group {group}, {place}")
-                if row.committed_offset >= 0:
-                    found[place] = row.committed_offset
-        return found
+        return {place: one.offset for place, one in _commits(group, answer).items()}
 
     return client.persist(act)
+
+
+def _commits(group: str, answer: Any) -> dict[Place, Committed]:
+    check(answer.error_code, f"group {group}")
+    found = {}
+    for topic in answer.topics:
+        for row in topic.partitions:
+            place = Place(topic.name, row.partition_index)
+            if row.error_code:
+                raise ServerError(row.error_code, f"group {group}, {place}")
+            if row.committed_offset >= 0:
+                found[place] = Committed(row.committed_offset, row.metadata or "")
+    return found
 
 
 def by_topic(places: Iterable[Place]) -> list[tuple[str, tuple[int, ...]]]:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.io.client import Client, Place
 from odradek.io.client_errors import check
+from odradek.io.client_link import Link
 
 EARLIEST = -2
 LATEST = -1
@@ -25,18 +26,23 @@ def offsets_at(client: Client, wanted: Mapping[Place, int], *, committed: bool =
     def act() -> None:
         left = [place for place in wanted if place not in found]
         for node, places in client.by_leader(left).items():
-            found.update(_ask(client, node, {place: wanted[place] for place in places}, committed))
+            some, errors = offsets_on(client.node(node), {place: wanted[place] for place in places}, committed)
+            found.update(some)
+            for place, code in errors.items():
+                check(code, f"offsets of {place}")
 
     client.persist(act)
     return {place: found[place] for place in wanted}
 
 
-def _ask(client: Client, node: int, wanted: Mapping[Place, int], committed: bool) -> dict[Place, int]:
+def offsets_on(
+    link: Link, wanted: Mapping[Place, int], committed: bool = False
+) -> tuple[dict[Place, int], dict[Place, int]]:
+    """As `offsets_at`, with one request to one broker: the offsets, and the error codes of the other partitions."""
     topics: dict[str, list[ListOffsetsPartition]] = {}
     for place, timestamp in wanted.items():
         row = ListOffsetsPartition(partition_index=place.partition, timestamp=timestamp)
         topics.setdefault(place.topic, []).append(row)
-    link = client.node(node)
     isolated = committed and link.version(LIST_OFFSETS) >= 2
     request = ListOffsetsRequest(
         replica_id=-1,
@@ -45,10 +51,12 @@ def _ask(client: Client, node: int, wanted: Mapping[Place, int], committed: bool
         timeout_ms=30_000,
     )
     answer = link.ask(request)
-    found = {}
+    found, errors = {}, {}
     for topic in answer.topics:
         for row in topic.partitions:
             place = Place(topic.name, row.partition_index)
-            check(row.error_code, f"offsets of {place}")
-            found[place] = row.old_style_offsets[0] if row.old_style_offsets else row.offset
-    return found
+            if row.error_code:
+                errors[place] = row.error_code
+            else:
+                found[place] = row.old_style_offsets[0] if row.old_style_offsets else row.offset
+    return found, errors

@@ -8,17 +8,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.wire.configs import (
-    IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsRequestAlterableConfig,
-    IncrementalAlterConfigsRequestAlterConfigsResource,
-)
 from odradek.io.client import Client, Place
-from odradek.io.client_admin import DELETE, PASSING, SET, alter_configs
+from odradek.io.client_admin import PASSING, alter_configs
+from odradek.io.client_configs import BROKER, change_request
 from odradek.io.client_errors import check
 from odradek.io.client_partitions import Move, reassignments
 
-BROKER: Final = 4
 RATES: Final = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
 SENDERS: Final = "leader.replication.throttled.replicas"
 REFUSED_FOR_ANOTHER: Final = (ErrorCode.INVALID_REQUEST, ErrorCode.BROKER_ID_NOT_REGISTERED)
@@ -61,20 +56,11 @@ def _alter_broker(client: Client, node: int, values: Mapping[str, str | None]) -
     Apache Kafka accepts them only on that broker.  If the broker is not running, it copies nothing, so the settings do
     not matter: another broker is asked, and may reject the request.
     """
-    rows = [
-        IncrementalAlterConfigsRequestAlterableConfig(
-            name=name, config_operation=DELETE if value is None else SET, value=value
-        )
-        for name, value in values.items()
-    ]
-    resource = IncrementalAlterConfigsRequestAlterConfigsResource(
-        resource_type=BROKER, resource_name=str(node), configs=tuple(rows)
-    )
 
     def act() -> None:
         there = node in client.cluster(()).nodes
         link = client.node(node) if there else client.any()
-        answer = link.ask(IncrementalAlterConfigsRequest(resources=(resource,)))
+        answer = link.ask(change_request(BROKER, str(node), values))
         for row in answer.responses:
             if there or row.error_code not in REFUSED_FOR_ANOTHER:
                 check(row.error_code, f"broker {node}", row.error_message)

@@ -5,12 +5,12 @@ Invariant: a value that the cluster did not report is shown as `-`, never as 0.
 """
 
 import json
-from collections.abc import Callable, Iterable
-from importlib import import_module
+from collections.abc import Iterable
 
 from odradek.core.quorum.identity import id_text
 from odradek.core.raft.voters import NO_DIRECTORY
 from odradek.io.cli.jsonlines import row_line
+from odradek.io.cli.lazily import verb_in as _in
 from odradek.io.cli.tables import shown, table
 from odradek.io.cli.terminal import Parser, client, put, reaching, run, verbs
 from odradek.io.client_cluster import Described, Quorum, Replica, describe_cluster
@@ -30,16 +30,6 @@ def main(argv: list[str]) -> int:
         "upgrade": (_in("upgrade", "upgrade"), "enable the new features after all nodes were upgraded"),
     }
     return run(lambda rest: verbs(PROG, "Clusters of several nodes.", table, rest), argv)
-
-
-def _in(module: str, verb: str) -> Callable[[list[str]], int]:
-    """A verb in a file of its own, which is imported only when the verb is used."""
-
-    def call(argv: list[str]) -> int:
-        code: int = getattr(import_module(f"odradek.io.cli.{module}"), verb)(argv)
-        return code
-
-    return call
 
 
 def describe(argv: list[str]) -> int:

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 
 from odradek.core.errors import ErrorCode
 from odradek.io.cli.jsonlines import row_line
+from odradek.io.cli.lazily import verb_in
 from odradek.io.cli.tables import shown, table
 from odradek.io.cli.terminal import Parser, Usage, client, counted, pair, put, reaching, run, verbs
 from odradek.io.client import Topic
@@ -38,6 +39,8 @@ def main(argv: list[str]) -> int:
         "describe": (describe, "show partitions, replicas and settings"),
         "alter": (alter, "change settings or the number of partitions"),
         "delete": (delete, "remove topics and all their records"),
+        "size": (verb_in("storage", "size"), "show how many bytes topics take"),
+        "delete-records": (verb_in("storage", "trim"), "remove the oldest records"),
     }
     return run(lambda rest: verbs(PROG, "Topics, their partitions and settings.", table, rest), argv)
 

@@ -1,0 +1,111 @@
+"""The command `odradek broker`: list, describe, alter.
+
+Knows: its options and columns.  Does not know: the protocol.
+Invariant: a value that a broker does not report is shown as `-`.
+"""
+
+import argparse
+from collections import Counter
+
+from odradek.io.cli.group import output_option
+from odradek.io.cli.listings import show_rows
+from odradek.io.cli.terminal import Parser, Usage, client, counted, pair, reaching, run, verbs
+from odradek.io.client_cluster import brokers
+from odradek.io.client_configs import ALL_BROKERS, BROKER, change_configs, describe_configs
+from odradek.io.client_logs import log_dirs
+
+PROG = "odradek broker"
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek broker …`; returns the exit code."""
+    table = {
+        "list": (listing, "show replicas, leaders and disk of each broker"),
+        "describe": (describe, "show settings, and where each comes from"),
+        "alter": (alter, "change settings while the brokers run"),
+    }
+    return run(lambda rest: verbs(PROG, "Brokers and their settings.", table, rest), argv)
+
+
+def listing(argv: list[str]) -> int:
+    """`broker list`."""
+    parser = Parser(f"{PROG} list", "Show what each live broker holds.", "examples:\n  odradek broker list -o json")
+    output_option(parser)
+    reaching(parser)
+    chosen = parser.parse_args(argv)
+    with client(chosen) as connected:
+        nodes = brokers(connected)
+        topics = connected.persist(lambda: connected.cluster(None)).topics
+        dirs = log_dirs(connected, [node.id for node in nodes])
+    partitions = [one for topic in topics.values() for one in topic.partitions]
+    replicas = Counter(node for one in partitions for node in one.replicas)
+    leaders = Counter(one.leader for one in partitions)
+    rows = []
+    for node in nodes:
+        size = sum(log.size for one in dirs[node.id] for log in one.logs.values())
+        free = [one.usable for one in dirs[node.id] if one.usable >= 0]
+        counts = replicas[node.id], leaders[node.id]
+        rows.append((node.id, str(node.address), node.rack, *counts, size, sum(free) if free else None))
+    show_rows(chosen.output, "BROKER ADDRESS RACK REPLICAS LEADERS BYTES FREE-BYTES", rows)
+    return 0
+
+
+def describe(argv: list[str]) -> int:
+    """`broker describe [ID…]`."""
+    parser = Parser(
+        f"{PROG} describe",
+        "Show the settings of brokers that differ from their defaults.",
+        "examples:\n  odradek broker describe\n  odradek broker describe 1 --all-configs | grep retention",
+    )
+    _which(parser)
+    parser.add_argument("--all-configs", action="store_true", help="also show settings with their default value")
+    output_option(parser)
+    reaching(parser)
+    chosen = parser.parse_args(argv)
+    with client(chosen) as connected:
+        found = describe_configs(connected, BROKER, _names(chosen) or map(str, sorted(connected.nodes())))
+    rows = [
+        (int(name) if name else None, one.name, one.source, one.read_only, one.value)
+        for name, entries in found.items()
+        for one in entries
+        if chosen.all_configs or not one.default
+    ]
+    show_rows(chosen.output, "BROKER NAME SOURCE READ-ONLY VALUE", rows)
+    return 0
+
+
+def alter(argv: list[str]) -> int:
+    """`broker alter ID…`."""
+    parser = Parser(
+        f"{PROG} alter",
+        "Change settings of running brokers.  They are stored in the cluster, and override the files of the nodes.",
+        "examples:\n"
+        "  odradek broker alter --defaults -c log.retention.ms=86400000\n"
+        "  odradek broker alter 1 --delete-config leader.replication.throttled.rate",
+    )
+    _which(parser)
+    add = parser.add_argument
+    add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="set this")
+    add("--delete-config", action="append", default=[], metavar="KEY", help="remove this")
+    reaching(parser)
+    chosen = parser.parse_args(argv)
+    values = {**dict(chosen.config), **dict.fromkeys(chosen.delete_config)}
+    if not _names(chosen):
+        raise Usage("name the brokers: their ids, or --defaults for all")
+    if not values:
+        raise Usage("nothing to change: use -c KEY=VALUE or --delete-config KEY")
+    with client(chosen) as connected:
+        for name in _names(chosen):
+            change_configs(connected, BROKER, name, values)
+            what = f"config for broker {name}" if name else "default config for brokers in the cluster"
+            print(f"Completed updating {what}.")
+    return 0
+
+
+def _which(parser: Parser) -> None:
+    parser.add_argument("nodes", nargs="*", type=counted(0, 2**31 - 1), metavar="ID")
+    parser.add_argument("--defaults", action="store_true", help="the settings that the cluster has for all brokers")
+
+
+def _names(chosen: argparse.Namespace) -> list[str]:
+    return [*([ALL_BROKERS] if chosen.defaults else []), *map(str, chosen.nodes)]

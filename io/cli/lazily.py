@@ -1,0 +1,14 @@
+"""Verbs in files of their own, which are imported only when the verb is used."""
+
+from collections.abc import Callable
+from importlib import import_module
+
+
+def verb_in(module: str, verb: str) -> Callable[[list[str]], int]:
+    """The function `verb` of a module of this package."""
+
+    def call(argv: list[str]) -> int:
+        code: int = getattr(import_module(f"odradek.io.cli.{module}"), verb)(argv)
+        return code
+
+    return call

@@ -1,0 +1,87 @@
+"""The commands `odradek topic size` and `topic delete-records`: what topics take on disks.
+
+Knows: their options and columns.  Does not know: the protocol.
+Invariant: without --execute nothing is deleted.
+"""
+
+import sys
+from time import time
+
+from odradek.io.cli.group import output_option
+from odradek.io.cli.listings import show_rows
+from odradek.io.cli.moments import FORMS, TIME, BadMoment, moment, resolved
+from odradek.io.cli.places import FORM, places_named
+from odradek.io.cli.terminal import Failed, Parser, Usage, client, reaching
+from odradek.io.client import Place
+from odradek.io.client_errors import ServerError
+from odradek.io.client_logs import delete_records, log_dirs, replica_sizes
+from odradek.io.client_offsets import EARLIEST, LATEST, offsets_at
+
+
+def size(argv: list[str]) -> int:
+    """`topic size [NAME…]`."""
+    parser = Parser(
+        "odradek topic size",
+        "Show the sizes of topics, the largest first.  BYTES is one copy, TOTAL-BYTES all replicas on live brokers.",
+        "examples:\n  odradek topic size\n  odradek topic size events --partitions",
+    )
+    parser.add_argument("names", nargs="*", metavar="NAME")
+    parser.add_argument("--partitions", action="store_true", help="a line for each partition")
+    output_option(parser)
+    reaching(parser)
+    chosen = parser.parse_args(argv)
+    with client(chosen) as connected:
+        names = chosen.names
+        topics = connected.topics(names) if names else connected.persist(lambda: connected.cluster(None)).topics
+        sizes = replica_sizes(log_dirs(connected))
+    rows = []
+    for name, topic in sorted(topics.items()):
+        copies = [sizes.get(Place(name, one.number), {}).values() for one in topic.partitions]
+        parts = [(name, number, max(some, default=0), sum(some)) for number, some in enumerate(copies)]
+        whole = name, len(parts), sum(one[2] for one in parts), sum(one[3] for one in parts)
+        rows += parts if chosen.partitions else [whole]
+    head = f"TOPIC {'PARTITION' if chosen.partitions else 'PARTITIONS'} BYTES TOTAL-BYTES"
+    show_rows(chosen.output, head, sorted(rows, key=lambda row: -row[2]))
+    return 0
+
+
+def trim(argv: list[str]) -> int:
+    """`topic delete-records TOPIC[:N,N…]… --before PLACE`."""
+    parser = Parser(
+        "odradek topic delete-records",
+        "Delete the oldest records of partitions.  This cannot be undone.",
+        "examples:\n"
+        "  odradek topic delete-records events --before @-7d --execute\n"
+        "  odradek topic delete-records events:0 --before 1000\n"
+        "  odradek topic delete-records events --before end --execute     # all records",
+    )
+    parser.add_argument("places", nargs="+", metavar=FORM)
+    parser.add_argument("--before", required=True, metavar="PLACE", help=FORMS)
+    parser.add_argument("--execute", action="store_true", help="delete; without it, only show the new start")
+    output_option(parser)
+    reaching(parser)
+    chosen = parser.parse_args(argv)
+    try:
+        wish = moment(chosen.before, int(time() * 1000))
+    except BadMoment as error:
+        raise Usage(f"--before: {error}") from None
+    with client(chosen) as connected:
+        places = places_named(connected, chosen.places)
+        first, last = (offsets_at(connected, dict.fromkeys(places, when)) for when in (EARLIEST, LATEST))
+        if wish.kind == TIME:  # A negative time would mean an end of the log.
+            found = offsets_at(connected, dict.fromkeys(places, max(0, wish.number)))
+            starts = {place: min(at, last[place]) if at >= 0 else last[place] for place, at in found.items()}
+        else:
+            starts = {place: max(first[place], resolved(wish, first[place], last[place])) for place in places}
+        for place in places:
+            if starts[place] > last[place]:
+                raise Failed(f"{place} ends at offset {last[place]}: use --before end to delete all its records")
+        results = delete_records(connected, starts) if chosen.execute else starts
+    rows = [(*place, first[place], at, last[place]) for place, at in results.items() if isinstance(at, int)]
+    show_rows(chosen.output, "TOPIC PARTITION OLD-START NEW-START END", rows)
+    for result in results.values():
+        if isinstance(result, ServerError):
+            raise result
+    if not chosen.execute:
+        print("Nothing was changed: add --execute to delete the records.", file=sys.stderr)
+    return 0
