@@ -17,11 +17,13 @@ COMMANDS = {
     "format": ("odradek.io.cli.format", "format the data directory of a node in a cluster"),
     "random-uuid": ("odradek.io.cli.random_uuid", "print a new id for a cluster or a directory"),
     "cluster": ("odradek.io.cli.cluster", "describe a cluster, or run one on this machine"),
+    "broker": ("odradek.io.cli.broker", "list brokers; show and change their settings"),
     "topic": ("odradek.io.cli.topic", "create, list, describe, alter and delete topics"),
     "partition": ("odradek.io.cli.partition", "show and change the replicas and leaders of partitions"),
     "produce": ("odradek.io.cli.produce", "write records"),
     "consume": ("odradek.io.cli.consume", "read records"),
     "group": ("odradek.io.cli.group", "list, describe, reset and delete consumer groups"),
+    "lag": ("odradek.io.lag.service", "monitor the lag of consumer groups, for Prometheus and Burrow's clients"),
 }
 
 NEED_UNIX = (["serve"], ["format"], ["cluster", "dev"], ["cluster", "add-controller"])

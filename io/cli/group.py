@@ -10,8 +10,9 @@ from collections.abc import Mapping, Sequence
 
 from odradek.core.errors import ErrorCode
 from odradek.io.cli.jsonlines import row_line
+from odradek.io.cli.listings import show_rows
 from odradek.io.cli.tables import shown, table
-from odradek.io.cli.terminal import Parser, client, put, reaching, run, verbs
+from odradek.io.cli.terminal import Parser, client, positive, put, reaching, run, verbs
 from odradek.io.client import Client, Place
 from odradek.io.client_errors import ServerError
 from odradek.io.client_groups import (
@@ -66,13 +67,17 @@ def listing(argv: list[str]) -> int:
     parser = Parser(
         f"{PROG} list",
         "List the consumer groups, one per line.",
-        "examples:\n  odradek group list\n  odradek group list --state\n  odradek group list -o json",
+        "examples:\n  odradek group list\n  odradek group list --status\n  odradek group list -o json",
     )
     parser.add_argument("--state", action="store_true", help="a table with type, protocol and state")
+    parser.add_argument("--status", action="store_true", help="a table with lag and verdict: OK, WARN or ERR")
+    _watch_option(parser)
     output_option(parser)
     reaching(parser)
     chosen = parser.parse_args(argv)
     with client(chosen) as connected:
+        if chosen.status:
+            return _verdicts(chosen, connected, None)
         groups = list_groups(connected)
     if chosen.output == "json":
         rows = [{"group": g.name, "type": g.type, "protocol": g.protocol, "state": g.state} for g in groups]
@@ -100,11 +105,15 @@ def describe(argv: list[str]) -> int:
     which.add_argument("--offsets", action="store_true", help="offsets and lag (this is the default)")
     which.add_argument("--members", action="store_true", help="the members of the group")
     which.add_argument("--state", action="store_true", help="the group's state and coordinator")
+    which.add_argument("--status", action="store_true", help="lag in seconds, and the verdict in each partition")
+    _watch_option(parser)
     parser.add_argument("-v", "--verbose", action="store_true", help="with --members: which partitions each has")
     output_option(parser)
     reaching(parser)
     chosen = parser.parse_args(argv)
     with client(chosen) as connected:
+        if chosen.status:
+            return _verdicts(chosen, connected, [describe_group(connected, name).name for name in chosen.names])
         for index, name in enumerate(dict.fromkeys(chosen.names)):
             group = describe_group(connected, name)
             if chosen.output == "text" and index:
@@ -117,6 +126,19 @@ def describe(argv: list[str]) -> int:
                 _show(chosen, *_members(group, chosen.verbose))
             else:
                 _describe_offsets(chosen, connected, group)
+    return 0
+
+
+def _watch_option(parser: Parser) -> None:
+    text = "with --status: for how many seconds groups with a lag are watched; more than two of their commits (12)"
+    parser.add_argument("--watch", type=positive, default=12.0, metavar="S", help=text)
+
+
+def _verdicts(chosen: argparse.Namespace, connected: Client, names: list[str] | None) -> int:
+    from odradek.io.lag import glance  # noqa: PLC0415 - start-up time
+
+    report = glance.watched(connected, names, chosen.watch)
+    show_rows(chosen.output, *(glance.of_groups(report) if names is None else glance.of_partitions(report)))
     return 0
 
 

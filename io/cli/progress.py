@@ -1,7 +1,7 @@
 """Prints the progress of long operations.
 
 Knows: counts, bytes and the clock.  Does not know: what is counted.
-Invariant: it writes only to stderr, and nothing in the first two seconds; a file or pipe gets a line every ten seconds.
+Invariant: it writes only to stderr.
 """
 
 import sys
@@ -14,7 +14,8 @@ CLEAR = "\r\x1b[K"
 
 
 class Progress:
-    """Counts records and bytes.  `verb` is the finished operation: "produced"."""
+    """Counts records and bytes.  `verb` is the finished operation: "produced".  Nothing is printed in the first two
+    seconds; a file or pipe gets a line every ten seconds."""
 
     def __init__(self, verb: str, *, quiet: bool = False) -> None:
         self.records = 0
@@ -52,6 +53,26 @@ class Progress:
         seconds = max(now - self._began, 0.001)
         rate = f"{sized(int(self.bytes / seconds))}/s, {int(self.records / seconds):,} records/s"
         return f"{self._verb} {self.records:,} records, {sized(self.bytes)} in {seconds:.1f} s ({rate})"
+
+
+class StatusLine:
+    """One line on a terminal that is replaced as the work goes on, and removed at the end.  A file or pipe gets
+    nothing."""
+
+    def __init__(self) -> None:
+        self._terminal = sys.stderr.isatty()
+
+    def show(self, text: str) -> None:
+        """Replace the line; "" removes it."""
+        if self._terminal:
+            sys.stderr.write(f"{CLEAR}{text}")
+            sys.stderr.flush()
+
+    def __enter__(self) -> "StatusLine":
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.show("")
 
 
 def sized(count: int) -> str:

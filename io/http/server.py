@@ -13,7 +13,7 @@ from typing import NamedTuple
 import h11
 import trio
 
-from odradek.io.listening import RETRY_MS
+ACCEPT_AGAIN_S = 0.1
 
 CONNECTIONS_MAX = 16
 """Their descriptors are among those that `serve` reserves."""
@@ -42,10 +42,17 @@ def line(status: int, text: str) -> Page:
 
 
 class Server:
-    """Serves `pages` by their paths.  `tell(text, **fields)` gets notes for the log."""
+    """Serves `pages` by their paths.  `tell(text, **fields)` gets notes for the log.  Each of `trees` serves its path
+    and all paths below it, and is given the requested one."""
 
-    def __init__(self, pages: Mapping[str, Callable[[], Awaitable[Page]]], tell: Callable[..., None]) -> None:
+    def __init__(
+        self,
+        pages: Mapping[str, Callable[[], Awaitable[Page]]],
+        tell: Callable[..., None],
+        trees: Mapping[str, Callable[[str], Awaitable[Page]]] | None = None,
+    ) -> None:
         self.pages = pages
+        self.trees = trees or {}
         self.tell = tell
         self.busy: dict[trio.CancelScope, bool] = {}
         """For each connection, the oldest first: whether a response is in progress."""
@@ -58,7 +65,7 @@ class Server:
                     stream = await listener.accept()
                 except OSError as error:
                     self.tell("HTTP connection not accepted", why=error.strerror)
-                    await trio.sleep(RETRY_MS / 1000)
+                    await trio.sleep(ACCEPT_AGAIN_S)
                     continue
                 self._make_room()
                 scope = trio.CancelScope()
@@ -106,12 +113,13 @@ class Server:
 
     async def _page(self, request: h11.Request) -> Page:
         path = request.target.partition(b"?")[0].decode("latin-1")
-        if path not in self.pages:
-            return line(404, f"no such page: use {', '.join(self.pages)}")
+        tree = next((tree for root, tree in self.trees.items() if f"{path}/".startswith(f"{root}/")), None)
+        if path not in self.pages and tree is None:
+            return line(404, f"no such page: use {', '.join((*self.pages, *self.trees))}")
         if request.method not in (b"GET", b"HEAD"):
             return line(405, "this page can only be read: use GET")
         try:
-            return await self.pages[path]()
+            return await (self.pages[path]() if tree is None else tree(path))
         except Exception as bug:  # A page only reads, so the state of the node is intact.
             self.tell("internal error in an HTTP page: please report it", level="error", path=path, error=repr(bug))
             return line(500, "internal error: see the log")

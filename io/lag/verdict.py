@@ -1,0 +1,88 @@
+"""The verdict on one group in one partition: Burrow's rules, for offsets that are polled.
+
+Knows: the last commits that were seen, and for how many readings records have waited.  Does not know: any cluster.
+Invariant: no rule has a threshold of lag.
+
+Burrow reads `__consumer_offsets`, where it sees a commit that repeats an offset.  Polling cannot see that, so STALL and
+STOP differ in whether a member has the partition.
+"""
+
+from enum import IntEnum
+from itertools import pairwise
+from typing import NamedTuple
+
+WINDOW = 10
+"""How many commits are kept, and how many readings a verdict other than OK or REWIND needs."""
+
+TREND_COMMITS_MIN = 3
+
+
+class Status(IntEnum):
+    """The numbers are those of Burrow's gauges."""
+
+    NOTFOUND = 0
+    OK = 1
+    WARN = 2
+    ERR = 3
+    STOP = 4
+    STALL = 5
+    REWIND = 6
+
+
+MEANING = {
+    Status.NOTFOUND: "the group does not exist",
+    Status.OK: "keeps up",
+    Status.WARN: "reads, but the lag grows",
+    Status.ERR: "a partition has stopped, stalled or gone back",
+    Status.STOP: "records wait, and no member has the partition",
+    Status.STALL: "a member has the partition, but its offset does not move",
+    Status.REWIND: "the offset went back",
+}
+
+
+class Commit(NamedTuple):
+    """An offset, when it was first seen, and the lag then.  `waited`: the readings with a lag before it came."""
+
+    offset: int
+    at_ms: int
+    lag: int
+    waited: int = 0
+
+
+class Window(NamedTuple):
+    """`waiting`: the last readings in a row that had the same offset and a lag."""
+
+    commits: tuple[Commit, ...] = ()
+    readings: int = 0
+    waiting: int = 0
+
+    def seen(self, offset: int, lag: int, at_ms: int) -> "Window":
+        """The window after one more reading."""
+        commits, waiting = self.commits, self.waiting
+        if not commits or commits[-1].offset != offset:
+            commits, waiting = (*commits[1 - WINDOW :], Commit(offset, at_ms, lag, waiting)), 0
+        return Window(commits, min(WINDOW, self.readings + 1), waiting + 1 if lag else 0)
+
+    @property
+    def complete(self) -> float:
+        """The share of the readings that a verdict needs, from 0 to 1."""
+        return self.readings / WINDOW
+
+    def verdict(self, owned: bool) -> Status:
+        """The first rule that matches.  `owned`: a member has the partition."""
+        commits = self.commits
+        if not self.waiting:
+            return Status.OK
+        if self.waiting >= WINDOW and self.waiting > 2 * max(one.waited for one in commits):
+            return Status.STALL if owned else Status.STOP
+        if commits[-1].offset < max(one.offset for one in commits):
+            return Status.REWIND
+        return Status.WARN if self.readings >= WINDOW and _falls_behind(commits) else Status.OK
+
+
+def _falls_behind(commits: tuple[Commit, ...]) -> bool:
+    """Readings drift against commits, which lets a small lag grow for a while.  So a consumer that has read all that
+    existed at its previous commit keeps up."""
+    if len(commits) < TREND_COMMITS_MIN or commits[-1].offset >= commits[-2].offset + commits[-2].lag:
+        return False
+    return 0 < commits[0].lag < commits[-1].lag and all(old.lag <= new.lag for old, new in pairwise(commits))
