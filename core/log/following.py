@@ -83,7 +83,7 @@ def _take(log: Log, header: Header, batch: memoryview, now: Now, out: Out) -> No
     if now.mono >= log.checked.due:
         log.checked.wrote(first, now.mono, log.ledger.limits.fetch_trust_ms)
     if header.producer_id >= 0:
-        log.producers.replay(header, log.written, log.committed)
+        log.producers.replay(header, log.written, log.committed, batch)
     if log.config.durability is SYNC:
         segment.held.append((position, segment.size, batch))
     log.asked = mark = Mark(segment.size, log.end, position, header.crc)

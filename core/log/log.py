@@ -157,6 +157,10 @@ class Log:
         """The end of what this replica may acknowledge under its durability.  The high watermark can move up to it."""
         return self.durable if self.config.durability is SYNC else self.written
 
+    def stable(self, high: Offset) -> Offset:
+        """The last stable offset under this high watermark: the outcome of every transaction before it is known."""
+        return self.start if self.rebuild is not None else max(self.start, self.producers.txns.stable(high))
+
     @property
     def steady(self) -> bool:
         """Whether no truncation is in progress, and a power cut could undo none.  `LogMoved` is told when it becomes
@@ -210,7 +214,7 @@ class Log:
         # Header fields by index, which is faster: every small request runs through here.
         first, end = self.end, self.end + header[6] + 1
         producer: Producer | None = None
-        if header[9] >= 0:
+        if header[9] >= 0 and not header[5] & CONTROL_BIT:
             admitted = self._admit(header, end - 1)
             if isinstance(admitted, Duplicate):
                 return admitted
@@ -232,6 +236,8 @@ class Log:
             self.checked.wrote(first, now.mono, ledger.limits.fetch_trust_ms)
         if producer is not None:
             self.producers.put(header[9], producer, first, self.written, self.committed)
+        elif header[9] >= 0:
+            self.producers.replay(parse(buffer), self.written, self.committed, buffer)
         if config.durability is SYNC:
             segment.held.append((position, position + size, buffer))
 
@@ -285,8 +291,6 @@ class Log:
         """Check a producer's batch that would end at offset `last`.  Returns the new state of the producer, or the
         batch that this one repeats.  Changes nothing."""
         before = self.producers.get(header.producer_id)
-        if header.attributes & CONTROL_BIT:
-            return producer_rules.after_control(header, before)
         try:
             duplicate = producer_rules.check(header, before)
         except Refused:

@@ -50,12 +50,14 @@ class Producer(NamedTuple):
 class ProducerTable(Mapping[int, Producer]):
     """Producers by id, the one unused for longest first, except those with an open transaction."""
 
-    __slots__ = ("_asleep", "_awake", "_awake_max")
+    __slots__ = ("_asleep", "_awake", "_awake_max", "appendix")
 
     def __init__(self, awake_max: int = AWAKE_MAX) -> None:
         self._awake_max = awake_max
         self._awake: dict[int, Producer] = {}
         self._asleep: dict[int, bytes] = {}
+        self.appendix = b""
+        """What followed the producers in the snapshot that this table was decoded from."""
 
     def __getitem__(self, producer_id: int) -> Producer:
         found = self.find(producer_id)
@@ -135,12 +137,12 @@ class ProducerTable(Mapping[int, Producer]):
         idle = (one for one, state in self._awake.items() if state.txn_first == NO_OFFSET)
         return list(islice(chain(self._asleep, idle), count))
 
-    def encode(self, offset: Offset) -> bytes:
+    def encode(self, offset: Offset, appendix: bytes = b"") -> bytes:
         """A snapshot of the state at log end `offset`, in order of last use, with a CRC-32C over everything before
         it."""
         head = _HEAD.pack(_MAGIC, offset, len(self))
         awake = [_packed(producer_id, state) for producer_id, state in self._awake.items()]
-        body = b"".join((head, *self._asleep.values(), *awake))
+        body = b"".join((head, *self._asleep.values(), *awake, appendix))
         return body + _CRC.pack(crc32c(body))
 
 
@@ -170,6 +172,7 @@ def decode(snapshot: bytes) -> tuple[Offset, ProducerTable] | None:
         else:
             table._awake[producer_id] = _unpacked(snapshot[at:end])
         at = end
+    table.appendix = snapshot[at : -_CRC.size]
     return offset, table
 
 

@@ -1,6 +1,6 @@
-"""The idempotent producers of one partition: their last batches, by which a retry is recognised.
+"""The producers of one partition: their last batches, by which a retry is recognised.
 
-Knows: for each producer id its epoch and its last five batches.  Does not know: files, or what became durable.
+Knows: for each producer id its epoch, its last five batches and its transaction.  Does not know: files, durability.
 Invariant: the state equals that of replaying the log from its start, except for producers that were forgotten.  `undo`
 restores exactly the state before an append that was undone, but no producer that was forgotten since.
 """
@@ -11,8 +11,9 @@ from typing import Final, NamedTuple
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.producer_budget import ProducerBudget
 from odradek.core.log.producer_table import AWAKE_MAX, Producer, ProducerTable, Seen
+from odradek.core.log.producer_txns import PartitionTxns, TxnMarker, read_marker
 from odradek.core.records.batch import CONTROL_BIT, SEQUENCES, TRANSACTIONAL_BIT, Header
-from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, WallMs
+from odradek.core.types import NO_EPOCH, NO_OFFSET, Buffer, Offset, WallMs
 
 __all__ = ["Producer", "Producers", "Seen"]
 
@@ -50,7 +51,7 @@ def check(header: Header, producer: Producer | None) -> Duplicate | None:
 
     Refuses with INVALID_PRODUCER_EPOCH for an older epoch, and with OUT_OF_ORDER_SEQUENCE_NUMBER for a gap, or for a
     newer epoch that does not begin at 0.  A producer without state may begin with any sequence: its records may have
-    been deleted.
+    been deleted.  A plain batch inside an open transaction is refused with INVALID_TXN_STATE.
     """
     if producer is None:
         return None
@@ -60,6 +61,11 @@ def check(header: Header, producer: Producer | None) -> Duplicate | None:
         raise Refused(
             ErrorCode.INVALID_PRODUCER_EPOCH, f"producer epoch {epoch} is older than the current one, {producer.epoch}"
         )
+    if header.attributes & TRANSACTIONAL_BIT:
+        if first < 0:
+            return None  # The offsets of a group, which its coordinator writes without a sequence.
+    elif producer.txn_first != NO_OFFSET:
+        raise Refused(ErrorCode.INVALID_TXN_STATE, "the producer has an open transaction, and the batch is not in it")
     if epoch > producer.epoch:
         if first != 0 and producer.epoch != NO_EPOCH:
             raise Refused(
@@ -87,13 +93,28 @@ def after(header: Header, last_offset: Offset, producer: Producer | None) -> Pro
     seen = Seen(first, (first + delta) % SEQUENCES, last_offset, delta, header.max_timestamp)
     kept = before.batches[1 - BATCHES_KEPT :] if before.epoch == epoch else ()
     txn_first = before.txn_first
-    if header.attributes & TRANSACTIONAL_BIT and txn_first == NO_OFFSET:
-        txn_first = last_offset - delta
+    if header.attributes & TRANSACTIONAL_BIT:
+        if txn_first == NO_OFFSET:
+            txn_first = last_offset - delta
+        if first < 0:
+            return Producer(epoch, (), header.max_timestamp, before.coordinator_epoch, txn_first)
     return Producer(epoch, (*kept, seen), header.max_timestamp, before.coordinator_epoch, txn_first)
 
 
+def check_marker(marker: TxnMarker, producer: Producer | None) -> None:
+    """Refuses the marker of an earlier transaction with INVALID_PRODUCER_EPOCH, and that of an earlier coordinator with
+    TRANSACTION_COORDINATOR_FENCED.  A marker may be repeated as long as it ends nothing else (KAFKA-19999)."""
+    if producer is None:
+        return
+    of_earlier = marker.bumped and marker.epoch == producer.epoch and producer.txn_first != NO_OFFSET
+    if marker.epoch < producer.epoch or of_earlier:
+        raise Refused(ErrorCode.INVALID_PRODUCER_EPOCH)
+    if marker.coordinator_epoch < producer.coordinator_epoch:
+        raise Refused(ErrorCode.TRANSACTION_COORDINATOR_FENCED)
+
+
 def after_control(header: Header, producer: Producer | None) -> Producer:
-    """The state after a transaction marker: a newer epoch removes the older batches, and the transaction ends."""
+    """The state after the header of a marker: a newer epoch removes the older batches, and the transaction ends."""
     before = producer if producer is not None else _UNKNOWN
     batches = before.batches if before.epoch >= header.producer_epoch else ()
     epoch = max(before.epoch, header.producer_epoch)
@@ -104,10 +125,11 @@ class Producers:
     """All producers of one partition.  They are forgotten when they expire, or when the `budget` requires it.  Without
     a budget they are not counted."""
 
-    __slots__ = ("_undo", "awake_max", "budget", "floor", "table", "undo_limit", "verdicts")
+    __slots__ = ("_undo", "awake_max", "budget", "floor", "table", "txns", "undo_limit", "verdicts")
 
     def __init__(self, undo_limit: int, awake_max: int = AWAKE_MAX, budget: ProducerBudget | None = None) -> None:
         self.table = ProducerTable(awake_max)
+        self.txns = PartitionTxns()
         self.awake_max = awake_max
         self.budget = budget
         self.undo_limit = undo_limit
@@ -135,6 +157,11 @@ class Producers:
         self.table = ProducerTable(self.awake_max)
         for producer_id, state in known.items():
             self.table.put(producer_id, state)
+        self._find_open()
+
+    def _find_open(self) -> None:
+        began = sorted([(state.txn_first, one) for one, state in self.table.in_transactions().items()])
+        self.txns.open = {one: first for first, one in began}
 
     def get(self, producer_id: int) -> Producer | None:
         return self.table.find(producer_id)
@@ -142,9 +169,17 @@ class Producers:
     def load(self, table: ProducerTable, floor: Offset) -> None:
         """Take over a snapshot: the state at log end `floor`."""
         self.table = table
+        self.txns.restore(table.appendix)
+        table.appendix = b""
+        self._find_open()
         self.clear_undo(floor)
         if self.budget is not None:
             self.budget.fresh += len(table)
+
+    def snapshot(self, end: Offset) -> bytes:
+        """The state at log end `end`, which `undo` can reach, as `load` takes it; empty if there is none."""
+        ended = self.txns.encode(end)
+        return self.at(end).encode(end, ended) if ended or len(self.table) else b""
 
     def put(self, producer_id: int, state: Producer, end_before: Offset, written: Offset, committed: Offset) -> None:
         """Store the newest state of a producer; `end_before` is the log's end before the batch that led to it.
@@ -158,21 +193,29 @@ class Producers:
         undo.append(_Undo(end_before, producer_id, table.find(producer_id)))
         if table.put(producer_id, state) and self.budget is not None:
             self.budget.fresh += 1
+        if state.txn_first != NO_OFFSET:
+            self.txns.open[producer_id] = state.txn_first
         while undo and (oldest := undo[0].end_before) < written:
             if oldest >= committed and len(undo) <= self.undo_limit:
                 break
             undo.popleft()
             self.floor = oldest + 1
 
-    def replay(self, header: Header, written: Offset | None = None, committed: Offset = 0) -> None:
+    def replay(self, header: Header, written: Offset | None = None, committed: Offset = 0, batch: Buffer = b"") -> None:
         """Take a batch as it is in the log, without checking it, as recovery and followers do.
 
-        `written`: how far the log is written; None for a batch that is in the files already.
+        `written`: how far the log is written; None for a batch that is in the files already.  `batch`: bytes that
+        begin with the batch; only those of a marker are read.
         """
         producer_id = header.producer_id
         before = self.table.find(producer_id)
         if header.attributes & CONTROL_BIT:
             state = after_control(header, before)
+            outcome = read_marker(batch)
+            if outcome is not None:
+                state = state._replace(coordinator_epoch=outcome.coordinator_epoch)
+            if producer_id in self.txns.open:
+                self.txns.end(producer_id, header.base_offset, outcome is not None and not outcome.commit, committed)
         else:
             if before is not None and before.epoch > header.producer_epoch:
                 return
@@ -187,6 +230,8 @@ class Producers:
         _take_back(self.table, self._changed_since(to))
         while self._undo and self._undo[-1].end_before >= to:
             self._undo.pop()
+        self.txns.cut_end(to)
+        self._find_open()
         return True
 
     def at(self, end: Offset) -> ProducerTable:
@@ -201,12 +246,12 @@ class Producers:
 
     def _changed_since(self, end: Offset) -> dict[int, Producer | None]:
         """The earlier states, at log end `end`, of the producers that changed since.  Those forgotten meanwhile are
-        left out."""
+        left out, unless a transaction of theirs is open again."""
         found: dict[int, Producer | None] = {}
         for end_before, producer_id, before in reversed(self._undo):
             if end_before < end:
                 break
-            if producer_id in found or producer_id in self.table:
+            if producer_id in found or producer_id in self.table or (before or _UNKNOWN).txn_first != NO_OFFSET:
                 found[producer_id] = before
         return found
 
@@ -230,8 +275,11 @@ class Producers:
         for producer_id, state in self.table.in_transactions().items():
             if state.txn_first < start:
                 self.table.put(producer_id, state._replace(txn_first=start))
+        self._find_open()
+        self.txns.forget_aborted(start)
 
     def clear(self, floor: Offset) -> None:
+        self.txns = PartitionTxns()
         self.by_id = {}
         self._undo.clear()
         self.floor = floor
@@ -240,12 +288,6 @@ class Producers:
         """The current state is the one at `floor`: `undo` cannot go back before it."""
         self._undo.clear()
         self.floor = floor
-
-    @property
-    def first_open(self) -> Offset | None:
-        """First offset of the earliest open transaction, which bounds the last stable offset.  None if no transaction
-        is open."""
-        return min((state.txn_first for state in self.table.in_transactions().values()), default=None)
 
 
 def _take_back(table: ProducerTable, changed: dict[int, Producer | None]) -> None:

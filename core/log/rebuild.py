@@ -12,11 +12,12 @@ from typing import TYPE_CHECKING
 
 from odradek.core.effects import Read
 from odradek.core.log.facts import LogMoved
+from odradek.core.log.producer_txns import MARKER_BYTES_MAX
 from odradek.core.log.producers import Producers
 from odradek.core.log.segment import Segment
 from odradek.core.log.tokens import ProducersRead
 from odradek.core.machine import Out
-from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, parse
+from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, check_crc, parse
 from odradek.core.types import Now, Offset
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ class Rebuild:
         if segment is None:
             self._end(now, out)
             return
-        size = min(log.ledger.limits.recovery_read_bytes, segment.size - self._at)
+        size = min(max(log.ledger.limits.recovery_read_bytes, MARKER_BYTES_MAX), segment.size - self._at)
         out.do(Read(segment.file, self._at, size, ProducersRead(log.name, self.generation, segment.base, self._at)))
 
     def _segment(self) -> Segment | None:
@@ -77,7 +78,10 @@ class Rebuild:
             if header.length < LENGTH_MIN or header.magic != MAGIC or self._at + header.size > segment.size:
                 return False
             if header.producer_id >= 0:
-                self.producers.replay(header)
+                marker = data[at : at + header.size] if header.is_control else b""
+                if marker and (len(marker) < header.size or not check_crc(marker)):
+                    break  # The next read begins with it.  If it is damaged, that read takes nothing.
+                self.producers.replay(header, batch=marker)
             at += header.size
             self._at += header.size
         return at > 0

@@ -484,7 +484,7 @@ class Scanner:
             why = self._out_of_place(segment, header)
             if why:
                 return at, 0, why
-            self._accept(segment, header)
+            self._accept(segment, header, data[at:])
             at += header.size
         return at, HEADER_BYTES, ""
 
@@ -501,13 +501,13 @@ class Scanner:
             return f"a batch of epoch {header.leader_epoch} behind one of epoch {self.log.epochs.latest}"
         return ""
 
-    def _accept(self, segment: Segment, header: Header) -> None:
+    def _accept(self, segment: Segment, header: Header, batch: memoryview) -> None:
         log = self.log
         at = segment.size
         end = header.base_offset + header.last_offset_delta + 1
         log.epochs.assign(header.leader_epoch, header.base_offset)
         if header.producer_id >= 0:
-            log.producers.replay(header)
+            log.producers.replay(header, batch=batch)
         segment.add(
             end,
             header.size,

@@ -39,7 +39,7 @@ def retain(log: Log, now: Now, high_watermark: Offset, out: Out) -> None:
     log.producers.expire(now.wall - config.producer_expiration_ms)
     if not config.deletes or not log.segments:
         return
-    start = _expired_until(log, now, high_watermark)
+    start = _expired_until(log, now, log.stable(high_watermark))
     if start <= log.start:
         return
 

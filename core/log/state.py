@@ -42,7 +42,7 @@ def of(log: "Log") -> LogState:
             segments.append((summary, segment.durable))
         if mark.position < segment.size:
             break
-    producers = log.producers.at(end).encode(end) if len(log.producers) else b""
+    producers = log.producers.snapshot(end)
     epochs = tuple(pair for pair in log.epochs.entries if pair[1] < end)
     return LogState(log.start, end, tuple(segments), epochs, producers)
 

@@ -161,7 +161,7 @@ def _death_survived() -> list[Patch]:
 
 
 def _producers_not_replayed() -> list[Patch]:
-    return [Patch(Producers, "replay", lambda self, header, written=None: None)]
+    return [Patch(Producers, "replay", lambda self, *args, **more: None)]
 
 
 def _short_memory() -> list[Patch]:

@@ -1,0 +1,150 @@
+"""The transactions of one partition: those that bound its last stable offset, and those that were aborted.
+
+Knows: first offsets and markers, and the bytes of a marker.  Does not know: coordinators, sequences, files.
+Invariant: the state equals that of replaying the log, on leaders and followers alike.  A transaction bounds the last
+stable offset until its marker is below the high watermark (KIP-98).
+"""
+
+import struct
+from bisect import bisect_left
+from typing import Final, NamedTuple
+
+from odradek.core.errors import Refused
+from odradek.core.records.build import Record, build, records
+from odradek.core.types import Buffer, Offset, WallMs
+
+ENDED_MAX: Final = 10_000
+"""Ended transactions that are kept until their markers are committed.  An older one becomes readable a little early,
+with the right outcome: its coordinator decided it before the marker was written."""
+
+MARKER_BYTES_MAX: Final = 128
+"""A marker has 78 bytes, and a few more after compaction."""
+
+_KEY: Final = struct.Struct(">hh")
+_VALUE: Final = struct.Struct(">hi")
+_ABORT, _COMMIT = 0, 1
+_COUNT: Final = struct.Struct(">I")
+_ENDED: Final = struct.Struct(">qq")
+_ABORTED: Final = struct.Struct(">qqqq")
+"""Producer id, first offset, offset of the marker, and the lowest first offset that any later entry can have."""
+
+
+class TxnMarker(NamedTuple):
+    """The end of a transaction.  `bumped`: the epoch is above that of the transaction's records (KIP-890)."""
+
+    producer_id: int
+    epoch: int
+    commit: bool
+    coordinator_epoch: int
+    bumped: bool = False
+
+
+class TxnOutcome(NamedTuple):
+    """What the record of a marker says."""
+
+    commit: bool
+    coordinator_epoch: int
+
+
+class Aborted(NamedTuple):
+    """An aborted transaction: the offsets of its first record and of its marker."""
+
+    producer_id: int
+    first: Offset
+    marker: Offset
+
+
+def marker_batch(marker: TxnMarker, timestamp: WallMs) -> bytearray:
+    """The control batch of a marker."""
+    key = _KEY.pack(0, _COMMIT if marker.commit else _ABORT)
+    record = Record(0, timestamp, key, _VALUE.pack(0, marker.coordinator_epoch))
+    return build(
+        (record,), producer_id=marker.producer_id, producer_epoch=marker.epoch, transactional=True, control=True
+    )
+
+
+def read_marker(batch: Buffer) -> TxnOutcome | None:
+    """The outcome in a control batch, also of a later version with more fields; None if it holds none."""
+    try:
+        record = next(iter(records(batch)), None)
+    except Refused:
+        return None
+    if record is None or record.key is None or record.value is None:
+        return None
+    if len(record.key) < _KEY.size or len(record.value) < _VALUE.size:
+        return None
+    kind = _KEY.unpack_from(record.key)[1]
+    return TxnOutcome(kind == _COMMIT, _VALUE.unpack_from(record.value)[1]) if kind in (_ABORT, _COMMIT) else None
+
+
+class PartitionTxns:
+    """`open`: the first offset of each open transaction by producer id, ascending.  `ended`: (first offset, marker) of
+    those whose markers may not be committed yet, by marker.  An aborted transaction takes 32 bytes until its marker is
+    deleted."""
+
+    __slots__ = ("_aborted", "ended", "open")
+
+    def __init__(self) -> None:
+        self.open: dict[int, Offset] = {}
+        self.ended: list[tuple[Offset, Offset]] = []
+        self._aborted = bytearray()
+
+    def stable(self, high: Offset) -> Offset:
+        """The last stable offset under this high watermark."""
+        stable = min(high, next(iter(self.open.values()))) if self.open else high
+        for first, marker in reversed(self.ended):
+            if marker < high:
+                break
+            stable = min(stable, first)
+        return stable
+
+    def aborted(self, first: Offset, upto: Offset) -> list[Aborted]:
+        """The aborted transactions that begin below `upto` and end at `first` or later, by marker."""
+        index = self._aborted
+        found: list[Aborted] = []
+        for at in range(self._position(first) if index else 0, len(index), _ABORTED.size):
+            producer_id, began, marker, later = _ABORTED.unpack_from(index, at)
+            if began < upto:
+                found.append(Aborted(producer_id, began, marker))
+            if later >= upto:
+                break
+        return found
+
+    def end(self, producer_id: int, marker: Offset, aborted: bool, committed: Offset) -> None:
+        """A marker ends the open transaction of this producer.  The log is committed below `committed`."""
+        first = self.open.pop(producer_id)
+        ended = self.ended
+        del ended[: max(bisect_left(ended, committed, key=_marker_of), len(ended) + 1 - ENDED_MAX)]
+        ended.append((first, marker))
+        if aborted:
+            self._aborted += _ABORTED.pack(producer_id, first, marker, next(iter(self.open.values()), marker + 1))
+
+    def cut_end(self, to: Offset) -> None:
+        """The markers from `to` on were removed.  The caller sets `open`."""
+        del self.ended[bisect_left(self.ended, to, key=_marker_of) :]
+        del self._aborted[self._position(to) :]
+
+    def forget_aborted(self, before: Offset) -> None:
+        """No record is left of the aborted transactions whose markers are below this offset."""
+        del self._aborted[: self._position(before)]
+
+    def encode(self, end: Offset) -> bytes:
+        """The transactions that ended below `end`, for a snapshot; empty if there are none."""
+        ended = [_ENDED.pack(*pair) for pair in self.ended if pair[1] < end]
+        aborted = self._aborted[: self._position(end)]
+        return b"".join((_COUNT.pack(len(ended)), *ended, aborted)) if ended or aborted else b""
+
+    def restore(self, data: bytes) -> None:
+        """Take the result of `encode`.  The caller sets `open`."""
+        middle = _COUNT.size + _COUNT.unpack_from(data)[0] * _ENDED.size if data else 0
+        self.ended = list(_ENDED.iter_unpack(data[_COUNT.size : middle]))
+        self._aborted = bytearray(data[middle:])
+
+    def _position(self, offset: Offset) -> int:
+        """The position of the first aborted transaction whose marker is at `offset` or later."""
+        index, size = self._aborted, _ABORTED.size
+        return size * bisect_left(range(0, len(index), size), offset, key=lambda at: _ABORTED.unpack_from(index, at)[2])
+
+
+def _marker_of(ended: tuple[Offset, Offset]) -> Offset:
+    return ended[1]
