@@ -25,6 +25,7 @@ from odradek.core.quorum.identity import Identity
 from odradek.core.quorum.records import Metadata
 from odradek.core.replica.member import NO_BROKER_EPOCH
 from odradek.core.retention import Retention
+from odradek.core.scrub import Scrub
 from odradek.core.types import NodeId, Now
 
 
@@ -55,6 +56,7 @@ class Life:
         "_unopened",
         "clean",
         "halted",
+        "scrub",
         "stage",
         "whole",
     )
@@ -73,6 +75,7 @@ class Life:
         """None before the node joins, and always on a node that is only a controller."""
         self._enrolment: ControllerRegistration | None = None
         """The registration of a node that is only a controller."""
+        self.scrub = Scrub(broker)
         self.stage = Stage.NEW
         self.halted = False
 
@@ -178,6 +181,7 @@ class Life:
             broker.clocked.append(broker.replicas)
             Retention(broker).begin(now)
             self._ready(out)
+        self.scrub.configure(now)
 
     def _ready(self, out: Out) -> None:
         broker = self._broker
@@ -190,6 +194,7 @@ class Life:
         broker = self._broker
         if broker.ready and self._membership is not None:
             self._catalog.publish(records, now, out)
+            self.scrub.configure(now)
             own = broker.metadata.image.brokers.get(NodeId(broker.config.node_id))
             if own is None or own.fenced:
                 self._membership.poke(now, out)  # The cluster has fenced this broker, or removed its registration.
@@ -198,6 +203,7 @@ class Life:
         """Another image is in use (see `Publisher`)."""
         if self._broker.ready:
             self._catalog.open_all(now, out)
+            self.scrub.configure(now)
 
     # The end -----------------------------------------------------------------------------------------------------
 

@@ -34,6 +34,7 @@ from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_m
 from odradek.core.quorum.identity import Identity
 from odradek.core.replica.leader import Leader
 from odradek.core.requests.dispatch import for_clients, for_nodes, receive, serve
+from odradek.core.scrub import SCRUB_FILE
 from odradek.core.types import Instant, Now
 
 
@@ -48,7 +49,7 @@ class Node:
         assert __debug__, "asserts check the invariants: run Python without -O"
         limits = bounded_by(limits, config)
         self.limits = limits
-        self.store = Store(limits, Random(rng.getrandbits(64)), is_metadata)
+        self.store = Store(limits, Random(rng.getrandbits(64)), lambda file: is_metadata(file) or file == SCRUB_FILE)
         self.broker = Broker(config, limits, Random(rng.getrandbits(64)), self.store, identity.cluster_id)
         self.broker.coordinator = GroupCoordinator(self.broker, group_config(config), Random(rng.getrandbits(64)))
         self.broker.producer_ids = ProducerIds(self.broker)

@@ -337,6 +337,20 @@ _LOG = (
         dynamic=True,
     ),
     _long("log.segment.delete.delay.ms", 60_000, "Default of the topic setting file.delete.delay.ms.", dynamic=True),
+    _long(
+        "log.scrub.interval.ms",
+        7 * 24 * _HOUR_MS,
+        "Every stored record is read and checked once in this many milliseconds; 0 or -1: never. An Odradek setting.",
+        -1,
+        dynamic=True,
+    ),
+    _long(
+        "log.scrub.io.max.bytes.per.second",
+        64 << 20,
+        "The scrub reads at most this many bytes in a second. An Odradek setting.",
+        1024,
+        dynamic=True,
+    ),
 )
 
 _GROUPS = (

@@ -61,6 +61,18 @@ SPACE = Table(
     ),
 )
 
+SCRUB = Table(
+    lambda source: (source.node.life.scrub,),
+    each=(
+        Figure("odradek_scrub_bytes_total", "Bytes that the scrub has checked.", attrgetter("bytes"), Kind.COUNTER),
+        Figure(
+            "odradek_scrub_finished_timestamp_seconds",
+            "When the last pass of the scrub ended; 0 if that is not known.",
+            lambda one: 0 if one.state is None else one.state.finished // 1000,
+        ),
+    ),
+)
+
 LINKS = Table(
     lambda source: tuple(source.node.broker.links.links.values()),
     sums=(
@@ -116,4 +128,4 @@ BUILD = Table(
     each=(Figure("odradek_build_info", "Always 1; the labels say what runs.", lambda node: 1),),
 )
 
-TABLES = (JOURNAL, MEMORY, SPACE, LINKS, NOTED, NOTES, BUILD)
+TABLES = (JOURNAL, MEMORY, SPACE, SCRUB, LINKS, NOTED, NOTES, BUILD)

@@ -1,0 +1,175 @@
+"""The scrub finds damage that no client reads, at its pace, across restarts."""
+
+from random import Random
+
+import pytest
+from lab import Lab
+from talk import alter, batch, booted, create, creation, delete_records, deletion, fetch, produce, produced, production
+from town import Town
+
+from odradek.core import effects as ef
+from odradek.core import scrub
+from odradek.core.cluster.damaged_replicas import ALONE, COPIED
+from odradek.core.errors import ErrorCode
+from odradek.core.limits import Limits
+from odradek.core.log.log import Log
+from odradek.core.quorum.image import BROKER_RESOURCE
+from odradek.core.scrub import FINISHED, LATE, SCRUB_FILE, ScrubState
+
+PERIOD_MS = 100_000
+CONFIG = {"log.scrub.interval.ms": str(PERIOD_MS)}
+SLOW = CONFIG | {"log.scrub.io.max.bytes.per.second": "4096"}
+
+
+def filled(config: dict[str, str] = CONFIG, batches: int = 30) -> tuple[Lab, Log]:
+    lab, client = booted(config=config, limits=Limits(disk_reserve_bytes=1))
+    create(client, "t", segment_bytes="1024", retention_ms="-1", file_delete_delay_ms="0")
+    for _ in range(batches):
+        produce(client, "t", batch(bytes(200)))
+    return lab, lab.node.broker.leader_of("t", 0).log
+
+
+def passes(lab: Lab) -> int:
+    return sum(note.text == FINISHED for note in lab.notes)
+
+
+def test_every_byte_is_read_once_a_period() -> None:
+    lab, log = filled()
+    for number in (1, 2, 3):
+        lab.sleep(PERIOD_MS)
+        assert (passes(lab), lab.node.life.scrub.bytes) == (number, number * log.size)
+    assert not log.quarantined
+    assert not lab.noted(LATE)
+
+
+@pytest.mark.parametrize("segment", [0, 4, -1])
+def test_damage_of_the_only_replica_is_told_and_never_served(segment: int) -> None:
+    lab, log = filled()
+    lab.files[log.segments[segment].file][100] ^= 1
+
+    lab.sleep(PERIOD_MS)
+
+    (told,) = [note for note in lab.notes if note.text == ALONE]
+    assert log.segments[segment].file in told.fields["why"]
+    assert passes(lab) == 1
+    assert fetch(lab.connect(), "t", 0).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert fetch(Lab(lab.stop()).boot().connect(), "t", 0).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+
+
+@pytest.mark.parametrize("read_bytes", [128, 1 << 20])
+def test_a_flip_in_any_field_of_a_header_is_found_by_a_process_that_knows_no_boundaries(read_bytes: int) -> None:
+    first, log = filled(batches=7)
+    files, rng = first.stop(), Random(read_bytes)
+    limits = Limits(recovery_read_bytes=read_bytes, disk_reserve_bytes=1)
+    for at in (0, 3, 7, 8, 11, 12, 15, 16, 17, 22, 24, 26, 60):
+        for number in range(3):
+            copy = {name: bytearray(data) for name, data in files.items()}
+            copy[log.segments[1].file][number * log.size // 7 + at] ^= 1 << rng.randrange(8)
+            lab = Lab(copy, CONFIG, limits).boot()
+            lab.sleep(PERIOD_MS)
+            assert lab.noted(ALONE), (number, at)
+
+
+def test_a_missing_file_and_an_unreadable_one_are_damage() -> None:
+    lab, log = filled()
+    del lab.files[log.segments[2].file]
+    lab.sleep(PERIOD_MS)
+    assert "the file ends at byte 0" in log.quarantined
+
+    lab, log = filled()
+    lab.fail = lambda effect: "EIO" if isinstance(effect, ef.Read) else None
+    lab.sleep(PERIOD_MS)
+    assert "EIO" in log.quarantined
+
+
+def test_the_rate_is_kept_and_a_period_that_it_cannot_keep_is_told() -> None:
+    lab, log = filled(SLOW | {"log.scrub.interval.ms": "1000"})
+    lab.sleep(log.size * 1000 // 4096)
+    assert passes(lab) == 0
+    lab.sleep(20_000)
+    assert lab.noted(LATE)
+
+
+def test_a_node_that_restarts_more_often_than_a_pass_takes_ends_the_pass_and_then_waits() -> None:
+    lab, log = filled(SLOW)
+    ended = []
+    for _ in range(8):
+        lab.sleep(7_000)
+        ended.append(passes(lab))
+        assert lab.node.life.scrub.bytes < log.size
+        assert not lab.noted("foreign file left alone")
+        wall, lab = lab.wall, Lab(lab.files, SLOW, Limits(disk_reserve_bytes=1))
+        lab.wall = wall
+        lab.boot()
+    assert sum(ended) == 1
+
+
+def test_a_pass_that_began_in_the_future_does_not_delay_the_next() -> None:
+    lab, _ = filled()
+    lab.files[SCRUB_FILE] = bytearray(scrub.encode(ScrubState(began=2 * lab.wall)))
+    lab.sleep(1_000)
+    assert passes(lab) == 1
+
+
+@pytest.mark.parametrize("whole_topic", [False, True])
+def test_records_that_are_deleted_during_a_read_are_no_damage(whole_topic: bool) -> None:
+    lab, log = filled()
+    lab.hold = lambda effect: isinstance(effect, ef.Read) and effect.file.endswith(".log")
+    lab.sleep(1_000)
+    lab.hold = lambda effect: False
+    if whole_topic:
+        lab.connect().ask(deletion("t"))
+    else:
+        delete_records(lab.connect(), "t", 20)
+
+    (done,) = lab.held
+    lab.feed(done._replace(value=b""))
+    lab.sleep(1_000)
+
+    assert (log.quarantined, passes(lab)) == ("", 1)
+
+
+def test_it_is_turned_on_and_off_while_the_node_runs() -> None:
+    lab, _ = filled({"log.scrub.interval.ms": "-1"})
+    for interval, expected in (("0", 0), (str(PERIOD_MS), 1), ("-1", 1)):
+        alter(lab.connect(), BROKER_RESOURCE, "", log_scrub_interval_ms=interval)
+        lab.sleep(PERIOD_MS)
+        assert passes(lab) == expected
+
+
+def test_a_full_disk_does_not_stop_it() -> None:
+    lab, _ = filled()
+    lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Replace) else None
+    lab.sleep(2 * PERIOD_MS)
+    assert (passes(lab), lab.halted) == (2, None)
+
+
+def test_a_damaged_state_file_reads_as_no_state() -> None:
+    state = ScrubState(5, 3, 77, "log-1")
+    data = scrub.encode(state)
+    assert scrub.decode(data) == state
+    for at in range(len(data)):
+        assert scrub.decode(data[:at]) == ScrubState()
+        assert scrub.decode(data[:at] + bytes([data[at] ^ 4]) + data[at + 1 :]) == ScrubState()
+
+
+@pytest.mark.parametrize("leads", [False, True])
+def test_a_damaged_replica_is_copied_again(leads: bool) -> None:
+    town = Town(3, log_scrub_interval_ms="5000")
+    assert town.run(10_000, lambda: town.ready)
+    request = creation("t", segment_bytes="1024")
+    request.topics[0].replication_factor = 3
+    town.ask(1, request)
+    topics = town.labs[1].node.broker.metadata.image.topics
+    leader = topics["t"].partitions[0].leader
+    for _ in range(10):
+        assert produced(town.ask(leader, production("t", batch(bytes(200))), 12)).error_code == 0
+    lab = town.labs[leader if leads else leader % 3 + 1]
+    (replica,) = lab.node.broker.replicas.by_log.values()
+    file = replica.log.segments[0].file
+    intact = bytes(lab.files[file])
+
+    lab.files[file][100] ^= 1
+
+    assert town.run(60_000, lambda: lab.files.get(file) == intact and len(topics["t"].partitions[0].isr) == 3)
+    assert lab.noted(COPIED)
