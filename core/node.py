@@ -37,6 +37,9 @@ from odradek.core.requests.dispatch import for_clients, for_nodes, receive, serv
 from odradek.core.scrub import SCRUB_FILE
 from odradek.core.types import Instant, Now
 
+FACTS_PER_LOG = 8
+"""One step may concern the log of every partition: a start, a commit round."""
+
 
 class Node:
     """One broker, controller, or both.
@@ -127,7 +130,7 @@ class Node:
         """Pass every fact to the machines that it concerns, until none is left."""
         facts, rules = out.facts, self._facts
         for routed, fact in enumerate(facts):  # Facts that are told meanwhile are appended, and routed too.
-            if routed >= self.limits.facts_per_step:
+            if routed >= self.limits.facts_per_step and routed >= FACTS_PER_LOG * (len(self.store.logs) - 1):
                 raise Broken(f"{routed} facts in one step")
             rules[type(fact)](fact, now, out)
         facts.clear()
