@@ -46,7 +46,7 @@ LEADERSHIP: Final = "leadership"
 class Catalog:
     """Keeps `broker.topics` and `broker.replicas` equal to the committed image."""
 
-    __slots__ = ("_broker", "_coordinator", "_image", "_known", "_member", "_plain", "_static")
+    __slots__ = ("_broker", "_coordinator", "_image", "_known", "_member", "_plain", "_shared", "_static")
 
     def __init__(self, broker: Broker, image: Image, coordinator: GroupCoordinator) -> None:
         self._broker = broker
@@ -56,6 +56,7 @@ class Catalog:
         self._member = ReplicaContext(NodeId(broker.config.node_id), image.brokers, replica_config(broker.config))
         self._plain: tuple[BrokerConfig, TopicConfig] | None = None
         """The settings of a topic without overrides, and the broker settings from which they were made."""
+        self._shared = LogConfig()
         self._known: dict[TopicId, str] = {}
         """Topics in the metadata log on this disk, kept until the logs of deleted ones are removed."""
         replication, leadership = (partial(Neighbour, broker, lane=lane) for lane in (REPLICATION, LEADERSHIP))
@@ -71,13 +72,17 @@ class Catalog:
         self.reconfigure_broker()
         expected = broker.metadata.expected()
         self._known = known_topics(broker.metadata)
+        configs: dict[str, LogConfig] = {}
         found = []
         for name in broker.store.directory.names:
             partition = partition_of(name)
             topic = None if partition is None else self._known.get(partition.topic_id)
-            if topic is not None:
+            if topic is None:
+                continue
+            if topic not in configs:
                 settings = topic_config(expected.settings(TOPIC_RESOURCE, topic), broker.config)
-                found.append((name, log_config(settings, broker.config, topic)))
+                configs[topic] = self._log_config(settings, topic)
+            found.append((name, configs[topic]))
         return found
 
     def delete_strays(self, now: Now, out: Out) -> None:
@@ -166,7 +171,7 @@ class Catalog:
         name = log_name(partition)
         log = broker.store.logs.get(name)
         if log is None:
-            log = broker.store.create(name, log_config(config, broker.config, described.name), now)
+            log = broker.store.create(name, self._log_config(config, described.name), now)
         replica = broker.replicas.assign(
             partition,
             described.name,
@@ -240,7 +245,7 @@ class Catalog:
         for index in range(len(topic.leaders)):
             replica = self._broker.replicas.by_partition.get(TopicPartition(topic.id, index))
             if replica is not None:
-                self._configure_log(replica.log, log_config(config, self._broker.config, topic.name), now)
+                self._configure_log(replica.log, self._log_config(config, topic.name), now)
             if isinstance(replica, Leader):
                 replica.configure(config.min_insync_replicas, out)
         self._throttle(topic)
@@ -264,6 +269,13 @@ class Catalog:
             committer.dirty[log.name] = log
         elif config.flushes and log.unsynced:
             committer.flush_later(log, now)
+
+    def _log_config(self, config: TopicConfig, topic: str) -> LogConfig:
+        """The settings of a topic's logs.  Consecutive logs with equal settings share one object."""
+        made = log_config(config, self._broker.config, topic)
+        if made != self._shared:
+            self._shared = made
+        return self._shared
 
     def config_of(self, name: str) -> TopicConfig:
         """The settings of a topic that are in force."""

@@ -24,7 +24,7 @@ class Limits:
     """Bounds, with units in their names.  The defaults are for production."""
 
     facts_per_step: int = 10_000
-    """Facts routed in one step.  More mean an endless loop, which is a bug: the node halts."""
+    """Facts routed in one step, or a few for each log.  More mean an endless loop, which is a bug: the node halts."""
 
     # The wire ----------------------------------------------------------------------------------------------------
     frame_bytes_max: int = 100 * MIB
@@ -96,7 +96,11 @@ class Limits:
     kept."""
 
     checkpoint_bytes_max: int = 256 * MIB
-    """A new commit journal also begins after this many bytes of appends, which bounds what recovery reads."""
+    """A new commit journal also begins after this many bytes of appends under `sync`."""
+
+    recovery_scan_bytes: int = 64 * MIB
+    """A new commit journal also begins when recovery would have to scan this much, under any durability; later, if the
+    logs take long to describe."""
 
     checkpoint_logs_max: int = 512
     """Logs that a new journal describes in one piece; the next piece follows when this one is durable."""

@@ -18,6 +18,7 @@ from odradek.core.effects import Effect, Halt, Note
 from odradek.core.events import Event, Received, SpaceMeasured, Started, Stopping, Woke
 from odradek.core.limits import Limits
 from odradek.core.types import MS, Instant, Now, made
+from odradek.io import heap
 from odradek.io.clock import now as look
 from odradek.io.disk import Disk
 from odradek.io.net import BROKEN, READ, WRITE, Connection, Network
@@ -271,6 +272,8 @@ class Hub:
                 self.ready = True
                 if self.stop_by is None:
                     self.net.listeners.serve()
+                if note.fields.get("clean") is False:
+                    heap.trim()  # Recovery held the whole journal in memory.
                 self.on_ready()
         except OSError as error:
             self._halt(Halt(f"cannot listen: {error.strerror}"))

@@ -74,6 +74,7 @@ class Checkpoint:
             size += len(entries[-1].data)
         self._piece = recorder.put(entries, 0, out)
         recorder.allow_growth()
+        recorder.described_bytes += size
         for log in logs:
             log.certify_anew()
             for segment in log.solid():

@@ -46,6 +46,15 @@ INDEX_STORED_ENTRIES: Final = 64
 """A clean shutdown stores the index of an active segment if it has more entries than this; a smaller one is quickly
 rebuilt."""
 
+APPEND_BYTES: Final = 2048
+"""Added to the bytes of each append in `unscanned`: recovery spends time on every batch, however small."""
+
+DESCRIPTION_BYTES: Final = 128
+"""About the size of the description of a log with one segment."""
+
+DESCRIPTION_SHARE: Final = 512
+"""A checkpoint that only shortens recovery waits for this many times the bytes that the last one wrote."""
+
 
 class Committer:
     """The commit rounds and the background work of one data directory."""
@@ -75,6 +84,7 @@ class Committer:
         "since_checkpoint",
         "stalled",
         "unfinished",
+        "unscanned",
     )
 
     def __init__(self, limits: Limits, rng: Random) -> None:
@@ -106,6 +116,8 @@ class Committer:
         """Logs that were synced while the journal did not hold their last truncation yet, because the disk was full."""
         self.checkpoint: Checkpoint | None = None
         self.since_checkpoint = 0
+        self.unscanned = 0
+        """Bytes appended since the journal began, under any durability: recovery would have to scan them."""
         self.closing: str = ""
         self.marks = True
         """While closing: whether to write the clean-shutdown marker."""
@@ -158,8 +170,14 @@ class Committer:
 
     def appended(self, token: Appended, now: Now, out: Out) -> None:
         log = self.logs.get(token[0])
-        if log is None or not log.appended(token, out):
+        if log is None:
             return
+        before = log.traffic.bytes_in
+        if not log.appended(token, out):
+            return
+        self.unscanned += log.traffic.bytes_in - before + APPEND_BYTES
+        if self.unscanned >= self.limits.recovery_scan_bytes:
+            self._shorten_recovery(out)
         config = log.config
         if config.durability is SYNC:
             self.dirty[token[0]] = log
@@ -195,6 +213,7 @@ class Committer:
                 self.checkpoint.frame_synced(out)
         self._end_checkpoint(out)
         self._round_part(token.round, now, out)
+        self._shorten_recovery(out)
 
     def removed(self, token: Removed, now: Now, out: Out) -> None:
         """A file is removed durably: the journal need no longer record it."""
@@ -253,6 +272,7 @@ class Committer:
             and (recorder.size >= recorder.enough or self.since_checkpoint >= self.limits.checkpoint_bytes_max)
         ):
             self.begin_journal([recorder.file], out)
+        self._shorten_recovery(out)
         shares = self._shares()
         self.dirty.clear()
         self.rounds += 1
@@ -268,7 +288,7 @@ class Committer:
                     current.entries.extend(_ranges(share.log.name, segment, covered.mark.position))
                 self.batches += len(segment.held)
                 while segment.held and segment.held[0][1] <= covered.mark.position:
-                    segment.held.popleft()
+                    segment.held.pop(0)
                 self.batches -= len(segment.held)
         if current.entries or any(share.log.name in recorder.uncut for share in shares):
             self._put_frame(current.entries, current.number, out)
@@ -330,9 +350,18 @@ class Committer:
     def begin_journal(self, old: list[FileName], out: Out) -> None:
         """Begin a new journal that describes every log.  The old ones are removed when every file is durable by
         itself."""
-        self.since_checkpoint = 0
+        self.since_checkpoint = self.unscanned = 0
         self.checkpoint = Checkpoint(self.recorder, old)
         self.checkpoint.begin(out)
+
+    def _shorten_recovery(self, out: Out) -> None:
+        """Begin a new journal if recovery would have too much to scan, and nothing is in flight."""
+        recorder = self.recorder
+        if self.checkpoint is not None or self.round is not None or recorder.said or self.refusal or self.fullness.full:
+            return
+        described = max(recorder.described_bytes, DESCRIPTION_BYTES * len(self.logs))
+        if self.unscanned >= max(self.limits.recovery_scan_bytes, DESCRIPTION_SHARE * described):
+            self.begin_journal([recorder.file], out)
 
     def _end_checkpoint(self, out: Out) -> None:
         if self.checkpoint is not None and self.checkpoint.over(self.removing, out):

@@ -11,7 +11,7 @@ client sent can never be taken for a frame.  The payload is entries:
 
 import re
 import struct
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
 from crc32c import crc32c
@@ -107,8 +107,8 @@ def frame(salt: int, sequence: int, entries: list[JournalEntry]) -> Frame:
     return Frame((head, *payload), _FRAME.size + length)
 
 
-def parse(data: Buffer, salt: int) -> Parsed:
-    """All entries of all whole frames, in order."""
+def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | None = None) -> Parsed:
+    """All entries of all whole frames, in order.  With `take` they are passed to it frame by frame, and not kept."""
     view = memoryview(data)
     entries: list[JournalEntry] = []
     at, last, torn, rotten = 0, -1, False, False
@@ -123,7 +123,7 @@ def parse(data: Buffer, salt: int) -> Parsed:
             at = following
             continue
         last, payload = found
-        entries.extend(_entries(payload))
+        (take or entries.extend)(list(_entries(payload)))
         at += _FRAME.size + len(payload)
         torn = False
     return Parsed(entries, at, torn, rotten)

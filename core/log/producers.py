@@ -5,7 +5,6 @@ Invariant: the state equals that of replaying the log from its start, except for
 restores exactly the state before an append that was undone, but no producer that was forgotten since.
 """
 
-from collections import deque
 from typing import Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
@@ -135,7 +134,7 @@ class Producers:
         self.undo_limit = undo_limit
         self.floor: Offset = 0
         """`undo` can go back to this offset, not further."""
-        self._undo: deque[_Undo] = deque()
+        self._undo: list[_Undo] = []
         self.verdicts: list[Verdict] | None = None
         """A list that collects the verdicts, or None.  The simulator puts it here, and empties it."""
 
@@ -198,7 +197,7 @@ class Producers:
         while undo and (oldest := undo[0].end_before) < written:
             if oldest >= committed and len(undo) <= self.undo_limit:
                 break
-            undo.popleft()
+            undo.pop(0)
             self.floor = oldest + 1
 
     def replay(self, header: Header, written: Offset | None = None, committed: Offset = 0, batch: Buffer = b"") -> None:

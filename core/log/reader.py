@@ -204,6 +204,7 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
             or header.magic != MAGIC
             or header.base_offset < offset
             or header.last_offset_delta < 0
+            or header.next_offset > segment.next
             or window.close + header.size > segment.written.position
         )
         if wrong:

@@ -36,6 +36,7 @@ class Recorder:
         "_unsaid",
         "burials",
         "certificates",
+        "described_bytes",
         "dropped",
         "enough",
         "file",
@@ -63,6 +64,8 @@ class Recorder:
         self.journal_id = 0
         self.salt = 0
         self.size = 0
+        self.described_bytes = 0
+        """Bytes of the descriptions of logs with which this journal began."""
         self.enough = limits.journal_bytes_max
         """The size in bytes at which a new journal begins."""
         self.sequence = 0
@@ -194,7 +197,7 @@ class Recorder:
         self.journal_id += 1
         self.salt = self.rng.getrandbits(63)
         self.file = journal.journal_file(self.journal_id, self.salt)
-        self.size = 0
+        self.size = self.described_bytes = 0
 
     def allow_growth(self) -> None:
         """So far the journal holds descriptions of logs.  It may grow by the same size again: otherwise a journal that

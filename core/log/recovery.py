@@ -160,8 +160,7 @@ def _read_journal(
         if not part:
             break
         data += part
-    parsed = journal.parse(data, int(match[2], 16))
-    directory.pictures.fold(parsed.entries)
+    parsed = journal.parse(data, int(match[2], 16), directory.pictures.fold)
     if parsed.rotten:
         directory.rotten = True
         out.note("the commit journal is damaged: frames are missing", level="error", file=file)

@@ -5,7 +5,6 @@ Invariant: durable <= covered <= written <= size, all batch boundaries; `covered
 journal makes durable.
 """
 
-from collections import deque
 from typing import NamedTuple
 
 from odradek.core.log.index import Index, Summary
@@ -71,7 +70,7 @@ class Segment:
         """Bytes that are durable here or in the journal."""
         self.stale = False
         """The file was truncated and not synced since: a power cut may restore the removed bytes."""
-        self.held: deque[tuple[int, int, Buffer]] = deque()
+        self.held: list[tuple[int, int, Buffer]] = []
         """(Position, end position, bytes) of appends that may still go into the journal."""
         self.first_time: WallMs = NO_TIMESTAMP
         """The first batch's largest timestamp.  Time-based rolling counts from it, as in Kafka."""

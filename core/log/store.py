@@ -167,6 +167,14 @@ class Store:
 
     def _log_opened(self, log: Log, now: Now, out: Out) -> None:
         self.logs[log.name] = log
+        # What recovery knew of the log is dropped at once, so that the next log uses the same memory.
+        directory = self.directory
+        assert directory is not None
+        directory.pictures.logs.pop(log.name, None)
+        if directory.clean is not None:
+            directory.clean.pop(log.name, None)
+        for file in files_of(log):
+            directory.files.drop(file)
         out.tell(LogOpened(log.name))
 
     def _serve(self, _: None, now: Now, out: Out) -> None:

@@ -5,6 +5,7 @@ Invariant: the batches are consecutive in the file.  Batch i lies in [positions[
 at `close`.  It is the one to read for the offsets [ends[i - 1], ends[i]), the first one for [base, ends[0]).
 """
 
+from array import array
 from bisect import bisect_left, bisect_right
 
 from odradek.core.types import Offset
@@ -17,8 +18,8 @@ class Window:
 
     def __init__(self, base: Offset, at: int) -> None:
         self.base = base
-        self.ends: list[Offset] = []
-        self.positions: list[int] = []
+        self.ends = array("q")
+        self.positions = array("q")
         self.close = at
 
     def add(self, end: Offset, size: int, most: int) -> None:

@@ -6,7 +6,6 @@ Invariant: the high watermark never moves back.  Every replica that may be elect
 durability, a power failure loses none of them.
 """
 
-from collections import deque
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
@@ -118,9 +117,9 @@ class Leader:
         self.throttle: Throttle | None = None
         """Set when the topic's settings name this replica: followers that are not in sync wait for it."""
         self.failure: ErrorCode | None = None
-        self.for_high: deque[Wait] = deque()
-        self.for_written: deque[Wait] = deque()
-        self.for_low: deque[Wait] = deque()
+        self.for_high: list[Wait] = []
+        self.for_written: list[Wait] = []
+        self.for_low: list[Wait] = []
         """Waits for a higher low watermark (DeleteRecords), in no order."""
         self.listeners: dict[ReadListener, None] = {}
 
@@ -208,7 +207,7 @@ class Leader:
         log = self.log
         high = log.acked_end
         while self.for_written and self.for_written[0].upto <= log.written:
-            wait = self.for_written.popleft()
+            wait = self.for_written.pop(0)
             wait.waiter.reached(wait.number, out)
         followers = self.followers
         if followers is not None:
@@ -216,7 +215,7 @@ class Leader:
         if high > self.high:
             self.high = log.committed = high
             while self.for_high and self.for_high[0].upto <= high:
-                wait = self.for_high.popleft()
+                wait = self.for_high.pop(0)
                 wait.waiter.reached(wait.number, out)
             if self.tells:
                 out.facts.append(HighMoved(self.partition, high))
@@ -275,7 +274,7 @@ class Leader:
             self._lose(queue, lambda wait: True, code, out)
         self.poke(out)
 
-    def _lose(self, queue: deque[Wait], gone: Callable[[Wait], bool], code: ErrorCode, out: Out) -> None:
+    def _lose(self, queue: list[Wait], gone: Callable[[Wait], bool], code: ErrorCode, out: Out) -> None:
         kept = [wait for wait in queue if not gone(wait)]
         lost = [wait for wait in queue if gone(wait)]
         queue.clear()
@@ -308,14 +307,14 @@ class Leader:
             return
         low = self.low
         ready = [wait for wait in self.for_low if wait.upto <= low]
-        self.for_low = deque(wait for wait in self.for_low if wait.upto > low)
+        self.for_low = [wait for wait in self.for_low if wait.upto > low]
         for wait in ready:
             wait.waiter.reached(wait.number, out)
 
     def unwait(self, waiter: Waiter) -> None:
         """Remove the waits of this waiter; an unknown waiter is ignored."""
-        self.for_high = deque(wait for wait in self.for_high if wait.waiter is not waiter)
-        self.for_low = deque(wait for wait in self.for_low if wait.waiter is not waiter)
+        self.for_high = [wait for wait in self.for_high if wait.waiter is not waiter]
+        self.for_low = [wait for wait in self.for_low if wait.waiter is not waiter]
 
     def write(self, pairs: Iterable[tuple[bytes | None, bytes | None]], now: Now, out: Out) -> Offset:
         """Append records of the broker itself as one batch; returns the offset after the last.  Raises `Refused` like
@@ -424,7 +423,7 @@ class Leader:
         )
 
 
-def _insert(queue: deque[Wait], wait: Wait) -> None:
+def _insert(queue: list[Wait], wait: Wait) -> None:
     """Keep the order of offsets: only the first of a queue is looked at when a mark moves."""
     at = len(queue)
     while at and queue[at - 1].upto > wait.upto:

@@ -12,6 +12,7 @@ import attrs
 
 from odradek.sim.chance import stream
 from odradek.sim.plan import Plan
+from odradek.sim.workloads import scrub
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -25,7 +26,9 @@ class Workload(NamedTuple):
     attach: Callable[["Run"], None]
 
 
-WORKLOADS: Final[dict[str, Workload]] = {}
+WORKLOADS: Final[dict[str, Workload]] = {
+    "scrub": Workload(scrub.extend, scrub.attach),
+}
 
 
 def extended(plan: Plan, names: Iterable[str]) -> Plan:

@@ -18,6 +18,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from tests.bench import (
+    atsize,
     cluster,
     controller,
     manypartitions,
@@ -40,6 +41,8 @@ MEASURES = (
     "small",
     "latency",
     "startup",
+    "retained",
+    "idlepartitions",
     "memory",
     "manypartitions",
     "cluster",
@@ -76,6 +79,7 @@ def parser() -> argparse.ArgumentParser:
     made.add_argument("--partitions", type=listed(("1", "12")), default=["1", "12"])
     made.add_argument("--trials", type=int, default=0, help="of each measure (3; quick: 1)")
     made.add_argument("--megabytes", type=int, default=0, help="produced in a trial (512; quick: 16)")
+    made.add_argument("--retained-mb", type=int, default=0, help="stored before a start (10000; quick: 200)")
     made.add_argument("--warm-mb", type=int, default=-1, help="written and deleted before each start (1536; quick: 32)")
     made.add_argument("--config", default=None, metavar="FILE", help="server.properties for Odradek (busy polling, …)")
     made.add_argument("--dir", default=None, help="where the data goes (default: the temporary directory)")
@@ -110,6 +114,7 @@ def made_plan(options: argparse.Namespace, directory: str) -> plan.Plan:
         sides=chosen_sides(options.sides, options.durability),
         trials=options.trials or (1 if quick else 3),
         megabytes=options.megabytes or (16 if quick else 512),
+        retained_mb=options.retained_mb or (200 if quick else 10_000),
         load_s=0.3 if quick else 3.0,
         requests=100 if quick else 3000,
         idle_s=1.0 if quick else 10.0,
@@ -128,6 +133,8 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
         "small": lambda: small.measure(made, tally),
         "latency": lambda: synchronous.measure(made, tally),
         "startup": lambda: startup.measure(made, tally),
+        "retained": lambda: atsize.retained(made, tally),
+        "idlepartitions": lambda: atsize.idle_partitions(made, tally),
         "memory": lambda: memory.measure(made, tally),
         "manypartitions": lambda: manypartitions.measure(made, tally),
         "cluster": lambda: cluster.measure(made, tally),

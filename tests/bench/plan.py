@@ -14,6 +14,7 @@ class Plan(NamedTuple):
     sides: tuple[Side, ...]
     trials: int
     megabytes: int
+    retained_mb: int
     load_s: float
     requests: int
     idle_s: float

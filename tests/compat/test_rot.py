@@ -28,7 +28,9 @@ def rot(broker):
     """Change the record in the file, after the time in which what was written is trusted."""
     time.sleep(1.1)
     (file,) = [file for file in Path(broker.data_dir).rglob("*.log") if RIGHT in file.read_bytes()]
-    file.write_bytes(file.read_bytes().replace(RIGHT, WRONG))
+    with file.open("r+b") as opened:
+        opened.seek(opened.read().index(RIGHT))
+        opened.write(WRONG)
 
 
 def read(servers, seconds):
@@ -51,11 +53,29 @@ def test_another_replica_leads_and_the_damaged_one_is_made_anew():
         assert read(cluster.bootstrap_servers, READ_S) == RIGHT
 
         end = time.monotonic() + READ_S
-        while not any(RIGHT in file.read_bytes() for file in Path(leader.data_dir).rglob("*.log")):
+        while not holds_the_record(leader):
             assert time.monotonic() < end, "the damaged replica is not made anew"
             time.sleep(0.1)
         log = leader.log()
         assert log.count("a replica is damaged") == log.count("a damaged replica is copied again") == 1
+
+
+def test_the_scrub_repairs_a_follower_that_no_client_reads():
+    with Cluster(3, config={"log.scrub.interval.ms": "200"}) as cluster:
+        follower = cluster.nodes[written(cluster.bootstrap_servers, 3) % 3]
+        rot(follower)
+
+        end = time.monotonic() + READ_S
+        while "a damaged replica is copied again" not in follower.log() or not holds_the_record(follower):
+            assert time.monotonic() < end, follower.log()
+            time.sleep(0.1)
+
+
+def holds_the_record(broker):
+    try:
+        return any(RIGHT in file.read_bytes() for file in Path(broker.data_dir).rglob("*.log"))
+    except FileNotFoundError:
+        return False
 
 
 def test_where_there_is_no_other_replica_nothing_is_served_and_the_log_tells_why():

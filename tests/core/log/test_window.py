@@ -46,7 +46,7 @@ def test_only_the_newest_are_remembered() -> None:
 def test_a_cut_forgets_what_lies_behind() -> None:
     made = window()
     made.cut(150)
-    assert (made.ends, made.close) == ([12], 150)
+    assert (list(made.ends), made.close) == ([12], 150)
     made.cut(100)
-    assert (made.ends, made.close) == ([], 100)
+    assert (list(made.ends), made.close) == ([], 100)
     assert made.find(10) is None
