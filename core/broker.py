@@ -25,6 +25,9 @@ from odradek.core.records.validate import ZSTD_PRODUCE_VERSION, Rules, codec_nam
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.replicas import Replicas
+from odradek.core.security.access import AccessRules
+from odradek.core.security.authorizer import Authorizer
+from odradek.core.security.throttling import Throttler
 from odradek.core.timers import Timers
 from odradek.core.traffic import Traffic
 from odradek.core.types import ConnId, Instant, NodeId, Now, TopicId, TopicPartition
@@ -162,6 +165,10 @@ class Broker:
         is enough as a seed."""
         self.timers = Timers()
         """For parked calls, and for everything with a method `expire`."""
+        self.access = AccessRules()
+        """The committed ACLs and quotas: this object is a part of the metadata image."""
+        self.authorizer: Authorizer
+        self.throttler = Throttler(config, limits, self.access, self.timers, self.sessions)
         self.clocked: list[Clocked] = [store, self.links]
         """Machines that are so often busy that they have a deadline of their own."""
         self.topics: dict[str, Topic] = {}
@@ -279,6 +286,8 @@ class Broker:
 
     def reply(self, call: Call, body: object, out: Out) -> None:
         """Send the response to a call, after those to earlier calls of its connection."""
+        for amend in call.amends:
+            amend(call, body, out)
         call.session.finish(call, encode_response(call.api_key, call.version, call.correlation_id, body), out)
 
     def park(self, call: Call, parked: Parked, until: Instant | None) -> bool:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from odradek.core.config import foreign
+from odradek.core.config.access import check_access
 from odradek.core.config.broker import ALONE, BROKER
 from odradek.core.config.node import Listener, Place, QuorumVoter, place
 from odradek.core.config.operating import http_address
@@ -97,6 +98,13 @@ class BrokerConfig(NamedTuple):
     fetch_max_bytes: int
     max_incremental_fetch_session_cache_slots: int
     max_request_partition_size_limit: int
+    authorizer_class_name: str
+    super_users: str
+    allow_everyone_if_no_acl_found: bool
+    quota_window_num: int
+    quota_window_size_seconds: int
+    controller_quota_window_num: int
+    controller_quota_window_size_seconds: int
     auto_create_topics_enable: bool
     num_partitions: int
     default_replication_factor: int
@@ -336,6 +344,7 @@ def _node_id(values: Mapping[str, Value], texts: Mapping[str, str]) -> int:
 def _check_agreement(config: BrokerConfig) -> None:
     if len(config.log_dirs) != 1 or not config.log_dirs[0]:
         raise ConfigError("log.dirs", f"name exactly one data directory, not {len(config.log_dirs)}")
+    check_access(config.properties)
     if config.http_listener:
         http_address(config.http_listener)
     for less, more in _ORDERED:

@@ -77,6 +77,14 @@ class SpaceMeasured(NamedTuple):
     usable: int
 
 
+class Spent(NamedTuple):
+    """The driver and the node have worked this long for a connection.  A driver reports this after the note `request
+    time is measured`, or never."""
+
+    conn: ConnId
+    nanoseconds: int
+
+
 class Woke(NamedTuple):
     """The time of `node.deadline` has come."""
 
@@ -85,4 +93,4 @@ class Stopping(NamedTuple):
     """Stop in order: make everything durable, write the clean-shutdown marker, then emit `Halt`."""
 
 
-Event = Started | Opened | Received | Closed | Done | Failed | Unreadable | SpaceMeasured | Woke | Stopping
+Event = Started | Opened | Received | Closed | Done | Failed | Unreadable | SpaceMeasured | Spent | Woke | Stopping

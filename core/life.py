@@ -84,6 +84,13 @@ class Life:
         """The id with which this process registers; None before it joins, and on a node that is only a controller."""
         return None if self._membership is None else self._membership.request.incarnation_id
 
+    def is_current(self) -> bool:
+        """Whether the image has all that was committed before this process started."""
+        broker = self._broker
+        if self._enrolment is not None:
+            return self._enrolment.is_in_image or broker.metadata.controller is not None
+        return broker.ready or (self._membership is not None and broker.metadata.controller is not None)
+
     # The disk ----------------------------------------------------------------------------------------------------
 
     def started(self, event: ev.Started, now: Now, out: Out) -> None:

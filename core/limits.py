@@ -162,6 +162,18 @@ class Limits:
     configs_per_resource: int = 256
     """Overridden settings of one topic or broker."""
 
+    acls_max: int = 100_000
+    """ACLs of a cluster."""
+
+    access_decisions: int = 50_000
+    """Decisions of the authorizer that a node remembers."""
+
+    quota_entities_max: int = 100_000
+    """Users, client ids and addresses with quotas of their own."""
+
+    quota_allowances: int = 20_000
+    """Users, client ids and addresses whose use of a quota a node counts separately."""
+
     # Groups ------------------------------------------------------------------------------------------------------
     groups_per_shard: int = 10_000
     """Groups, with or without members, of one partition of `__consumer_offsets`."""

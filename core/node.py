@@ -35,6 +35,7 @@ from odradek.core.quorum.identity import Identity
 from odradek.core.replica.leader import Leader
 from odradek.core.requests.dispatch import for_clients, for_nodes, receive, serve
 from odradek.core.scrub import SCRUB_FILE
+from odradek.core.security.authorizer import Authorizer
 from odradek.core.types import Instant, Now
 
 FACTS_PER_LOG = 8
@@ -59,9 +60,10 @@ class Node:
         self.broker.controllers = Controllers(self.broker, partial(serve, self.broker))
         self._wishes = IsrChanges(self.broker)
         self._damaged = DamagedReplicas(self.broker)
-        self.broker.served = for_clients(), for_nodes()
+        self.broker.served = for_clients(config), for_nodes(config)
         self._door = Acceptor(self.broker, *self.broker.served)
         self.life = life = Life(self.broker, identity, rng)
+        self.broker.authorizer = Authorizer(config, limits, self.broker.access, life.is_current)
         self._events: dict[type, Callable[[Any, Now, Out], None]] = {
             ev.Received: self._received,
             ev.Done: self._done,
@@ -70,6 +72,7 @@ class Node:
             ev.Woke: self._woke,
             ev.Unreadable: self._unreadable,
             ev.SpaceMeasured: self._space_measured,
+            ev.Spent: self._spent,
             ev.Failed: self._failed,
             ev.Started: life.started,
             ev.Stopping: life.stopping,
@@ -173,6 +176,9 @@ class Node:
             when = machine.deadline
             if when is not None and when <= now.mono:
                 machine.wake(now, out)
+
+    def _spent(self, event: ev.Spent, now: Now, out: Out) -> None:
+        self.broker.throttler.spent(self.broker.sessions.get(event.conn), event.nanoseconds, now.mono, out)
 
     # Completions -------------------------------------------------------------------------------------------------
 

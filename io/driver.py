@@ -17,11 +17,13 @@ import trio
 from odradek.core.effects import Effect, Halt, Note
 from odradek.core.events import Event, Received, SpaceMeasured, Started, Stopping, Woke
 from odradek.core.limits import Limits
+from odradek.core.security.throttling import MEASURE
 from odradek.core.types import MS, Instant, Now, made
 from odradek.io import heap
 from odradek.io.clock import now as look
 from odradek.io.disk import Disk
 from odradek.io.net import BROKEN, READ, WRITE, Connection, Network
+from odradek.io.request_time import RequestTime
 from odradek.io.system import system
 
 ROUNDS_PER_TURN = 8
@@ -73,6 +75,7 @@ class Hub:
         """Another task lowers this while it needs many turns."""
         self.after_round: Callable[[Instant], None] | None = None
         """Is called at the end of each round, with the instant of its beginning."""
+        self.request_time: RequestTime | None = None
         self.bell = system.bell()
         self.ring = self.bell.ring
         """Wakes the hub.  Can be called from any thread."""
@@ -160,6 +163,8 @@ class Hub:
             conn = by_fd.get(fd)
             if conn is not None:
                 self._socket(conn, mask, mono)
+                if self.request_time is not None:
+                    self.request_time.served(conn.id, mono)
             elif fd == self.bell.fd:
                 self.bell.hear()
                 self.disk.collect()
@@ -169,6 +174,10 @@ class Hub:
             elif fd in self.net.dialler.by_fd:
                 self.net.dialler.ready(fd, mono)
         self._settle(mono)
+        if self.request_time is not None and (spent := self.request_time.round_ended(mono)):
+            for event in spent:
+                self._feed(event)
+            self._settle(mono)
 
     def _measure(self, mono: Instant) -> None:
         """Report the free disk space to the node.  If it cannot be determined, a write will fail with the reason."""
@@ -268,6 +277,8 @@ class Hub:
         try:
             if note.text == JOINING:
                 self.net.listeners.join()
+            elif note.text == MEASURE:
+                self.request_time = RequestTime() if note.fields["wanted"] else None
             elif note.text == READY and not self.ready:
                 self.ready = True
                 if self.stop_by is None:

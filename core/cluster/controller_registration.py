@@ -16,7 +16,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
 from odradek.core.quorum.brokers import UNWELCOME, unwelcome
 from odradek.core.quorum.features import supported
-from odradek.core.types import MS, Now
+from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.brokers import (
     ControllerRegistrationRequest,
     ControllerRegistrationRequestFeature,
@@ -60,6 +60,12 @@ class ControllerRegistration:
                 for name, low, high in supported(broker.limits)
             ),
         )
+
+    @property
+    def is_in_image(self) -> bool:
+        """Whether this node has applied the registration of this process."""
+        known = self._broker.metadata.image.controllers.get(NodeId(self._request.controller_id))
+        return known is not None and known.incarnation == self._request.incarnation_id
 
     def poke(self, now: Now, out: Out) -> None:
         """There is an active controller: register, unless a request is in flight or has succeeded."""

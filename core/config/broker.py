@@ -5,6 +5,7 @@ Does not know: any node.
 Invariant: every row is implemented; settings that Kafka has and this broker does not are in `foreign`.
 """
 
+from odradek.core.config.access import ACCESS
 from odradek.core.config.operating import OPERATING
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
 from odradek.core.config.topic import COMPRESSIONS, DURABILITIES, SEGMENT_BYTES_MIN, TIMESTAMP_TYPES
@@ -404,7 +405,7 @@ _PRODUCERS = (
     _int("producer.id.expiration.ms", 86_400_000, "Milliseconds that an idle producer is remembered.", 1, dynamic=True),
 )
 
-ROWS = (*_NODE, *_QUORUM, *_REPLICAS, *_NETWORK, *_TOPICS, *_LOG, *_GROUPS, *_PRODUCERS, *OPERATING)
+ROWS = (*_NODE, *_QUORUM, *_REPLICAS, *_NETWORK, *ACCESS, *_TOPICS, *_LOG, *_GROUPS, *_PRODUCERS, *OPERATING)
 
 BROKER: dict[str, Setting] = {row.name: row for row in ROWS}
 

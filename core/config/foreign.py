@@ -73,7 +73,7 @@ WITHOUT_EFFECT = frozenset(  # one text: a literal of 150 lines would hide the r
     auto.include.jmx.reporter broker.id.generation.enable connection.failed.authentication.delay.ms
     controlled.shutdown.max.retries controlled.shutdown.retry.backoff.ms controller.max.records.per.batch
     controller.quorum.append.linger.ms controller.quorum.auto.join.enable controller.quorum.fetch.max.bytes
-    controller.quorum.fetch.snapshot.max.bytes controller.quota.window.num controller.quota.window.size.seconds
+    controller.quorum.fetch.snapshot.max.bytes
     controller.socket.timeout.ms delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms
     delegation.token.max.lifetime.ms delete.records.purgatory.purge.interval.requests early.start.listeners
     fetch.purgatory.purge.interval.requests follower.fetch.last.tiered.offset.enable
@@ -82,7 +82,7 @@ WITHOUT_EFFECT = frozenset(  # one text: a literal of 150 lines would hide the r
     log.flush.start.offset.checkpoint.interval.ms log.initial.task.delay.ms log.message.downconversion.enable
     log.message.format.version message.max.array.length metric.reporters num.replica.alter.log.dirs.threads
     offsets.load.buffer.size offsets.topic.compression.codec producer.id.expiration.check.interval.ms
-    producer.purgatory.purge.interval.requests queued.max.requests quota.window.num quota.window.size.seconds
+    producer.purgatory.purge.interval.requests queued.max.requests
     replica.high.watermark.checkpoint.interval.ms replica.socket.receive.buffer.bytes replication.quota.window.num
     replication.quota.window.size.seconds request.timeout.ms reserved.broker.max.id
     sasl.mechanism.controller.protocol sasl.mechanism.inter.broker.protocol sasl.server.max.receive.size
@@ -125,7 +125,6 @@ WITHOUT_EFFECT_PREFIXES = (
 """The same for whole families of names, which grow with every release of Kafka."""
 
 HARMLESS_VALUES = {
-    "allow.everyone.if.no.acl.found": ("true",),
     "connections.max.reauth.ms": ("0",),
     "max.connection.creation.rate": (str(INT_MAX),),
     "principal.builder.class": ("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",),
@@ -153,12 +152,10 @@ HARMLESS_AS = {"metadata.log.dir": ("log.dirs", "log.dir")}
 _SECURITY = "authentication, encryption and access control are not supported yet, so this setting would protect nothing"
 _PLUGIN = "it names a class to load, and this broker loads none"
 _LIMIT = "this limit is not supported, and ignoring it would leave the broker unprotected"
-_QUOTA = "quotas are not supported, and ignoring one would leave the broker unprotected"
+_QUOTA = "it was removed in Kafka 3.0; use 'odradek quota set --default-client'"
 
 REFUSED = {
     "alter.config.policy.class.name": _PLUGIN,
-    "allow.everyone.if.no.acl.found": _SECURITY,
-    "authorizer.class.name": _SECURITY,
     "client.quota.callback.class": _PLUGIN,
     "connections.max.reauth.ms": _SECURITY,
     "control.plane.listener.name": "it was removed from Kafka with ZooKeeper; use controller.listener.names",
@@ -171,7 +168,6 @@ REFUSED = {
     "remote.log.storage.system.enable": "tiered storage is not supported",
     "security.inter.broker.protocol": _SECURITY,
     "security.providers": _PLUGIN,
-    "super.users": _SECURITY,
     "host.name": "it was removed from Kafka; use listeners",
     "port": "it was removed from Kafka; use listeners",
     "advertised.host.name": "it was removed from Kafka; use advertised.listeners",

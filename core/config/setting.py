@@ -99,7 +99,7 @@ def read(setting: Setting, text: str) -> Value:
     if kind is ConfigType.DOUBLE:
         return _fraction(setting, text)
     if setting.choices and text not in setting.choices:
-        raise _invalid(setting, text, f"String must be one of: {', '.join(setting.choices)}")
+        raise _invalid(setting, text, f"String must be one of: {', '.join(filter(None, setting.choices))}")
     return text
 
 

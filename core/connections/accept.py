@@ -47,8 +47,14 @@ class Acceptor:
         broker.sessions[event.conn] = session
         broker.hosts[host] = broker.hosts.get(host, 0) + 1
         broker.accepted[session.listener] = broker.accepted.get(session.listener, 0) + 1
+        if broker.access.quotas and not among_nodes and not self._is_for_brokers(session):
+            broker.throttler.opened(session, now.mono, out)
         if not self._looking:
             self._look_at(now.mono + limits.idle_ms_max * MS)
+
+    def _is_for_brokers(self, session: Session) -> bool:
+        config = self._broker.config
+        return not config.alone and len(config.listeners) > 1 and session.listener == config.inter_broker_listener_name
 
     def _full(self, host: str) -> bool:
         """Whether there are too many connections.  The settings may change while the broker runs."""

@@ -6,12 +6,13 @@ in which they become ready.
 """
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from odradek.core.connections.served import ServedApi
 from odradek.core.effects import Chunks, Close, Pause, Resume, Send
 from odradek.core.machine import Out
+from odradek.core.security.throttling import Account
 from odradek.core.types import ConnId, Instant, made
 
 NO_ANSWER: Chunks = ()
@@ -30,7 +31,18 @@ TIMED_MAX: Final = 256
 class Call:
     """One request that is being served.  `answer` is None until it is ready."""
 
-    __slots__ = ("answer", "api_key", "body", "client_id", "correlation_id", "received", "session", "size", "version")
+    __slots__ = (
+        "amends",
+        "answer",
+        "api_key",
+        "body",
+        "client_id",
+        "correlation_id",
+        "received",
+        "session",
+        "size",
+        "version",
+    )
 
     def __init__(
         self,
@@ -52,6 +64,8 @@ class Call:
         self.size = size
         self.received = received
         self.answer: Chunks | None = None
+        self.amends: tuple[Callable[[Call, Any, Out], None], ...] = ()
+        """Functions that change the handler's response before it is sent, in order."""
 
 
 class ItsTurn(NamedTuple):
@@ -79,6 +93,7 @@ class Session:
     """The state of one connection."""
 
     __slots__ = (
+        "account",
         "backlog",
         "by_token",
         "calls",
@@ -90,6 +105,7 @@ class Session:
         "last_seen",
         "listener",
         "local",
+        "muted_until",
         "paused",
         "peer",
         "principal",
@@ -110,6 +126,9 @@ class Session:
         self.held: dict[Call, HeldCall] = {}
         """Calls that are not served yet, because they must see the effects of earlier ones."""
         self.paused = False
+        self.muted_until: Instant = 0
+        """Not 0 while the connection is over a quota.  `account` has its allowances."""
+        self.account: Account | None = None
         self.closing = False
         self.last_seen: Instant = 0
         """When the last request came.  `waited`: since the last check, a response was sent that had to wait."""
@@ -136,6 +155,13 @@ class Session:
             self.paused = True
             if backlog.full:
                 backlog.starved[self.conn] = self
+            out.do(Pause(self.conn))
+
+    def mute(self, until: Instant, out: Out) -> None:
+        """Stop reading from the connection, until `muted_until` is set to 0."""
+        self.muted_until = until
+        if not self.paused:
+            self.paused = True
             out.do(Pause(self.conn))
 
     def must_wait(self, call: Call, beside: frozenset[int]) -> bool:
@@ -195,7 +221,7 @@ class Session:
     def resume_if_drained(self, out: Out) -> None:
         """Read from the connection again when at most half of its bound is in use and the backlog has room; otherwise
         wait for that."""
-        if not self.paused or len(self.calls) * 2 > self.in_flight_max:
+        if not self.paused or self.muted_until or len(self.calls) * 2 > self.in_flight_max:
             return
         if self.backlog.full:
             self.backlog.starved[self.conn] = self

@@ -73,6 +73,20 @@ SCRUB = Table(
     ),
 )
 
+ACCESS = Table(
+    lambda source: (source.node.broker,),
+    each=(
+        Figure("odradek_acls", "ACLs of the cluster.", lambda broker: len(broker.access.acls)),
+        Figure("odradek_denials_total", "Rights that requests lacked.", attrgetter("authorizer.denials"), Kind.COUNTER),
+        Figure(
+            "odradek_throttled_seconds_total",
+            "Time for which connections were not read because of a quota.",
+            lambda broker: broker.throttler.delayed_ms / 1000,
+            Kind.COUNTER,
+        ),
+    ),
+)
+
 LINKS = Table(
     lambda source: tuple(source.node.broker.links.links.values()),
     sums=(
@@ -128,4 +142,4 @@ BUILD = Table(
     each=(Figure("odradek_build_info", "Always 1; the labels say what runs.", lambda node: 1),),
 )
 
-TABLES = (JOURNAL, MEMORY, SPACE, SCRUB, LINKS, NOTED, NOTES, BUILD)
+TABLES = (JOURNAL, MEMORY, ACCESS, SPACE, SCRUB, LINKS, NOTED, NOTES, BUILD)

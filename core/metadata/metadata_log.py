@@ -141,7 +141,7 @@ class MetadataLog:
         self._epoch = 0
         self.log = log
         self.me = me
-        self.image = Image(broker.cluster_id)
+        self.image = Image(broker.cluster_id, broker.access)
         self.viewer = Controller(self.image, broker.config, broker.limits, Random(rng.getrandbits(64)))
         """Answers questions about the image; it must not decide anything."""
         self.controller: Controller | None = None

@@ -9,9 +9,9 @@ The caller (`metadata_log`) provides a draft: the image with everything that was
 committed.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from random import Random
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from odradek.core.configs import BrokerConfig, TopicConfig, topic_config, with_dynamic
 from odradek.core.errors import ErrorCode, Refused
@@ -138,6 +138,10 @@ class Controller:
     ) -> tuple[DescribeConfigsResult, ...]:
         """DescribeConfigs v1-4."""
         return settings.describe(self._view(), resources, synonyms, documentation)
+
+    def decide(self, rule: Callable[[View, Any], Decision[Any]], request: Any) -> Decision[Any]:
+        """A request whose rules are one function, as those of `acls` and `quotas`."""
+        return rule(self._view(), request)
 
     def allocate_producer_ids(self, node_id: NodeId, broker_epoch: int) -> Decision[ProducerIdBlock]:
         """The next block of producer ids, for one registered broker.

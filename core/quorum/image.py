@@ -10,6 +10,8 @@ from typing import Any, NamedTuple
 
 from odradek.core.quorum import records as r
 from odradek.core.quorum.names import collides, unified
+from odradek.core.security.access import AccessRules
+from odradek.core.security.records import AccessRecord
 from odradek.core.types import NO_TOPIC_ID, NodeId, TopicId, TopicPartition
 
 TOPIC_RESOURCE = 2
@@ -117,6 +119,7 @@ class Image:
     """
 
     __slots__ = (
+        "access",
         "brokers",
         "cluster_id",
         "colliding",
@@ -131,7 +134,8 @@ class Image:
         "topics_by_id",
     )
 
-    def __init__(self, cluster_id: str) -> None:
+    def __init__(self, cluster_id: str, access: AccessRules | None = None) -> None:
+        self.access = access or AccessRules()
         self.cluster_id = cluster_id
         self.topics: dict[str, TopicImage] = {}
         self.topics_by_id: dict[TopicId, TopicImage] = {}
@@ -148,7 +152,7 @@ class Image:
     def copy(self) -> "Image":
         """An independent copy.  It shares all immutable parts: with 10,000 partitions in 1,000 topics a copy takes
         about a millisecond."""
-        made = Image(self.cluster_id)
+        made = Image(self.cluster_id, self.access.copy())
         for topic in self.topics.values():
             twin = TopicImage(topic.name, topic.topic_id)
             twin.partitions = topic.partitions.copy()
@@ -165,6 +169,7 @@ class Image:
 
     def clear(self) -> None:
         """Remove everything but the cluster id, before the image is built again."""
+        self.access.clear()
         self.topics.clear()
         self.topics_by_id.clear()
         self.colliding.clear()
@@ -220,6 +225,8 @@ class Image:
             return self._remove_topic(record)
         if isinstance(record, r.ConfigRecord):
             self._set_config(record)
+        elif isinstance(record, AccessRecord):
+            self.access.apply(record)
         elif isinstance(record, r.ProducerIdsRecord):
             self.producer_ids = AssignedProducerIds(
                 NodeId(record.broker_id), record.broker_epoch, record.next_producer_id
@@ -260,6 +267,7 @@ class Image:
             yield r.TopicRecord(name=topic.name, topic_id=topic.topic_id)
             for number, partition in enumerate(topic.partitions):
                 yield partition_record(topic.topic_id, number, partition)
+        yield from self.access.records()
         for kind, resource in sorted(self.configs):
             values = self.configs[kind, resource]
             for name in sorted(values):

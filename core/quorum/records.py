@@ -10,6 +10,12 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from odradek.core.quorum import level
+from odradek.core.security.records import (
+    AccessControlEntryRecord,
+    AccessRecord,
+    ClientQuotaRecord,
+    RemoveAccessControlEntryRecord,
+)
 from odradek.core.types import Buffer
 from odradek.core.wire.primitives import WireError, read_uvarint, uvarint
 from odradek.core.wire.schema import (
@@ -207,6 +213,7 @@ Metadata = (
     | TopicRecord
     | PartitionRecord
     | ConfigRecord
+    | AccessRecord
     | PartitionChangeRecord
     | RemoveTopicRecord
     | FeatureLevelRecord
@@ -227,8 +234,11 @@ _TYPES: Final[dict[int, tuple[Any, int]]] = {
     5: (PartitionChangeRecord, 2),
     9: (RemoveTopicRecord, 0),
     12: (FeatureLevelRecord, 0),
+    14: (ClientQuotaRecord, 0),
     15: (ProducerIdsRecord, 0),
     17: (BrokerRegistrationChangeRecord, 1),
+    18: (AccessControlEntryRecord, 0),
+    19: (RemoveAccessControlEntryRecord, 0),
     20: (NoOpRecord, 0),
     27: (RegisterControllerRecord, 0),
 }

@@ -17,6 +17,7 @@ from odradek.core.machine import Out
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.view import Decision
 from odradek.core.types import Now
+from odradek.core.wire.refusal import LISTS, refusal
 from odradek.core.wire.registry import APIS
 
 SPREAD_MS: Final = 1_000
@@ -88,7 +89,7 @@ def settle(
 
 
 def respond(broker: Broker, call: Call, decide: Decide, now: Now, out: Out, spread_ms: int = 0) -> None:
-    """Serve an API whose response is the decision's reply, and has an error code of its own."""
+    """Serve an API whose response is the decision's reply, and can refuse the whole request."""
     try:
         decision = decide(controller_of(broker))
     except Refused as refused:
@@ -110,6 +111,8 @@ def _whole(broker: Broker, call: Call, reply: Any, code: ErrorCode | None, out: 
 
 
 def _failure(call: Call, code: ErrorCode, message: str | None) -> Any:
+    if call.api_key in LISTS and not hasattr(APIS[call.api_key].response, "error_code"):
+        return refusal(call.body, call.version, code, message)
     response = APIS[call.api_key].response(error_code=code)
     if hasattr(response, "error_message"):
         response.error_message = message

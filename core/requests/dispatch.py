@@ -6,11 +6,13 @@ Invariant: for any bytes, either one request is served or the connection is clos
 """
 
 from odradek.core.broker import Broker, Handler
+from odradek.core.configs import BrokerConfig
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.session import Call, Handlers, HeldCall, Session, TimedCall
 from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
 from odradek.core.requests import (
+    access,
     brokers,
     commits,
     configs,
@@ -19,6 +21,7 @@ from odradek.core.requests import (
     groups,
     log_dirs,
     metadata,
+    mutations,
     offsets,
     placement,
     produce,
@@ -49,8 +52,8 @@ SERVED: dict[int, Handler] = {
     15: groups.describe,
     16: groups.list_groups,
     18: versions.serve,
-    19: topics.create_topics,
-    20: topics.delete_topics,
+    19: mutations.metered(topics.create_topics),
+    20: mutations.metered(topics.delete_topics),
     21: deletion.delete_records,
     22: producers.init_producer_id,
     23: offsets.offset_for_leader_epoch,
@@ -58,7 +61,7 @@ SERVED: dict[int, Handler] = {
     33: configs.alter,
     34: log_dirs.alter_replica_log_dirs,
     35: log_dirs.describe_log_dirs,
-    37: topics.create_partitions,
+    37: mutations.metered(topics.create_partitions),
     42: groups.delete,
     43: placement.elect_leaders,
     44: configs.incremental_alter,
@@ -74,12 +77,14 @@ SERVED: dict[int, Handler] = {
     75: metadata.describe_topic_partitions,
     80: quorum.add_voter,
     81: quorum.remove_voter,
+    **access.HANDLERS,
 } | dict.fromkeys(unsupported.INSTEAD, unsupported.refuse)
 """All APIs that clients can use, by key.  The clients' ApiVersions and the table in the README are made from it."""
 
 AMONG_NODES: dict[int, Handler] = {
     1: quorum.fetch,
     18: versions.serve,
+    29: access.HANDLERS[29],
     32: configs.describe,
     52: quorum.vote,
     53: quorum.begin_epoch,
@@ -130,17 +135,28 @@ FOR_CLIENTS = _versions(SERVED | FORWARDED | {44: configs.except_loggers(FORWARD
 FOR_NODES = _versions(AMONG_NODES)
 
 
-def for_clients() -> Handlers:
+def _guarded(
+    handlers: dict[tuple[int, int], Handler], config: BrokerConfig, at_controllers: bool
+) -> dict[tuple[int, int], Handler]:
+    if not config.authorizer_class_name:
+        return handlers
+    from odradek.core.requests.guard import guarded  # noqa: PLC0415 - a node without an authorizer starts without it
+
+    return guarded(handlers, at_controllers)
+
+
+def for_clients(config: BrokerConfig) -> Handlers:
     """What a node serves to clients, with its own counters."""
     return {
         (key, version): ServedApi(key, version, handler, BESIDE.get(key, IN_TURN))
-        for (key, version), handler in FOR_CLIENTS.items()
+        for (key, version), handler in _guarded(FOR_CLIENTS, config, False).items()
     }
 
 
-def for_nodes() -> Handlers:
+def for_nodes(config: BrokerConfig) -> Handlers:
     """What a node serves on the listeners of the controllers."""
-    return {(key, version): ServedApi(key, version, handler, None) for (key, version), handler in FOR_NODES.items()}
+    handlers = _guarded(FOR_NODES, config, True)
+    return {(key, version): ServedApi(key, version, handler, None) for (key, version), handler in handlers.items()}
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -165,6 +181,8 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
         return
     call = Call(session, key, version, correlation_id, client_id, body, size, now.mono)
     session.begin(call, out)
+    if broker.access.quotas and served.beside is not None:
+        broker.throttler.charge(call, len(frame), out)
     served.left -= 1
     if not served.left:
         _time(served, call, now)

@@ -24,6 +24,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.replica.nearest import nearest
 from odradek.core.replica.view import check, divergence
 from odradek.core.requests.new_leaders import name_leaders
+from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import (
     EpochEndOffset,
@@ -261,6 +262,8 @@ class FetchCall:
     def _read(self, key: Key, wanted: Wanted, data: PartitionData, left: int, must: bool, out: Out) -> int:
         """Fill in one partition.  Returns the number of bytes that it takes from the budget.  Raises Refused."""
         partition = wanted.partition
+        if self.broker.authorizer.enabled and isinstance(self.eyes, ClientView):
+            self._authorize(key, out)
         replica = self.eyes.find(self.broker, key, partition)
         log = replica.log
         if partition.fetch_offset > log.end and isinstance(replica, Leader):
@@ -289,6 +292,13 @@ class FetchCall:
             return self._take(replica, found, data)
         self._probe(replica, found, out)
         return found.wanted if isinstance(found, Unchecked) else 0
+
+    def _authorize(self, key: Key, out: Out) -> None:
+        """The right is checked at each read: a session keeps its partitions when an ACL is deleted."""
+        topic = self.broker.topics_by_id.get(key[1])
+        name = key[0] if topic is None else topic.name
+        if name and not self.broker.authorizer.admits(self.call, Operation.READ, ResourceType.TOPIC, name, out):
+            raise Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
     def _take(self, replica: Replica, found: Slice, data: PartitionData) -> int:
         if found.size == 0:

@@ -20,7 +20,7 @@ from odradek.core.wire.frames import UnsupportedApi, decode_request, decode_resp
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.structs import decode_versioned, encode_versioned
 
-DECIDED: Final = frozenset({19, 20, 33, 37, 43, 44, 45, 46, 55, 57, 64, 80, 81})
+DECIDED: Final = frozenset({19, 20, 30, 31, 33, 37, 43, 44, 45, 46, 49, 55, 57, 64, 80, 81})
 """APIs that only the active controller can answer.  An envelope may contain no other."""
 
 LANE: Final = "clients"
@@ -113,8 +113,18 @@ class ForwardedCall:
         elif body.error_code or data is None:
             out.note("the controller did not take a request", key=self.call.api_key, code=body.error_code)
             session.close(out)
-        elif not session.closing:
-            session.finish(self.call, (len(data).to_bytes(4, "big"), data), out)
+        else:
+            self.finish((len(data).to_bytes(4, "big"), data), out)
+
+    def finish(self, answer: Chunks, out: Out) -> None:
+        """Send the controller's response, with what this node has to add."""
+        call = self.call
+        if call.session.closing:
+            return
+        if call.amends:
+            self.broker.reply(call, decode_response(call.api_key, call.version, memoryview(payload(answer)))[1], out)
+        else:
+            call.session.finish(call, answer, out)
 
     def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
         """The controller cannot be reached, or the connection to it closed."""
@@ -154,8 +164,7 @@ class DecidedSession(Session):
             if _tells(body, ErrorCode.NOT_CONTROLLER):
                 passed.lost(ErrorCode.NOT_CONTROLLER.name, call.received, out)
                 return
-        if not passed.call.session.closing:
-            passed.call.session.finish(passed.call, answer, out)
+        passed.finish(answer, out)
 
 
 def _envelope(call: Call) -> EnvelopeRequest:

@@ -18,6 +18,7 @@ from odradek.core.coordinator.groups.shard import Shard
 from odradek.core.coordinator.host import ShardAsker
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
+from odradek.core.security.acl import ResourceType
 from odradek.core.types import Now
 from odradek.core.wire.groups import (
     DeletableGroupResult,
@@ -38,10 +39,6 @@ from odradek.core.wire.membership import (
     LeaveGroupResponse,
     SyncGroupRequest,
 )
-
-GROUP_OPERATIONS = sum(1 << operation for operation in (3, 6, 8, 10, 11))
-"""READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS (KIP-430): all operations of groups, because there are no
-ACLs."""
 
 
 class ShardCall:
@@ -228,15 +225,16 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
         shard.describe(group, call.version, ticket, step)
 
-    _ask_each(broker, call, body.groups, _described, DescribedGroup, ask, now, out)
+    _ask_each(broker, call, body.groups, partial(_described, broker), DescribedGroup, ask, now, out)
 
 
-def _described(call: Call, parts: list[DescribedGroup]) -> DescribeGroupsResponse:
+def _described(broker: Broker, call: Call, parts: list[DescribedGroup]) -> DescribeGroupsResponse:
     body: DescribeGroupsRequest | None = call.body
     if body is not None and body.include_authorized_operations:
+        allowed = partial(broker.authorizer.operations, call.session)
         for part in parts:
             if not part.error_code:
-                part.authorized_operations = GROUP_OPERATIONS
+                part.authorized_operations = allowed(ResourceType.GROUP, part.group_id)
     return DescribeGroupsResponse(groups=tuple(parts))
 
 

@@ -4,6 +4,8 @@ Knows: the address that each client is told.  Does not know: how topics are crea
 Invariant: a partition is shown only when it can be written and read at once.
 """
 
+from functools import partial
+
 from odradek.core.broker import Broker, Topic
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.groups.routing import shard_of
@@ -12,6 +14,8 @@ from odradek.core.machine import Out
 from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.names import OFFSETS_TOPIC, why_invalid
 from odradek.core.requests.topics import create_missing
+from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
+from odradek.core.security.quota import MUTATION_RATE
 from odradek.core.types import MS, NO_TOPIC_ID, Now
 from odradek.core.wire.cluster import DescribeClusterBroker, DescribeClusterResponse
 from odradek.core.wire.membership import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
@@ -42,12 +46,8 @@ TOO_FEW = (
 NOT_ASKED = -(2**31)
 """The authorized operations, if the client did not ask for them."""
 
-TOPIC_OPERATIONS = sum(1 << operation for operation in (3, 4, 5, 6, 7, 8, 10, 11))
-"""READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS (KIP-430): all, because there are no
-ACLs."""
-
-CLUSTER_OPERATIONS = sum(1 << operation for operation in (5, 7, 8, 9, 10, 11, 12))
-"""CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE (KIP-430)."""
+TOPIC, CLUSTER = ResourceType.TOPIC, ResourceType.CLUSTER
+DENIED = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
 def metadata(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -59,18 +59,50 @@ def metadata(broker: Broker, call: Call, now: Now, out: Out) -> None:
     may_create = broker.config.auto_create_topics_enable and (call.version < 4 or body.allow_auto_topic_creation)
     names = [topic.name for topic in body.topics if topic.topic_id == NO_TOPIC_ID and topic.name is not None]
     missing = [name for name in dict.fromkeys(names) if name not in broker.topics and why_invalid(name) is None]
+    denied = {name: DENIED for name in missing if may_create and not _may_create(broker, call, name, out)}
+    missing = [name for name in missing if name not in denied][: broker.limits.auto_created_topics_per_request]
     if may_create and missing:
-        create_missing(broker, call, missing[: broker.limits.auto_created_topics_per_request], _answer, now, out)
+        _charge(broker, call, len(missing), now, out)
+        create_missing(broker, call, missing, partial(_created, denied), now, out)
     else:
-        _answer(broker, call, {}, out)
+        _answer(broker, call, denied, out)
+
+
+def _may_create(broker: Broker, call: Call, name: str, out: Out) -> bool:
+    authorizer = broker.authorizer
+    return authorizer.allows(call.session, Operation.DESCRIBE, TOPIC, name) and (
+        authorizer.allows(call.session, Operation.CREATE, CLUSTER, CLUSTER_NAME)
+        or authorizer.admits(call, Operation.CREATE, TOPIC, name, out)
+    )
+
+
+def _charge(broker: Broker, call: Call, topics: int, now: Now, out: Out) -> None:
+    """Topics that are created automatically count for the quota on mutations, at this broker."""
+    allowance = broker.throttler.of(MUTATION_RATE, call.session, call.client_id, now.mono)
+    if allowance is not None and allowance.charge(topics * broker.config.num_partitions, now.mono) > now.mono:
+        broker.throttler.delay(call, allowance.paid, out)
+
+
+def _created(denied: dict[str, ErrorCode], broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
+    _answer(broker, call, errors | denied, out)
+
+
+def _visible(broker: Broker, call: Call) -> list[str]:
+    """The names of all topics that the client may describe, in order."""
+    return sorted(filter(partial(broker.authorizer.allows, call.session, Operation.DESCRIBE, TOPIC), broker.topics))
+
+
+def _on_cluster(broker: Broker, call: Call) -> int:
+    """The client's operations on the cluster; none if it may not describe it."""
+    operations = broker.authorizer.operations(call.session, CLUSTER, CLUSTER_NAME)
+    return operations if operations >> Operation.DESCRIBE & 1 else 0
 
 
 def _answer(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
     body: MetadataRequest = call.body
     wanted = body.topics
     if wanted is None or (call.version == 0 and not wanted):
-        wanted = tuple(MetadataRequestTopic(name=name) for name in sorted(broker.topics))
-    operations = TOPIC_OPERATIONS if body.include_topic_authorized_operations else NOT_ASKED
+        wanted = tuple(MetadataRequestTopic(name=name) for name in _visible(broker, call))
     response = MetadataResponse(
         brokers=tuple(
             MetadataResponseBroker(node_id=node, host=host, port=port, rack=rack)
@@ -78,10 +110,10 @@ def _answer(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) 
         ),
         cluster_id=broker.cluster_id,
         controller_id=broker.shown_controller,
-        topics=tuple(_topic(broker, topic, errors, operations, call.version) for topic in _once(wanted)),
+        topics=tuple(_topic(broker, call, topic, errors, out) for topic in _once(wanted)),
     )
     if body.include_cluster_authorized_operations:
-        response.cluster_authorized_operations = CLUSTER_OPERATIONS
+        response.cluster_authorized_operations = _on_cluster(broker, call)
     broker.reply(call, response, out)
 
 
@@ -91,11 +123,15 @@ def _once(wanted: tuple[MetadataRequestTopic, ...]) -> list[MetadataRequestTopic
 
 
 def _topic(
-    broker: Broker, wanted: MetadataRequestTopic, errors: dict[str, ErrorCode], operations: int, version: int
+    broker: Broker, call: Call, wanted: MetadataRequestTopic, errors: dict[str, ErrorCode], out: Out
 ) -> MetadataResponseTopic:
     by_id = wanted.topic_id != NO_TOPIC_ID
     topic = broker.topic_of(wanted.name or "", wanted.topic_id, by_id)
-    if topic is not None:
+    known = topic.name if topic is not None else None if by_id else wanted.name
+    denied = known is not None and not broker.authorizer.admits(call, Operation.DESCRIBE, TOPIC, known, out)
+    if topic is not None and not denied:
+        asked = call.body.include_topic_authorized_operations
+        operations = broker.authorizer.operations(call.session, TOPIC, topic.name) if asked else NOT_ASKED
         return MetadataResponseTopic(
             name=topic.name,
             topic_id=topic.id,
@@ -103,7 +139,9 @@ def _topic(
             partitions=tuple(_partition(broker, topic, index) for index in range(len(topic.leaders))),
             topic_authorized_operations=operations,
         )
-    if by_id:
+    if denied:
+        code = DENIED
+    elif by_id:
         code = ErrorCode.UNKNOWN_TOPIC_ID
     elif wanted.name is None:
         code = ErrorCode.INVALID_REQUEST
@@ -111,7 +149,7 @@ def _topic(
         code = ErrorCode.INVALID_TOPIC_EXCEPTION
     else:
         code = errors.get(wanted.name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    name = None if by_id and version >= 12 else wanted.name or ""
+    name = None if by_id and call.version >= 12 else wanted.name or ""
     return MetadataResponseTopic(error_code=code, name=name, topic_id=wanted.topic_id)
 
 
@@ -153,14 +191,14 @@ def describe_cluster(broker: Broker, call: Call, now: Now, out: Out) -> None:
             for node, host, port, rack in broker.reachable(call.session, fenced_too)
         )
         if body.include_cluster_authorized_operations:
-            response.cluster_authorized_operations = CLUSTER_OPERATIONS
+            response.cluster_authorized_operations = _on_cluster(broker, call)
     broker.reply(call, response, out)
 
 
 def describe_topic_partitions(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer a DescribeTopicPartitions request (key 75): topics by name, a page of partitions at a time (KIP-966)."""
     body: DescribeTopicPartitionsRequest = call.body
-    names = sorted({topic.name for topic in body.topics}) if body.topics else sorted(broker.topics)
+    names = sorted({topic.name for topic in body.topics}) if body.topics else _visible(broker, call)
     cursor = body.cursor
     first = 0
     if cursor is not None:
@@ -178,6 +216,9 @@ def describe_topic_partitions(broker: Broker, call: Call, now: Now, out: Out) ->
     next_cursor = None
     for name in names:
         topic = broker.topics.get(name)
+        if not broker.authorizer.admits(call, Operation.DESCRIBE, TOPIC, name, out):
+            topics.append(_unknown(name, DENIED))
+            continue
         if topic is None:
             bad = why_invalid(name) is not None
             code = ErrorCode.INVALID_TOPIC_EXCEPTION if bad else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -187,7 +228,7 @@ def describe_topic_partitions(broker: Broker, call: Call, now: Now, out: Out) ->
             next_cursor = DescribeTopicPartitionsResponseCursor(topic_name=name, partition_index=0)
             break
         last = min(first + left, len(topic.leaders))
-        topics.append(_described(broker, topic, range(first, last)))
+        topics.append(_described(broker, call, topic, range(first, last)))
         left -= max(0, last - first)
         if last < len(topic.leaders):
             next_cursor = DescribeTopicPartitionsResponseCursor(topic_name=name, partition_index=last)
@@ -200,7 +241,7 @@ def _unknown(name: str, code: ErrorCode) -> DescribeTopicPartitionsResponseTopic
     return DescribeTopicPartitionsResponseTopic(error_code=code, name=name)
 
 
-def _described(broker: Broker, topic: Topic, shown: range) -> DescribeTopicPartitionsResponseTopic:
+def _described(broker: Broker, call: Call, topic: Topic, shown: range) -> DescribeTopicPartitionsResponseTopic:
     states = broker.metadata.image.topics_by_id[topic.id].partitions
     partitions = []
     for index in shown:
@@ -223,7 +264,7 @@ def _described(broker: Broker, topic: Topic, shown: range) -> DescribeTopicParti
         topic_id=topic.id,
         is_internal=topic.internal,
         partitions=tuple(partitions),
-        topic_authorized_operations=TOPIC_OPERATIONS,
+        topic_authorized_operations=broker.authorizer.operations(call.session, TOPIC, topic.name),
     )
 
 

@@ -5,8 +5,9 @@ entries are kept (`access`), what a request needs.
 Invariant: names, principals and hosts are compared as text; only a whole `*` is a wildcard.
 """
 
+from collections.abc import Sequence
 from enum import IntEnum
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
 
@@ -171,6 +172,22 @@ class AclFilter(NamedTuple):
             and self.operation in (Operation.ANY, acl.operation)
             and self.permission in (Permission.ANY, acl.permission)
         )
+
+
+ENTRY: Final = ("resource_type", "resource_name", "pattern_type", "principal", "host", "operation", "permission_type")
+CREATION: Final = (*ENTRY[:2], "resource_pattern_type", *ENTRY[3:])
+FILTER: Final = (*(f"{name}_filter" for name in ENTRY[:5]), *ENTRY[5:])
+"""The names that messages and records have for the fields of an `Acl` or an `AclFilter`."""
+
+
+def of_fields(message: Any, names: Sequence[str]) -> list[Any]:
+    """The values of these fields."""
+    return [getattr(message, name) for name in names]
+
+
+def as_fields(values: Sequence[Any], names: Sequence[str]) -> dict[str, Any]:
+    """The keywords that make a message of these values."""
+    return dict(zip(names, values, strict=True))
 
 
 def _check_codes(one: Acl | AclFilter, *lowest: IntEnum) -> None:

@@ -234,10 +234,10 @@ def test_all_that_is_wrong_is_named_at_once() -> None:
     assert error.name == "num.partition, ssl.keystore.location, zookeeper.connect, num.partitions"
     for text in ("did you mean num.partitions?", "would protect nothing", "no ZooKeeper", "Invalid value x"):
         assert text in error.message
-    error = refused({"ssl.keystore.location": "k", "super.users": "u", "port": "1"})
+    error = refused({"ssl.keystore.location": "k", "ssl.truststore.location": "u", "port": "1"})
     assert error.message.startswith("Configuration port is not supported: it was removed from Kafka; use listeners; ")
     assert error.message.count("would protect nothing") == 1
-    assert "; ssl.keystore.location, super.users are not supported: authentication" in error.message
+    assert "; ssl.keystore.location, ssl.truststore.location are not supported: authentication" in error.message
     with pytest.raises(ConfigError, match=r"compaction is not supported yet.*Unknown topic config name: no\.such"):
         check_topic_settings({"cleanup.policy": "compact", "no.such": "1"}, parse_broker({}), internal=False)
     with pytest.raises(ConfigError) as caught:
@@ -259,7 +259,6 @@ def test_settings_without_effect_are_reported_by_name() -> None:
         "zookeeper.connect",
         "ssl.keystore.location",
         "sasl.enabled.mechanisms",
-        "authorizer.class.name",
         "create.topic.policy.class.name",
         "remote.log.storage.system.enable",
         "metadata.log.dir",

@@ -7,8 +7,6 @@ from odradek.core.config.setting import ConfigError
 from odradek.core.configs import BROKER, parse_broker
 
 DEFAULTS = """
-allow.everyone.if.no.acl.found=true
-authorizer.class.name=
 background.threads=10
 config.providers=
 connections.max.reauth.ms=0

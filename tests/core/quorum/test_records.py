@@ -5,6 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.quorum import records as r
+from odradek.core.security.access import acl_record, quota_record
+from odradek.core.security.acl import Acl
 from odradek.core.wire.primitives import WireError
 
 TOPIC_ID = bytes(range(16))
@@ -25,6 +27,9 @@ EXAMPLES = [
         end_points=(r.BrokerEndpoint(name="CONTROLLER", host="h", port=9093, security_protocol=0),),
         features=(r.BrokerFeature(name="metadata.version", min_supported_version=1, max_supported_version=2),),
     ),
+    acl_record(Acl(2, "t", 3, "User:a", "*", 3, 3), TOPIC_ID),
+    r.RemoveAccessControlEntryRecord(id=TOPIC_ID),
+    quota_record((("user", None),), "request_percentage", 2.5),
     r.UnregisterBrokerRecord(broker_id=1, broker_epoch=9),
     r.TopicRecord(name="t", topic_id=TOPIC_ID),
     r.PartitionRecord(partition_id=3, topic_id=TOPIC_ID, replicas=(1, 2), isr=(1,), leader=1, leader_epoch=0),

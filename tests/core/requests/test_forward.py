@@ -9,11 +9,12 @@ from town import Town
 
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.requests.forward import ANYONE, DECIDED, FORWARD_MS, LANE
-from odradek.core.wire.envelope import EnvelopeRequest
+from odradek.core.requests.forward import DECIDED, FORWARD_MS, LANE
+from odradek.core.wire.envelope import DefaultPrincipalData, EnvelopeRequest
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.registry import APIS
+from odradek.core.wire.structs import encode_versioned
 from odradek.core.wire.topics import CreateTopicsRequest, DeleteTopicsRequest
 from odradek.core.wire.versions import ApiVersionsRequest
 
@@ -40,6 +41,9 @@ def served_among_nodes(town: Town) -> Any:
 def frame_of(body: Any, version: int, correlation_id: int = 7) -> bytes:
     chunks = encode_request(type(body).__wire__.key, version, correlation_id, "someone", body)
     return b"".join(chunks)[4:]  # type: ignore[arg-type]
+
+
+ANYONE = encode_versioned(DefaultPrincipalData(type="User", name="ANONYMOUS"), 0)
 
 
 def enveloped(town: Town, node: int, data: bytes, principal: bytes | None = ANYONE, address: bytes = bytes(4)) -> Any:
@@ -87,7 +91,7 @@ def test_the_controller_knows_which_client_sent_a_request(town: Town, monkeypatc
 
     (call,) = calls
     assert (call.client_id, call.session.peer[0]) == ("someone", "127.0.0.1")
-    assert (call.session.principal.type, call.session.principal.name) == ("User", "ANONYMOUS")  # type: ignore[attr-defined]
+    assert call.session.principal == "User:ANONYMOUS"
 
 
 def test_the_address_of_a_client_has_4_or_16_bytes(town: Town) -> None:

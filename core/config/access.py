@@ -1,0 +1,43 @@
+"""Settings of the authorizer and of quotas.
+
+Knows: the rows, and which of them need another.  Does not know: ACLs and quotas, which are in the metadata.
+Invariant: no setting that promises protection is accepted while nothing is protected.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+from odradek.core.config.setting import ConfigError, ConfigType, Setting, shown
+
+STANDARD_AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+
+ACCESS: Final = (
+    Setting(
+        "authorizer.class.name",
+        ConfigType.STRING,
+        "",
+        "With Kafka's StandardAuthorizer, requests need the rights that ACLs grant. No class is loaded.",
+        choices=("", STANDARD_AUTHORIZER),
+    ),
+    Setting("super.users", ConfigType.STRING, "", "Principals that may do everything, as User:a;User:b."),
+    Setting(
+        "allow.everyone.if.no.acl.found",
+        ConfigType.BOOLEAN,
+        "false",
+        "Whether all principals may use a resource that no ACL covers.",
+    ),
+    Setting("quota.window.num", ConfigType.INT, "11", "A client may save up its quota for all windows but one.", 1),
+    Setting("quota.window.size.seconds", ConfigType.INT, "1", "Seconds in a window of the quotas of clients.", 1),
+    Setting("controller.quota.window.num", ConfigType.INT, "11", "Windows for which mutations may be saved up.", 1),
+    Setting("controller.quota.window.size.seconds", ConfigType.INT, "1", "Seconds in such a window.", 1),
+)
+
+
+def check_access(properties: Mapping[str, str]) -> None:
+    """Raise `ConfigError` for super users that would never match, and for a default denial without an authorizer."""
+    for one in map(str.strip, properties.get("super.users", "").split(";")):
+        if one and (":" not in one or ",User:" in one.replace(" ", "")):
+            raise ConfigError("super.users", f"{shown(one)} is not a principal: write User:a;User:b, with semicolons")
+    name = "allow.everyone.if.no.acl.found"
+    if properties.get(name, "").strip().lower() == "false" and not properties.get("authorizer.class.name", "").strip():
+        raise ConfigError(name, f"{name}=false protects nothing without authorizer.class.name={STANDARD_AUTHORIZER}")

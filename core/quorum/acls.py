@@ -1,0 +1,93 @@
+"""The rules of CreateAcls and DeleteAcls.
+
+Knows: which records a request becomes, and its bounds.  Does not know: what an entry allows (`security`).
+Invariant: an entry is created once and removed once, however often a request names it (KAFKA-13892).
+"""
+
+from typing import Final
+
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.quorum import level
+from odradek.core.quorum.view import Decision, View
+from odradek.core.security.access import acl_record
+from odradek.core.security.acl import CREATION, ENTRY, FILTER, Acl, AclFilter, as_fields, of_fields
+from odradek.core.security.records import RemoveAccessControlEntryRecord
+from odradek.core.wire.acls import (
+    AclCreationResult,
+    CreateAclsRequest,
+    CreateAclsResponse,
+    DeleteAclsFilterResult,
+    DeleteAclsMatchingAcl,
+    DeleteAclsRequest,
+    DeleteAclsResponse,
+)
+
+RECORDS_MAX: Final = 10_000
+"""Entries that one request creates or deletes, as in Kafka."""
+
+CHARS_MAX: Final = 2**20
+"""Names and principals in the records of one request."""
+
+COMPARISONS_MAX: Final = 1_000_000
+"""Filters times entries in one request: the controller does nothing else meanwhile."""
+
+
+def create(view: View, request: CreateAclsRequest) -> Decision[CreateAclsResponse]:
+    """Each entry succeeds or is refused on its own; one that exists is a success."""
+    level.require(view.image, level.SECURITY, "An ACL")
+    rules = view.image.access
+    chars = sum(len(one.resource_name) + len(one.principal) for one in request.creations)
+    if len(request.creations) > RECORDS_MAX or chars > CHARS_MAX:
+        raise too_large("ACLs")
+
+    new: dict[Acl, bytes] = {}
+    results = []
+    for one in request.creations:
+        acl = Acl(*of_fields(one, CREATION))
+        try:
+            acl.check()
+            if acl not in rules.acls and acl not in new:
+                if len(rules.acls) + len(new) >= view.limits.acls_max:
+                    why = f"A cluster has at most {view.limits.acls_max} ACLs: delete some, or use prefixes."
+                    raise Refused(ErrorCode.POLICY_VIOLATION, why)
+                new[acl] = _new_id(view)
+            results.append(AclCreationResult(error_message=None))
+        except Refused as refused:
+            results.append(AclCreationResult(error_code=refused.code, error_message=refused.message))
+    return Decision(tuple(acl_record(*one) for one in new.items()), CreateAclsResponse(results=tuple(results)))
+
+
+def delete(view: View, request: DeleteAclsRequest) -> Decision[DeleteAclsResponse]:
+    """Each filter is answered with all entries that it finds."""
+    rules = view.image.access
+    filters = [AclFilter(*of_fields(one, FILTER)) for one in request.filters]
+    if sum(len(rules.candidates(one)) for one in filters) > COMPARISONS_MAX:
+        raise too_large("filters")
+
+    gone: list[Acl] = []
+    results = []
+    for wanted in filters:
+        try:
+            wanted.check()
+        except Refused as refused:
+            results.append(DeleteAclsFilterResult(error_code=refused.code, error_message=refused.message))
+            continue
+        found = sorted(filter(wanted.finds, rules.candidates(wanted)))
+        gone += found
+        if len(gone) > RECORDS_MAX:
+            raise too_large("matching ACLs")
+        matching = tuple(DeleteAclsMatchingAcl(error_message=None, **as_fields(acl, ENTRY)) for acl in found)
+        results.append(DeleteAclsFilterResult(error_message=None, matching_acls=matching))
+    records = tuple(RemoveAccessControlEntryRecord(id=rules.acls[acl]) for acl in dict.fromkeys(gone))
+    return Decision(records, DeleteAclsResponse(filter_results=tuple(results)))
+
+
+def too_large(what: str) -> Refused:
+    """The refusal of a request beyond the bounds above."""
+    return Refused(ErrorCode.POLICY_VIOLATION, f"The request has too many {what}: send smaller ones.")
+
+
+def _new_id(view: View) -> bytes:
+    while view.image.access.has_id(acl_id := view.rng.randbytes(16)):
+        continue
+    return acl_id

@@ -1,0 +1,97 @@
+"""The rules of AlterClientQuotas and DescribeClientQuotas (KIP-546).
+
+Knows: which records a request becomes, and which entities a filter finds.  Does not know: what clients have used.
+Invariant: the quotas of one entity change together or not at all.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
+
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.quorum import level
+from odradek.core.quorum.acls import CHARS_MAX, RECORDS_MAX, too_large
+from odradek.core.quorum.view import Decision, View
+from odradek.core.security import quota
+from odradek.core.security.access import quota_record
+from odradek.core.security.acl import address
+from odradek.core.security.records import ClientQuotaRecord
+from odradek.core.wire import quotas as wire
+
+EXACT: Final = 0
+DEFAULT: Final = 1
+ANY: Final = 2
+"""The ways in which a component of a filter matches."""
+
+
+def alter(view: View, request: wire.AlterClientQuotasRequest) -> Decision[wire.AlterClientQuotasResponse]:
+    """Each entity succeeds or is refused on its own."""
+    level.require(view.image, level.SECURITY, "A quota")
+    chars = sum(len(part.entity_name or "") * len(one.ops) for one in request.entries for part in one.entity)
+    if len(request.entries) > RECORDS_MAX or chars > CHARS_MAX:
+        raise too_large("quotas")
+    counts = Counter(quota.entity_of(one.entity) for one in request.entries)
+    known = view.image.access.quotas
+    room = view.limits.quota_entities_max - len(known)
+
+    records: list[ClientQuotaRecord] = []
+    results = []
+    for one in request.entries:
+        entity = quota.entity_of(one.entity)
+        named = wire.AlterClientQuotasResponseEntityData
+        parts = tuple(named(entity_type=part.entity_type, entity_name=part.entity_name) for part in one.entity)
+        results.append(wire.AlterClientQuotasResponseEntryData(error_message=None, entity=parts))
+        try:
+            if counts[entity] > 1:
+                raise Refused(ErrorCode.INVALID_REQUEST, "The request names this entity twice.")
+            changes = _changes(known, entity, one.ops)
+            if changes and entity not in known and (room := room - 1) < 0:
+                why = f"At most {view.limits.quota_entities_max} entities have quotas: use a default."
+                raise Refused(ErrorCode.POLICY_VIOLATION, why)
+            records += changes
+        except Refused as refused:
+            results[-1].error_code, results[-1].error_message = refused.code, refused.message
+    response = wire.AlterClientQuotasResponse(entries=tuple(results))
+    return Decision(() if request.validate_only else tuple(records), response)
+
+
+def _changes(known: quota.Quotas, entity: quota.Entity, ops: Sequence[wire.OpData]) -> list[ClientQuotaRecord]:
+    quota.check_types([kind for kind, _ in entity])
+    values = {op.key: None if op.remove else op.value for op in ops}
+    if len(values) < len(ops):
+        raise Refused(ErrorCode.INVALID_REQUEST, "The request names a quota of this entity twice.")
+    for key, value in values.items():
+        quota.check(entity, key, value)
+    old = known.get(entity, {})
+    return [quota_record(entity, key, value) for key, value in values.items() if old.get(key) != value]
+
+
+def describe(known: quota.Quotas, request: wire.DescribeClientQuotasRequest) -> wire.DescribeClientQuotasResponse:
+    """The entities that match all components.  Raises INVALID_REQUEST, and UNSUPPORTED_VERSION for an unknown type."""
+    for one in request.components:
+        if one.entity_type not in (quota.USER, quota.CLIENT_ID, quota.IP):
+            why = f"{one.entity_type[:80]!r} is not a type of entity: use user, client-id or ip."
+            raise Refused(ErrorCode.UNSUPPORTED_VERSION, why)
+        if one.match_type not in (EXACT, DEFAULT, ANY) or (one.match_type == EXACT) == (one.match is None):
+            raise Refused(ErrorCode.INVALID_REQUEST, "Match type 0 needs a name, and types 1 and 2 have none.")
+    if request.components:
+        quota.check_types([one.entity_type for one in request.components])
+
+    named = wire.DescribeClientQuotasResponseEntityData
+    found = tuple(
+        wire.DescribeClientQuotasResponseEntryData(
+            entity=tuple(named(entity_type=kind, entity_name=name) for kind, name in entity),
+            values=tuple(wire.ValueData(key=key, value=value) for key, value in sorted(known[entity].items())),
+        )
+        for entity in sorted(known, key=repr)
+        if all(_matches(one, dict(entity)) for one in request.components)
+        and (not request.strict or len(entity) == len(request.components))
+    )
+    return wire.DescribeClientQuotasResponse(error_message=None, entries=found)
+
+
+def _matches(component: wire.ComponentData, names: dict[str, str | None]) -> bool:
+    kind, name = component.entity_type, component.match
+    if kind == quota.IP and name:
+        name = address(name) or name
+    return kind in names and (component.match_type == ANY or names[kind] == name)

@@ -1,0 +1,199 @@
+"""Checks the rights of a request before its handler sees it.
+
+Knows: how a `Need` is checked, and how what is denied is taken out of a request or a response.  Does not know: ACLs,
+what a handler does.
+Invariant: a handler gets no entry that its client may not use, and a response names no resource that it may not see.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from odradek.core.broker import Broker, Handler
+from odradek.core.connections.session import NO_ANSWER, Call
+from odradek.core.errors import ErrorCode
+from odradek.core.machine import Out
+from odradek.core.security.acl import CLUSTER_NAME, ResourceType
+from odradek.core.security.authorizer import right
+from odradek.core.security.rights import AT_CONTROLLERS, RIGHTS, Need, Without
+from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
+from odradek.core.wire.refusal import Answered, add_refused, entries, lists_of, refusal
+from odradek.core.wire.registry import APIS
+
+PRODUCE: Final = 0
+CLUSTER: Final = ResourceType.CLUSTER
+
+
+def guarded(handlers: dict[tuple[int, int], Handler], at_controllers: bool) -> dict[tuple[int, int], Handler]:
+    """The handlers of a listener, by API and version, each behind its checks."""
+    rights = AT_CONTROLLERS if at_controllers else RIGHTS
+    found = dict(handlers)
+    for (key, version), handler in handlers.items():
+        needs = tuple(one for one in rights[key] if version in one.versions and one.without is not Without.BY_HANDLER)
+        if needs:
+            found[key, version] = _producing(needs, handler) if key == PRODUCE else partial(_serve, needs, handler)
+    return found
+
+
+def _serve(needs: tuple[Need, ...], handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """A produce with acks=0 has no response: as after any error, its connection is closed."""
+    silent = call.api_key == PRODUCE and call.body.acks == 0
+    amended = call.amends
+    response = _check(needs, broker, call, out)
+    partly = call.amends is not amended
+    if response is None:
+        handler(broker, call, now, out)
+    elif silent:
+        call.session.finish(call, NO_ANSWER, out)
+    else:
+        broker.reply(call, response, out)
+    if silent and (partly or response is not None):
+        call.session.close(out)
+
+
+def _producing(needs: tuple[Need, ...], handler: Handler) -> Handler:
+    """`_serve` for Produce, with a short way for a request without a transaction whose topics are all allowed."""
+    _, written = needs
+    operation, resource = int(written.operation), int(written.resource)
+
+    def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+        body = call.body
+        if body.transactional_id is None:
+            for data in body.topic_data:
+                topic = broker.topics.get(data.name) or broker.topics_by_id.get(data.topic_id)
+                if topic is None or not broker.authorizer.allows(call.session, operation, resource, topic.name):
+                    break
+            else:
+                handler(broker, call, now, out)
+                return
+        _serve(needs, handler, broker, call, now, out)
+
+    return serve
+
+
+def _check(needs: tuple[Need, ...], broker: Broker, call: Call, out: Out) -> Any:
+    """The response, if nothing is left for the handler; else None."""
+    for need in needs:
+        if need.instead is not None and broker.authorizer.allows(call.session, need.instead, CLUSTER, CLUSTER_NAME):
+            continue
+        response = _CHECKS[need.without](need, broker, call, out)
+        if response is not None:
+            return response
+    return None
+
+
+def _why(need: Need) -> str:
+    return f"Authorization failed: this needs {right(need.operation, need.resource)}."
+
+
+def _name(need: Need, broker: Broker, entry: Any) -> str | None:
+    """The name of the resource of an entry; None for a topic id that this node does not know."""
+    if need.resource is CLUSTER:
+        return CLUSTER_NAME
+    if isinstance(entry, str):
+        return entry
+    topic_id = getattr(entry, "topic_id", NO_TOPIC_ID)
+    if topic_id == NO_TOPIC_ID:
+        return None if need.field is None else getattr(entry, need.field) or ""
+    topic = broker.metadata.image.topics_by_id.get(bytes(topic_id))
+    return None if topic is None else topic.name
+
+
+# Checks of the request -----------------------------------------------------------------------------------------------
+
+
+def _request(need: Need, broker: Broker, call: Call, out: Out) -> Any:
+    body = call.body
+    if need.when is not None and not need.when.holds(body, None):
+        return None
+    if broker.authorizer.admits(call, need.operation, need.resource, _name(need, broker, body), out):
+        return None
+    return refusal(body, call.version, need.error, _why(need))
+
+
+def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
+    """An unknown topic id is refused here: the handler may run later, when the topic is known."""
+    body = call.body
+    answered = _list_of(call)
+    sorted_by: dict[int, list[Any]] = {}
+    for entry in getattr(body, answered.asked):
+        code = 0
+        if need.when is None or need.when.holds(body, entry):
+            name = _name(need, broker, entry)
+            if name is None:
+                code = ErrorCode.UNKNOWN_TOPIC_ID
+            elif not broker.authorizer.admits(call, need.operation, need.resource, name, out):
+                code = need.error
+        sorted_by.setdefault(code, []).append(entry)
+    allowed = sorted_by.pop(0, [])
+    if not sorted_by:
+        return None
+    if need.without is Without.ALL_ENTRIES:
+        sorted_by[ErrorCode.OPERATION_NOT_ATTEMPTED], allowed = allowed, []
+
+    setattr(body, answered.asked, tuple(allowed))
+    call.amends += (partial(_add_denied, need, answered, sorted_by),)
+    return None if allowed else APIS[call.api_key].response()
+
+
+_LISTS: Final[dict[tuple[int, int], Answered]] = {}
+
+
+def _list_of(call: Call) -> Answered:
+    key = (call.api_key, call.version)
+    if key not in _LISTS:
+        (_LISTS[key],) = lists_of(call.body, call.version)
+    return _LISTS[key]
+
+
+def _add_denied(need: Need, answered: Answered, denied: dict[int, list[Any]], call: Call, told: Any, out: Out) -> None:
+    for code, asked in denied.items():
+        add_refused(told, answered, asked, call.version, code, _why(need) if code == need.error else None)
+
+
+# Checks of the response ----------------------------------------------------------------------------------------------
+
+
+def _later(amend: Callable[..., None], need: Need, broker: Broker, call: Call, out: Out) -> None:
+    call.amends += (partial(amend, need, broker),)
+
+
+def _hide(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
+    *path, listed, name = (need.field or "").split(".")
+    allows = partial(broker.authorizer.allows, call.session, need.operation, need.resource)
+    for holder in entries(response, ".".join(path)):
+        setattr(holder, listed, tuple(one for one in getattr(holder, listed) if allows(getattr(one, name))))
+
+
+def _hide_settings(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
+    for topic in response.topics:
+        if not topic.error_code and not broker.authorizer.allows(call.session, *need[:2], topic.name):
+            topic.topic_config_error_code = need.error
+            topic.num_partitions, topic.replication_factor, topic.configs = -1, -1, ()
+
+
+def _hide_offsets(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
+    """Before version 8 the request and the response are their only group (KIP-163, KIP-709)."""
+    named = {one.group_id: one.topics is not None for one in call.body.groups or (call.body,)}
+    for group in response.groups or (response,):
+        shown = []
+        for topic in group.topics:
+            name = topic.name or _name(need, broker, topic)
+            if name is None or broker.authorizer.allows(call.session, need.operation, need.resource, name):
+                shown.append(topic)
+            elif named[getattr(group, "group_id", call.body.group_id)]:
+                shown.append(topic)
+                for one in topic.partitions:
+                    one.error_code, one.metadata = need.error, ""
+                    one.committed_offset, one.committed_leader_epoch = NO_OFFSET, NO_EPOCH
+        group.topics = tuple(shown)
+
+
+_CHECKS: Final[dict[Without, Callable[[Need, Broker, Call, Out], Any]]] = {
+    Without.REQUEST: _request,
+    Without.ENTRY: _entries,
+    Without.ALL_ENTRIES: _entries,
+    Without.HIDDEN: partial(_later, _hide),
+    Without.NO_SETTINGS: partial(_later, _hide_settings),
+    Without.NO_OFFSETS: partial(_later, _hide_offsets),
+}

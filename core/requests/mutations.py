@@ -1,0 +1,87 @@
+"""The quota on partitions that a client creates and deletes (KIP-599).
+
+Knows: how many partitions an entry of a request changes.  Does not know: the rules of topics.
+Invariant: only partitions that were changed stay charged; one topic may overdraw the allowance.
+"""
+
+from copy import copy
+from functools import partial
+from typing import Any, Final
+
+from odradek.core.broker import Broker, Handler
+from odradek.core.connections.session import Call
+from odradek.core.errors import ErrorCode
+from odradek.core.machine import Out
+from odradek.core.requests.forward import DecidedSession, EnvelopeSession
+from odradek.core.security.quota import MUTATION_RATE
+from odradek.core.security.throttling import Allowance, delay_ms
+from odradek.core.types import Now
+from odradek.core.wire.refusal import Answered, add_refused, lists_of
+
+CREATE, DELETE, GROW = 19, 20, 37
+REFUSED_SINCE: Final = {CREATE: 6, DELETE: 5, GROW: 3}
+"""Clients of older versions do not know the error: their requests are served, and the next one is delayed."""
+
+EXCEEDED: Final = f"The quota {MUTATION_RATE} is used up: try again after the throttle time."
+
+
+def metered(handler: Handler) -> Handler:
+    """A handler of the controller, behind the quota.  What brokers ask for themselves is not charged."""
+
+    def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+        if broker.access.quotas and isinstance(call.session, DecidedSession | EnvelopeSession):
+            allowance = broker.throttler.of(MUTATION_RATE, call.session, call.client_id, now.mono)
+            if allowance is not None and not getattr(call.body, "validate_only", False):
+                _charge(broker, call, allowance, now)
+        handler(broker, call, now, out)
+
+    return serve
+
+
+def _charge(broker: Broker, call: Call, allowance: Allowance, now: Now) -> None:
+    (answered,) = lists_of(call.body, call.version)
+    served, refused = [], []
+    charged: dict[str, int] = {}
+    for entry in getattr(call.body, answered.asked):
+        name, count = _partitions(broker, call.api_key, entry)
+        if count and allowance.paid > now.mono and call.version >= REFUSED_SINCE[call.api_key]:
+            refused.append(entry)
+            continue
+        served.append(entry)
+        if count:
+            allowance.charge(count, now.mono)
+            charged[name] = charged.get(name, 0) + count
+    call.body = copy(call.body)  # The request may be forwarded later, if this node does not stay the controller.
+    setattr(call.body, answered.asked, tuple(served))
+    call.amends += (partial(_settle, allowance, answered, charged, refused),)
+
+
+def _partitions(broker: Broker, key: int, entry: Any) -> tuple[str, int]:
+    """The topic of an entry, and the number of partitions that it would change."""
+    image = broker.metadata.image
+    name = entry if isinstance(entry, str) else entry.name
+    topic = image.topics_by_id.get(bytes(entry.topic_id)) if name is None else image.topics.get(name)
+    if topic is not None and key == DELETE:
+        return topic.name, len(topic.partitions)
+    count = 0
+    if topic is not None and key == GROW:
+        count = entry.count - len(topic.partitions)
+    elif topic is None and key == CREATE:
+        asked = len(entry.assignments) or entry.num_partitions
+        count = broker.config.num_partitions if asked == -1 else asked
+    return name or "", count if 0 < count <= broker.limits.partitions_per_request else 0
+
+
+def _settle(
+    allowance: Allowance,
+    answered: Answered,
+    charged: dict[str, int],
+    refused: list[Any],
+    call: Call,
+    response: Any,
+    out: Out,
+) -> None:
+    failed = sum(charged.pop(one.name, 0) for one in getattr(response, answered.told) if one.error_code)
+    allowance.paid -= int(failed * allowance.price)
+    add_refused(response, answered, refused, call.version, ErrorCode.THROTTLING_QUOTA_EXCEEDED, EXCEEDED)
+    response.throttle_time_ms = delay_ms(allowance.paid, call.received)

@@ -1,0 +1,113 @@
+"""The ACLs and quotas of a cluster: their part of the metadata image.
+
+Knows: all entries, and how to find those of a resource without reading the others.  Does not know: any client.
+Invariant: only `apply` and `clear` change it, and `changes` grows whenever they do.
+"""
+
+from collections.abc import Collection, Iterator
+
+from odradek.core.security import records as r
+from odradek.core.security.acl import ENTRY, WILDCARD, Acl, AclFilter, PatternType, ResourceType, as_fields, of_fields
+from odradek.core.security.quota import Entity, entity_of
+
+
+class AccessRules:
+    """`acls` has the id of each entry."""
+
+    __slots__ = ("_by_id", "_by_pattern", "_prefixes", "acls", "changes", "quotas")
+
+    def __init__(self) -> None:
+        self.acls: dict[Acl, bytes] = {}
+        self.quotas: dict[Entity, dict[str, float]] = {}
+        self.changes = 0
+        self._by_id: dict[bytes, Acl] = {}
+        self._by_pattern: dict[tuple[int, str, int], dict[Acl, None]] = {}
+        self._prefixes: dict[int, int] = {}
+        """The number of prefixed entries, by the length of the prefix."""
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, AccessRules) and (self.acls, self.quotas) == (other.acls, other.quotas)
+
+    __hash__ = None  # type: ignore[assignment]
+
+    def copy(self) -> "AccessRules":
+        """An independent copy."""
+        made = AccessRules()
+        for acl, acl_id in self.acls.items():
+            made._add(acl, acl_id)
+        made.quotas = {entity: values.copy() for entity, values in self.quotas.items()}
+        return made
+
+    def clear(self) -> None:
+        """Remove everything."""
+        self.changes += 1
+        for table in (self.acls, self.quotas, self._by_id, self._by_pattern, self._prefixes):
+            table.clear()
+
+    def has_id(self, acl_id: bytes) -> bool:
+        """Whether an entry has this id."""
+        return acl_id in self._by_id
+
+    def covering(self, resource_type: int, name: str) -> list[Acl]:
+        """The entries of all principals for one resource.  Every length of a prefix is tried (KAFKA-14265)."""
+        patterns = [(name, PatternType.LITERAL), (WILDCARD, PatternType.LITERAL)]
+        patterns += [(name[:length], PatternType.PREFIXED) for length in self._prefixes if length <= len(name)]
+        return [acl for pattern in patterns for acl in self._by_pattern.get((resource_type, *pattern), ())]
+
+    def candidates(self, wanted: AclFilter) -> Collection[Acl]:
+        """The entries that a filter may find: all, unless it names one pattern."""
+        if wanted.name is None or wanted.resource_type == ResourceType.ANY or wanted.pattern_type < PatternType.LITERAL:
+            return self.acls
+        return self._by_pattern.get((wanted.resource_type, wanted.name, wanted.pattern_type), ())
+
+    def apply(self, record: r.AccessRecord) -> None:
+        """Apply one record."""
+        self.changes += 1
+        if isinstance(record, r.AccessControlEntryRecord):
+            self._add(Acl(*of_fields(record, ENTRY)), bytes(record.id))
+        elif isinstance(record, r.RemoveAccessControlEntryRecord):
+            self._remove(self._by_id.pop(bytes(record.id)))
+        elif record.remove:
+            entity = entity_of(record.entity)
+            del self.quotas[entity][record.key]
+            if not self.quotas[entity]:
+                del self.quotas[entity]
+        else:
+            self.quotas.setdefault(entity_of(record.entity), {})[record.key] = record.value
+
+    def records(self) -> Iterator[r.AccessRecord]:
+        """Everything as records, in an order that depends on the content only."""
+        for acl in sorted(self.acls):
+            yield acl_record(acl, self.acls[acl])
+        for entity in sorted(self.quotas, key=repr):
+            for key, value in sorted(self.quotas[entity].items()):
+                yield quota_record(entity, key, value)
+
+    def _add(self, acl: Acl, acl_id: bytes) -> None:
+        assert acl not in self.acls, acl
+        self.acls[acl] = acl_id
+        self._by_id[acl_id] = acl
+        self._by_pattern.setdefault(acl[:3], {})[acl] = None
+        if acl.pattern_type == PatternType.PREFIXED:
+            self._prefixes[len(acl.name)] = self._prefixes.get(len(acl.name), 0) + 1
+
+    def _remove(self, acl: Acl) -> None:
+        del self.acls[acl]
+        del self._by_pattern[acl[:3]][acl]
+        if not self._by_pattern[acl[:3]]:
+            del self._by_pattern[acl[:3]]
+        if acl.pattern_type == PatternType.PREFIXED:
+            self._prefixes[len(acl.name)] -= 1
+            if not self._prefixes[len(acl.name)]:
+                del self._prefixes[len(acl.name)]
+
+
+def acl_record(acl: Acl, acl_id: bytes) -> r.AccessControlEntryRecord:
+    """The record that creates an entry."""
+    return r.AccessControlEntryRecord(id=acl_id, **as_fields(acl, ENTRY))
+
+
+def quota_record(entity: Entity, key: str, value: float | None) -> r.ClientQuotaRecord:
+    """The record that sets a quota, or with None removes it."""
+    parts = tuple(r.QuotaEntityData(entity_type=kind, entity_name=name) for kind, name in entity)
+    return r.ClientQuotaRecord(entity=parts, key=key, value=value or 0.0, remove=value is None)

@@ -1,0 +1,157 @@
+"""Decides what the principal of a session may do with a resource.
+
+Knows: the order of Kafka's StandardAuthorizer: super users, DENY, ALLOW, the default.  Does not know: what a request
+needs (`rights`).
+Invariant: a decision is that of the committed ACLs; a node that does not have them yet allows super users only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.configs import BrokerConfig
+from odradek.core.limits import Limits
+from odradek.core.machine import Out
+from odradek.core.security.access import AccessRules
+from odradek.core.security.acl import (
+    APPLICABLE,
+    EVERY_USER,
+    EVERYTHING,
+    WILDCARD,
+    Acl,
+    Operation,
+    PatternType,
+    Permission,
+    ResourceType,
+    address,
+)
+from odradek.core.types import MS, Instant
+
+if TYPE_CHECKING:
+    from odradek.core.connections.session import Call, Session
+
+DENIED: Final = "access denied"
+NOT_LOADED: Final = "this node does not have the ACLs yet: the principals of nodes belong into super.users"
+
+TOLD_MS: Final = 600_000
+TOLD_MAX: Final = 200
+"""In each period of `TOLD_MS`, this many different denials are logged, each once."""
+
+REMEMBERED_CHARS_MAX: Final = 256
+"""Decisions about longer names are not remembered."""
+
+_UNNAMED: Final = "\U0010ffff"
+"""No character: with it, a name is in no pattern but those that cover the name without it and all that follows."""
+
+
+class Authorizer:
+    """`is_current()` tells whether `rules` has the ACLs that were committed before this process started.  Without
+    `authorizer.class.name` it is not `enabled`, and allows everything."""
+
+    __slots__ = (
+        "_decided",
+        "_decided_max",
+        "_default",
+        "_is_current",
+        "_loaded",
+        "_rules",
+        "_seen",
+        "_super_users",
+        "_told",
+        "_told_until",
+        "denials",
+        "enabled",
+    )
+
+    def __init__(
+        self, config: BrokerConfig, limits: Limits, rules: AccessRules, is_current: Callable[[], bool]
+    ) -> None:
+        self.enabled = bool(config.authorizer_class_name)
+        self.denials = 0
+        self._super_users = frozenset(one.strip() for one in config.super_users.split(";"))
+        self._default = EVERYTHING if config.allow_everyone_if_no_acl_found else 0
+        self._rules = rules
+        self._is_current = is_current
+        self._loaded = False
+        self._decided: dict[tuple[str, str, int, str | None], int] = {}
+        """Operations by principal, host and resource, as of the change `_seen` of the rules."""
+        self._decided_max = limits.access_decisions
+        self._seen = 0
+        self._told: dict[tuple[str, str, int, int, str], None] = {}
+        self._told_until: Instant = 0
+
+    def allows(self, session: Session, operation: int, resource_type: int, name: str | None) -> bool:
+        """Whether the session may do this.  The name None asks for at least one resource of the type (KIP-679)."""
+        if not self.enabled:
+            return True
+        key = (session.principal, session.peer[0], resource_type, name)
+        operations = self._decided.get(key)
+        if operations is None or self._seen != self._rules.changes:
+            operations = self._remember(key)
+        return operations >> operation & 1 == 1
+
+    def operations(self, session: Session, resource_type: int, name: str) -> int:
+        """All that the session may do with a resource, for the fields of KIP-430."""
+        if not self.enabled:
+            return APPLICABLE[resource_type]
+        allowed = sum(1 << one for one in Operation if self.allows(session, one, resource_type, name))
+        return allowed & APPLICABLE[resource_type]
+
+    def admits(self, call: Call, operation: int, resource_type: int, name: str | None, out: Out) -> bool:
+        """As `allows`, for a resource that a request names: a denial is counted and logged."""
+        if self.allows(call.session, operation, resource_type, name):
+            return True
+        self.denials += 1
+        if call.received >= self._told_until:
+            self._told.clear()
+            self._told_until = call.received + TOLD_MS * MS
+        who, host, short = call.session.principal, call.session.peer[0], (name or WILDCARD)[:REMEMBERED_CHARS_MAX]
+        denial = (who, host, operation, resource_type, short)
+        if denial not in self._told and len(self._told) < TOLD_MAX:
+            self._told[denial] = None
+            why = f"needs {right(operation, resource_type)}" if self._loaded else NOT_LOADED
+            out.note(DENIED, level="warning", principal=who, peer=host, resource=short, why=why)
+        return False
+
+    def _remember(self, key: tuple[str, str, int, str | None]) -> int:
+        if self._seen != self._rules.changes or len(self._decided) >= self._decided_max:
+            self._decided.clear()
+            self._seen = self._rules.changes
+        principal, host, resource_type, name = key
+        self._loaded = self._loaded or self._is_current()
+        if principal in self._super_users:
+            operations = EVERYTHING
+        elif not self._loaded:
+            return 0
+        else:
+            operations, host = 0, address(host) or host
+            for one in self._examples(principal, host, resource_type) if name is None else (name,):
+                operations |= self._decide(principal, host, resource_type, one)
+        if len(name or "") <= REMEMBERED_CHARS_MAX:
+            self._decided[key] = operations
+        return operations
+
+    def _decide(self, principal: str, host: str, resource_type: int, name: str) -> int:
+        covering = self._rules.covering(resource_type, name)
+        if not covering:  # An entry for another principal ends the default too (KAFKA-14435).
+            return self._default
+        found: dict[int, int] = {Permission.ALLOW: 0, Permission.DENY: 0}
+        for acl in covering:
+            if _is_for(acl, principal, host):
+                found[acl.permission] |= acl.operations
+        return found[Permission.ALLOW] & ~found[Permission.DENY]
+
+    def _examples(self, principal: str, host: str, resource_type: int) -> list[str]:
+        """Names among which is an allowed resource, if there is any."""
+        own = [acl for acl in self._rules.acls if acl.resource_type == resource_type and _is_for(acl, principal, host)]
+        return [_UNNAMED, *(acl.name + _UNNAMED * (acl.pattern_type == PatternType.PREFIXED) for acl in own)]
+
+
+def _is_for(acl: Acl, principal: str, host: str) -> bool:
+    return acl.principal in (principal, EVERY_USER) and (acl.host == WILDCARD or address(acl.host) == host)
+
+
+def right(operation: int, resource_type: int) -> str:
+    """A right in words, as `WRITE on TOPIC`."""
+    return f"{Operation(operation).name} on {ResourceType(resource_type).name}"

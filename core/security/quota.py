@@ -1,0 +1,81 @@
+"""What a quota is: its entity, its key, and which one applies to a client (KIP-546).
+
+Knows: which quotas are valid, and their precedence.  Does not know: what clients have used (`throttling`).
+Invariant: each key is resolved on its own, and the most specific entity that has it wins.
+"""
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.security.acl import TEXT_BYTES_MAX, address
+
+USER: Final = "user"
+CLIENT_ID: Final = "client-id"
+IP: Final = "ip"
+
+PRODUCE_RATE: Final = "producer_byte_rate"
+FETCH_RATE: Final = "consumer_byte_rate"
+REQUEST_PERCENTAGE: Final = "request_percentage"
+MUTATION_RATE: Final = "controller_mutation_rate"
+CONNECTION_RATE: Final = "connection_creation_rate"
+OF_CLIENTS: Final = (PRODUCE_RATE, FETCH_RATE, REQUEST_PERCENTAGE, MUTATION_RATE)
+
+VALUE_MIN: Final = 1e-9
+VALUE_MAX: Final = float(2**63)
+
+Entity = tuple[tuple[str, str | None], ...]
+"""Types with their names, in the order of the types; the name None is the default of its type."""
+
+Quotas = Mapping[Entity, Mapping[str, float]]
+
+
+def entity_of(parts: Iterable[Any]) -> Entity:
+    """The entity of a request, a response or a record, with an IP address in its one spelling."""
+    found = [(one.entity_type, one.entity_name) for one in sorted(parts, key=lambda one: one.entity_type)]
+    return tuple((kind, (address(name) or name) if kind == IP and name else name) for kind, name in found)
+
+
+def check_types(kinds: list[str]) -> None:
+    """Refuse types that no entity has together with INVALID_REQUEST."""
+    if sorted(kinds) not in ([USER], [CLIENT_ID], [CLIENT_ID, USER], [IP]):
+        named = ", ".join(kinds)[:80]
+        raise _invalid(f"An entity is a user, a client-id, both, or an ip; not {named!r}.")
+
+
+def check(entity: Entity, key: str, value: float | None) -> None:
+    """Refuse an invalid quota with INVALID_REQUEST.  None is the value of one that is removed."""
+    for kind, name in entity:
+        if name is not None and not 0 < len(name.encode()) <= TEXT_BYTES_MAX:
+            raise _invalid(f"The name of a {kind} has 1 to {TEXT_BYTES_MAX} bytes.")
+        if kind == IP and name is not None and address(name) is None:
+            raise _invalid(f"{name[:80]!r} is not an IP address.")
+    keys = (CONNECTION_RATE,) if entity[0][0] == IP else OF_CLIENTS
+    if key not in keys:
+        raise _invalid(f"{key[:80]!r} is not a quota of this entity: use {', '.join(keys)}.")
+    if value is not None and not VALUE_MIN <= value <= VALUE_MAX:
+        raise _invalid(f"{key} must be greater than 0 and less than 2^63, not {value:g}.")
+    if value is not None and key in (PRODUCE_RATE, FETCH_RATE, CONNECTION_RATE) and value != int(value):
+        raise _invalid(f"{key} must be a whole number, not {value}.")
+
+
+def _invalid(why: str) -> Refused:
+    return Refused(ErrorCode.INVALID_REQUEST, why)
+
+
+def of_client(quotas: Quotas, key: str, user: str, client_id: str) -> tuple[Entity, float] | None:
+    """The quota of a client, and who shares it: a default gives each user or client id an allowance of its own."""
+    names = {USER: user, CLIENT_ID: client_id}
+    users: tuple[Entity, ...] = (((USER, user),), ((USER, None),), ())
+    clients: tuple[Entity, ...] = (((CLIENT_ID, client_id),), ((CLIENT_ID, None),), ())
+    for entity in (client + owner for owner in users for client in clients):
+        if key in quotas.get(entity, ()):
+            return tuple((kind, names[kind]) for kind, _ in entity), quotas[entity][key]
+    return None
+
+
+def of_host(quotas: Quotas, host: str) -> tuple[Entity, float] | None:
+    """The rate at which an address may open connections."""
+    entity = ((IP, address(host) or host),)
+    values = quotas.get(entity) or quotas.get(((IP, None),))
+    return None if values is None else (entity, values[CONNECTION_RATE])

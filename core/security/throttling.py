@@ -1,0 +1,262 @@
+"""Charges requests to quotas, and stops reading from connections that are over one (KIP-13, KIP-124, KIP-219).
+
+Knows: what each user, client id and address has used.  Does not know: what a request does, or how time is measured.
+Invariant: a request is never refused here.  It is served, its response names the delay, and the next one is read after
+that delay.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from odradek.core.configs import BrokerConfig
+from odradek.core.effects import FileSlice
+from odradek.core.limits import Limits
+from odradek.core.machine import Out
+from odradek.core.security import quota
+from odradek.core.security.access import AccessRules
+from odradek.core.timers import Timers
+from odradek.core.types import MS, Instant, Now
+
+if TYPE_CHECKING:
+    from odradek.core.connections.session import Call, Session
+
+SECOND: Final = 1000 * MS
+DEBT_MAX: Final = 60 * SECOND
+"""Older debt is forgotten: a client that times out and sends again would otherwise never pay it back."""
+
+DELAY_MS_MAX: Final = 2**31 - 1
+NAME_CHARS: Final = 256
+"""Clients whose names begin with the same characters, this many, share the allowance of a default."""
+
+MEASURE: Final = "request time is measured"
+"""The note that asks the driver for `Spent` events, or with `wanted=False` no longer does."""
+
+PRODUCE, FETCH, ADD_PARTITIONS = 0, 1, 24
+LOGIN_AND_MARKERS: Final = frozenset({17, 18, 27, 36})
+MUTATIONS: Final = frozenset({19, 20, 37})
+
+
+class Allowance:
+    """What one user, client id or address has used of one quota.  All of it is paid for at the instant `paid`.  A unit
+    takes `price` nanoseconds, and unused time is saved up to `burst`."""
+
+    __slots__ = ("burst", "paid", "price")
+
+    def __init__(self, rate: float, burst: int, now: Instant) -> None:
+        self.price = SECOND / rate
+        self.burst = burst
+        self.paid = now - burst
+
+    def charge(self, units: int, now: Instant) -> Instant:
+        """Use some of it; returns `paid`."""
+        paid = self.paid
+        if paid < now - self.burst:
+            paid = now - self.burst
+        elif paid > now + DEBT_MAX:
+            paid = now + DEBT_MAX
+        self.paid = paid = paid + int(units * self.price)
+        return paid
+
+
+class Account(NamedTuple):
+    """The allowances of a connection, for one client id and as of one change of the rules."""
+
+    client_id: str | None
+    changes: int
+    produce: Allowance | None
+    fetch: Allowance | None
+    time: Allowance | None
+
+
+class Muted(NamedTuple):
+    """The timer of a connection that is not read from."""
+
+    throttler: Throttler
+    session: Session
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Read again if the delay is over, or if the quotas of the connection changed."""
+        self.throttler.review(self.session, now.mono, out)
+
+
+class OverRate(NamedTuple):
+    """The timer of a connection from an address that opens too many: it is closed unserved."""
+
+    session: Session
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Close the connection."""
+        self.session.close(out)
+
+
+class Throttler:
+    """The allowances on one node.  It need not be called while `rules` has no quotas."""
+
+    __slots__ = (
+        "_allowances",
+        "_config",
+        "_limits",
+        "_measuring",
+        "_rules",
+        "_sessions",
+        "_swept",
+        "_timers",
+        "delayed_ms",
+    )
+
+    def __init__(
+        self, config: BrokerConfig, limits: Limits, rules: AccessRules, timers: Timers, sessions: dict[Any, Session]
+    ) -> None:
+        self._config = config
+        self._limits = limits
+        self._rules = rules
+        self._timers = timers
+        self._sessions = sessions
+        self._allowances: dict[tuple[str, quota.Entity, float], Allowance] = {}
+        self._swept: Instant = -SECOND
+        self._measuring = False
+        self.delayed_ms = 0
+        """The sum of all delays."""
+
+    def charge(self, call: Call, size: int, out: Out) -> None:
+        """A request of `size` bytes arrived on a listener for clients."""
+        session, key, now = call.session, call.api_key, call.received
+        if key != PRODUCE and _is_free(call):
+            session.account = None
+            return
+        account = session.account
+        if account is None or account[0] != call.client_id or account[1] != self._rules.changes:
+            account = session.account = self._account(session, call.client_id, now, out)
+        _, _, produce, fetch, time = account
+        if key == PRODUCE:
+            if produce is not None and produce.charge(size, now) > now:
+                self.delay(call, produce.paid, out)
+        elif key == FETCH and fetch is not None:
+            saved = min(now - fetch.paid, fetch.burst)
+            call.body.max_bytes = min(call.body.max_bytes, int(max(saved, SECOND // 10) / fetch.price) + 1)
+            call.amends += (self._fetched,)
+        elif key in MUTATIONS:
+            call.amends += (self._decided,)
+        if time is not None and time.paid > now and (key != PRODUCE or call.body.acks):
+            self.delay(call, min(time.paid, now + self._config.quota_window_size_seconds * SECOND), out)
+
+    def spent(self, session: Session | None, nanoseconds: int, now: Instant, out: Out) -> None:
+        """The driver has worked this long for a connection."""
+        if not self._rules.quotas:
+            self._measure(False, out)
+        elif session is not None and session.account is not None and session.account.time is not None:
+            session.account.time.charge(nanoseconds, now)
+
+    def opened(self, session: Session, now: Instant, out: Out) -> None:
+        """A client connected.  Over the rate of its address it waits; if a second is not enough, it is closed then."""
+        allowance = self._allowance(quota.CONNECTION_RATE, quota.of_host(self._rules.quotas, session.peer[0]), now)
+        if allowance is None:
+            return
+        if allowance.paid + allowance.price > now + SECOND:
+            out.note("connection over the rate of its address", peer=session.peer[0])
+            session.mute(now + SECOND, out)
+            self._timers.set(OverRate(session), now + SECOND)
+        elif allowance.charge(1, now) > now:
+            self._mute(session, allowance.paid, now, out)
+
+    def of(self, key: str, session: Session, client_id: str | None, now: Instant) -> Allowance | None:
+        """The allowance of a client for one quota; None if it has no limit."""
+        found = quota.of_client(self._rules.quotas, key, session.principal.partition(":")[2], client_id or "")
+        return self._allowance(key, found, now)
+
+    def delay(self, call: Call, until: Instant, out: Out) -> None:
+        """Do not read from the connection of a call before an instant, and say so in its response."""
+        self._mute(call.session, until, call.received, out)
+        call.amends += (_name_delay,)
+
+    def review(self, session: Session, now: Instant, out: Out) -> None:
+        """A muted connection is looked at each second, so that a change of its quota ends a long delay."""
+        if session.closing:
+            return
+        before = session.account
+        if before is not None and before.changes != self._rules.changes:
+            session.account = self._account(session, before.client_id, now, out)
+            if session.account[2:] != before[2:]:
+                session.muted_until = now
+        if session.muted_until > now:
+            self._timers.set(Muted(self, session), min(session.muted_until, now + SECOND))
+        else:
+            session.muted_until = 0
+            session.resume_if_drained(out)
+
+    def _mute(self, session: Session, until: Instant, now: Instant, out: Out) -> None:
+        if until > session.muted_until and not session.closing:
+            self.delayed_ms += (until - max(now, session.muted_until)) // MS
+            session.mute(until, out)
+            self._timers.set(Muted(self, session), min(until, now + SECOND))
+
+    def _fetched(self, call: Call, response: Any, out: Out) -> None:
+        account = call.session.account
+        allowance = account.fetch if account is not None and account.client_id == call.client_id else None
+        allowance = allowance or self.of(quota.FETCH_RATE, call.session, call.client_id, call.received)
+        chunks = [one for topic in response.responses for part in topic.partitions for one in part.records or ()]
+        size = sum(one.size if isinstance(one, FileSlice) else len(one) for one in chunks)
+        if allowance is not None and allowance.charge(size, call.received) > call.received:
+            self._mute(call.session, allowance.paid, call.received, out)
+            _name_delay(call, response, out)
+
+    def _decided(self, call: Call, response: Any, out: Out) -> None:
+        """The controller has the allowance for mutations, and this node has the connection."""
+        if response.throttle_time_ms:
+            self._mute(call.session, call.received + response.throttle_time_ms * MS, call.received, out)
+
+    def _account(self, session: Session, client_id: str | None, now: Instant, out: Out) -> Account:
+        keys = (quota.PRODUCE_RATE, quota.FETCH_RATE, quota.REQUEST_PERCENTAGE)
+        account = Account(client_id, self._rules.changes, *(self.of(key, session, client_id, now) for key in keys))
+        if account.time is not None:
+            self._measure(True, out)
+        return account
+
+    def _measure(self, wanted: bool, out: Out) -> None:
+        if wanted != self._measuring:
+            self._measuring = wanted
+            out.note(MEASURE, wanted=wanted)
+
+    def _allowance(self, key: str, found: tuple[quota.Entity, float] | None, now: Instant) -> Allowance | None:
+        """When the table is full, all further clients with the same rate share one allowance."""
+        if found is None:
+            return None
+        entity, rate = found
+        whose = (key, tuple((kind, name and name[:NAME_CHARS]) for kind, name in entity), rate)
+        if whose not in self._allowances and not self._make_room(now):
+            whose = (key, (), rate)
+        if whose not in self._allowances:
+            config = self._config
+            seconds = max(1, config.quota_window_num - 1) * config.quota_window_size_seconds
+            if key == quota.MUTATION_RATE:
+                seconds = config.controller_quota_window_num * config.controller_quota_window_size_seconds
+            units = rate * SECOND / 100 if key == quota.REQUEST_PERCENTAGE else rate
+            self._allowances[whose] = Allowance(units, seconds * SECOND, now)
+        return self._allowances[whose]
+
+    def _make_room(self, now: Instant) -> bool:
+        """An allowance that has saved all it can is equal to a new one, and is dropped."""
+        if len(self._allowances) >= self._limits.quota_allowances and now - self._swept >= SECOND:
+            self._swept = now
+            self._allowances = {whose: one for whose, one in self._allowances.items() if one.paid > now - one.burst}
+            for session in self._sessions.values():
+                session.account = session.account and session.account._replace(changes=-1)
+        return len(self._allowances) < self._limits.quota_allowances
+
+
+def delay_ms(until: Instant, now: Instant) -> int:
+    """A delay as responses name it."""
+    return min(max(0, -((now - until) // MS)), DELAY_MS_MAX)
+
+
+def _name_delay(call: Call, response: Any, out: Out) -> None:
+    if hasattr(response, "throttle_time_ms"):
+        response.throttle_time_ms = max(response.throttle_time_ms, delay_ms(call.session.muted_until, call.received))
+
+
+def _is_free(call: Call) -> bool:
+    """Whether a request is part of a login, or one that brokers send one another."""
+    if call.api_key == FETCH:
+        return bool((call.body.replica_state or call.body).replica_id >= 0)
+    return call.api_key in LOGIN_AND_MARKERS or (call.api_key == ADD_PARTITIONS and call.version >= 4)

@@ -1,0 +1,42 @@
+"""Measures how long the hub works for each connection, for the quota `request_percentage`.
+
+Knows: the clock.  Does not know: quotas, principals.
+Invariant: the time of a round, with its writes and sends, is shared among the connections that were read in it, in
+proportion to the time that their requests took.
+"""
+
+from time import monotonic_ns
+
+from odradek.core.events import Spent
+from odradek.core.types import MS, ConnId, Instant
+
+REPORT_MS = 10
+
+
+class RequestTime:
+    """The time since the last report."""
+
+    __slots__ = ("busy", "by_conn", "mark", "report_at")
+
+    def __init__(self) -> None:
+        self.by_conn: dict[ConnId, int] = {}
+        self.busy = 0
+        self.mark: Instant = 0
+        self.report_at: Instant = 0
+
+    def served(self, conn: ConnId, began: Instant) -> None:
+        """The requests of a connection were fed to the node, in the round that began at an instant."""
+        since, self.mark = max(began, self.mark), monotonic_ns()
+        self.by_conn[conn] = self.by_conn.get(conn, 0) + self.mark - since
+
+    def round_ended(self, began: Instant) -> list[Spent]:
+        """The events that are due."""
+        if self.mark >= began:
+            self.busy += monotonic_ns() - began
+        if began < self.report_at:
+            return []
+        fed = sum(self.by_conn.values()) or 1
+        events = [Spent(conn, own * self.busy // fed) for conn, own in self.by_conn.items()]
+        self.by_conn.clear()
+        self.busy, self.report_at = 0, began + REPORT_MS * MS
+        return events

@@ -1,0 +1,120 @@
+"""Creating, describing and deleting ACLs and quotas."""
+
+import pytest
+from lab import Lab
+from secured import SETTINGS, acl, codes, grant, granting, limit, limiting, revoking, secured
+from talk import booted
+
+from odradek.core.configs import ConfigError, parse_broker
+from odradek.core.limits import Limits
+from odradek.core.security.acl import FILTER, AclFilter, PatternType, as_fields
+from odradek.core.wire.acls import DescribeAclsRequest
+from odradek.core.wire.quotas import ComponentData, DescribeClientQuotasRequest
+
+
+def describing(**wanted):
+    return DescribeAclsRequest(**as_fields(AclFilter(**wanted), FILTER))
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"name": ""},
+        {"name": "x" * 5000},
+        {"resource_type": 4},
+        {"resource_type": 1},
+        {"pattern_type": 2},
+        {"operation": 1},
+        {"operation": 99},
+        {"permission": -1},
+        {"principal": "app"},
+        {"host": "localhost"},
+        {"host": "127.0.0.0/8"},
+    ],
+)
+def test_an_invalid_acl_is_refused_alone_and_a_repeated_one_is_stored_once(wrong):
+    lab, root, _ = secured()
+    results = root.ask(granting("READ TOPIC t", acl("READ TOPIC t", **wrong), "READ TOPIC t")).results
+    assert [one.error_code for one in results] == [0, 42, 0]
+    assert list(lab.node.broker.access.acls) == [acl("READ TOPIC t")]
+
+
+@pytest.mark.parametrize(
+    ("pattern", "found"),
+    [("LITERAL", "foo3"), ("PREFIXED", "foo4"), ("ANY", "foo3 foo4"), ("MATCH", "*3 f4 foo3 foo4")],
+)
+def test_a_filter_finds_by_its_pattern_type(pattern, found):
+    _, root, _ = secured()
+    grant(root, *(acl(f"READ TOPIC {name}", pattern_type=how) for name in ("*", "f", "foo", "food") for how in (3, 4)))
+    told = root.ask(describing(resource_type=2, name="foo", pattern_type=PatternType[pattern])).resources
+    assert [f"{one.resource_name}{one.pattern_type}" for one in told] == found.split()
+
+
+@pytest.mark.parametrize("snapshot_bytes", [1, 2**20])
+def test_what_is_left_after_overlapping_deletions_is_there_after_a_restart(snapshot_bytes):
+    lab, root, _ = secured(limits=Limits(metadata_snapshot_bytes=snapshot_bytes))
+    limit(root, {"user": None, "client-id": "c"}, request_percentage=2.5, producer_byte_rate=7)
+    grant(root, *(f"READ TOPIC t{number}" for number in range(100)))
+    told = root.ask(revoking(AclFilter(name="t1"), AclFilter(2, "t1", 3), AclFilter(operation=0))).filter_results
+    assert [(one.error_code, len(one.matching_acls)) for one in told] == [(0, 1), (0, 1), (42, 0)]
+
+    access = Lab(lab.files, SETTINGS).boot().node.broker.access
+    assert (access, len(access.acls), len(access.quotas)) == (lab.node.broker.access, 99, 1)
+
+
+def test_without_an_authorizer_acls_are_refused():
+    _, client = booted()
+    assert [codes(client.ask(one)) for one in (describing(), granting("READ TOPIC t"), revoking())] == [{54}] * 3
+
+
+@pytest.mark.parametrize(("limits", "code"), [({"level_max": 1}, 35), ({"acls_max": 0, "quota_entities_max": 0}, 44)])
+def test_nothing_is_stored_before_the_upgrade_or_beyond_the_bounds(limits, code):
+    lab, root, _ = secured(limits=Limits(**limits))
+    assert codes(root.ask(granting("READ TOPIC t"))) == {code}
+    assert codes(root.ask(limiting({"user": "a"}, producer_byte_rate=1))) == {code}
+    assert list(lab.node.broker.access.records()) == []
+
+
+@pytest.mark.parametrize(
+    ("entity", "values"),
+    [
+        *(({"user": "a"}, {"producer_byte_rate": one}) for one in (0, -1, 1.5, float("nan"), float("inf"))),
+        *((one, {"producer_byte_rate": 1}) for one in ({}, {"user": ""}, {"topic": "t"}, {"ip": None})),
+        *((one, {"connection_creation_rate": 1}) for one in ({"user": "a"}, {"ip": "x"}, {"ip": None, "user": "a"})),
+        ({"user": "a"}, {"producer_byte_rate": 1, "other": 1}),
+    ],
+)
+def test_an_invalid_quota_changes_nothing(entity, values):
+    lab, client = booted()
+    assert (codes(client.ask(limiting(entity, **values))), lab.node.broker.access.quotas) == ({42}, {})
+
+
+def test_quotas_are_found_by_their_components():
+    _, client = booted()
+    for rate, entity in enumerate(({"user": "a"}, {"user": None}, {"user": "a", "client-id": "c"}), 1):
+        limit(client, entity, producer_byte_rate=rate, consumer_byte_rate=None)
+
+    def rates(*parts, strict=False):
+        components = [ComponentData(entity_type=kind, match_type=how, match=name) for kind, how, name in parts]
+        told = client.ask(DescribeClientQuotasRequest(components=components, strict=strict))
+        return told.error_code or sorted(value.value for one in told.entries for value in one.values)
+
+    assert (rates(), rates(strict=True)) == ([1, 2, 3], [])
+    assert (rates(("user", 0, "a")), rates(("user", 0, "a"), strict=True)) == ([1, 3], [1])
+    assert (rates(("user", 1, None)), rates(("client-id", 2, None))) == ([2], [3])
+    assert [rates(("x", 2, None)), rates(("user", 0, None)), rates(("ip", 2, None), ("user", 2, None))] == [35, 42, 42]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "super.users=a",
+        "super.users=User:a, User:b",
+        "allow.everyone.if.no.acl.found=false",
+        "authorizer.class.name=a.B",
+    ],
+)
+def test_a_setting_that_would_not_do_what_it_says_is_refused(line):
+    with pytest.raises(ConfigError) as raised:
+        parse_broker(dict([line.split("=")]))
+    assert line.startswith(raised.value.name)

@@ -1,0 +1,139 @@
+"""What a client with some rights gets, and what it learns of the rest."""
+
+import pytest
+from secured import SETTINGS, acl, as_user, codes, grant, granting, revoking, secured
+from talk import (
+    ask_metadata,
+    batch,
+    commit,
+    committed,
+    creation,
+    fetch,
+    fetched,
+    fetching,
+    offset_fetching,
+    produce,
+    production,
+    read_all,
+    values,
+)
+from town import Town
+
+from odradek.core.security.authorizer import DENIED, NOT_LOADED, TOLD_MAX
+from odradek.core.wire.cluster import DescribeClusterRequest
+from odradek.core.wire.groups import DescribeGroupsRequest, ListGroupsRequest
+from odradek.core.wire.metadata import DescribeTopicPartitionsRequest, MetadataRequest, MetadataRequestTopic
+from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
+
+
+@pytest.mark.parametrize("acks", [0, 1])
+def test_only_the_allowed_part_of_a_produce_is_written(acks):
+    _, root, app = secured("mine", "other")
+    grant(root, "WRITE TOPIC mine")
+    request = production("other", batch(b"b"), acks=acks)
+    request.topic_data += production("mine", batch(b"a")).topic_data
+    app.send(request, 12)
+
+    assert (read_all(root, "mine"), read_all(root, "other")) == ([b"a"], [])
+    assert (app.is_closed, app.answers()) == (acks == 0, acks)
+    if acks:
+        assert {one.name: codes(one) for one in app.take().responses} == {"mine": set(), "other": {29}}
+
+
+def test_a_hidden_topic_looks_like_an_absent_one():
+    lab, root, app = secured("mine", "other")
+    grant(root, "READ TOPIC mine")
+    for name in ("other", "absent"):
+        (told,) = ask_metadata(app, name, create_missing=True).topics
+        assert (told.error_code, told.partitions, told.topic_id) == (29, (), bytes(16))
+        assert fetch(app, name, 0).error_code == produce(app, name, batch(b"a")).error_code == 29
+    by_id = MetadataRequestTopic(name=None, topic_id=lab.node.broker.topics["other"].id)
+    assert [(one.error_code, one.name) for one in app.ask(MetadataRequest(topics=(by_id,))).topics] == [(29, None)]
+    assert [one.name for one in ask_metadata(app).topics] == ["mine"]
+    assert [one.name for one in app.ask(DescribeTopicPartitionsRequest()).topics] == ["mine"]
+    assert "absent" not in lab.node.broker.topics
+
+
+def test_a_name_and_an_id_of_two_topics_delete_neither():
+    lab, root, app = secured("mine", "other")
+    grant(root, "DELETE TOPIC mine")
+    topics = lab.node.broker.topics
+    for name, other in (("mine", "other"), ("other", "mine")):
+        assert codes(app.ask(DeleteTopicsRequest(topics=(DeleteTopicState(name=name, topic_id=topics[other].id),))))
+    assert {"mine", "other"} <= set(topics)
+
+
+def test_a_waiting_fetch_of_a_session_gets_nothing_after_its_right_is_revoked():
+    _, root, app = secured("t")
+    grant(root, "READ TOPIC t")
+    session = app.ask(fetching("t", (0, 0), session=(0, 0)), 12).session_id
+    app.send(fetching("t", session=(session, 1), wait_ms=5_000), 12)
+    root.ask(revoking())
+    produce(root, "t", batch(b"secret"))
+
+    told = fetched(app.take())
+    assert (told.error_code, values(told), told.high_watermark) == (29, [], -1)
+
+
+def test_groups_and_offsets_of_others_are_left_out():
+    _, root, app = secured("mine", "other")
+    assert [commit(root, *one, 5) for one in (("g", "mine"), ("g", "other"), ("h", "mine"))] == [0, 0, 0]
+    grant(root, "READ GROUP g", "READ TOPIC mine")
+    everything = offset_fetching("g", "")
+    everything.groups[0].topics = None
+
+    assert [one.name for one in app.ask(everything, 9).groups[0].topics] == ["mine"]
+    assert (committed(app, "g", "other").error_code, committed(app, "g", "other").committed_offset) == (29, -1)
+    assert [one.group_id for one in app.ask(ListGroupsRequest()).groups] == ["g"]
+    grant(root, "DESCRIBE CLUSTER")
+    assert len(app.ask(ListGroupsRequest()).groups) == 2
+
+
+def test_a_creator_sees_settings_only_with_the_right():
+    _, root, app = secured()
+    grant(root, "CREATE CLUSTER", "DESCRIBE_CONFIGS TOPIC shown")
+    (shown,), (hidden,) = app.ask(creation("shown")).topics, app.ask(creation("hidden")).topics
+    assert shown.configs
+    assert (hidden.error_code, hidden.topic_config_error_code, hidden.configs) == (0, 29, ())
+
+
+def test_authorized_operations_are_those_of_the_client():
+    _, root, app = secured("t")
+    commit(root, "g", "t", 0)
+    grant(root, "READ TOPIC t", "DELETE GROUP g", "CREATE CLUSTER")
+
+    def told(client):
+        topics = client.ask(MetadataRequest(topics=None, include_topic_authorized_operations=True)).topics
+        (group,) = client.ask(DescribeGroupsRequest(groups=("g",), include_authorized_operations=True)).groups
+        whole = client.ask(DescribeClusterRequest(include_cluster_authorized_operations=True))
+        return topics[-1].topic_authorized_operations, group.authorized_operations, whole.cluster_authorized_operations
+
+    assert (told(root), told(app)) == ((3576, 3400, 8096), (2**3 + 2**8, 2**6 + 2**8, 0))
+
+
+def test_a_denial_is_logged_once_and_a_flood_is_cut():
+    lab, _, app = secured("t")
+    for name in ["t"] * 5 + [f"t{number}" for number in range(2 * TOLD_MAX)]:
+        fetch(app, name, 0)
+    first, *others = [list(note.fields.values()) for note in lab.notes if note.text == DENIED]
+    assert first == ["warning", "User:app", "127.0.0.1", "t", "needs READ on TOPIC"]
+    assert (first in others, len(others)) == (False, TOLD_MAX - 1)
+
+
+def test_a_forwarded_request_is_judged_as_its_client_on_every_node():
+    town = Town(**SETTINGS)
+    assert town.run(20_000, lambda: town.ready)
+    assert not codes(town.ask(1, granting(acl("CREATE TOPIC mine", pattern_type=4, host="127.0.0.1"))))
+    for node in (1, 2, 3):
+        app, request = as_user(town.client(node)), creation("other")
+        request.topics += creation(f"mine{node}").topics
+        app.send(request)
+        assert town.run(5_000, app.answers)
+        assert {one.name: one.error_code for one in app.take().topics} == {f"mine{node}": 0, "other": 29}
+
+
+def test_nodes_that_are_no_super_users_say_why_they_form_no_cluster():
+    town = Town(**SETTINGS | {"super.users": "", "allow.everyone.if.no.acl.found": "true"})
+    assert not town.run(10_000, lambda: town.ready)
+    assert any(note.fields.get("why") == NOT_LOADED for note in town.labs[1].notes)
+    assert [lab.halted for lab in town.labs.values()] == [None] * 3

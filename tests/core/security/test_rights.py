@@ -1,0 +1,107 @@
+"""Every API in every version, with and without each right of the table.
+
+`python tests/core/security/test_rights.py` prints the table of the manual.
+"""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+sys.path.insert(0, str(Path(__file__).parents[1]))
+
+from secured import CODELESS, SETTINGS, acl, as_user, codes, filled, grant, revoking
+from talk import create, find
+from town import Town
+
+from odradek.core.requests.dispatch import AMONG_NODES, SERVED
+from odradek.core.requests.versions import served_range
+from odradek.core.security.acl import Permission, ResourceType
+from odradek.core.security.authorizer import right
+from odradek.core.security.rights import AT_CONTROLLERS, RIGHTS, Without
+from odradek.core.wire.fetch import ReplicaState
+from odradek.core.wire.registry import APIS
+
+DENIALS = {29, 30, 31, 53}
+CASES = {
+    "without a transactional id": {"transactional_id": None},
+    "by a replica": {"replica_id": 2, "replica_state": ReplicaState(replica_id=2)},
+    "of a topic": {"resource_type": 2},
+    "of a group": {"resource_type": 32},
+    "of anything else": {"resource_type": 4},
+    "of a transaction": {"key_type": 1},
+    "to create a missing topic": {"name": "new", "topic_id": bytes(16)},
+}
+IN_OTHER_TESTS = (Without.HIDDEN, Without.NO_SETTINGS)
+"""These need state to hide, as tokens do: see `test_guard.py` and the tests of tokens."""
+
+EVERY = [(key, False) for key in SERVED] + [(key, True) for key in AMONG_NODES]
+
+
+def entry(operation, resource, **more):
+    return acl(f"{operation.name} {resource.name} {'' if resource is ResourceType.CLUSTER else '*'}", **more)
+
+
+@pytest.mark.parametrize(("key", "at_controller"), [one for one in EVERY if one[0] not in (17, 36, 38, 41)])
+def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
+    town = Town(2, roles={2: "broker"}, **SETTINGS, offsets_topic_replication_factor="1")
+    assert town.run(20_000, lambda: town.ready)
+    town.kill(2)
+    town.run(20_000)
+    root = town.client(1)
+    find(root, "x")
+    topics = root.lab.node.broker.topics
+
+    def denials(version, values, *acls):
+        root.ask(revoking())
+        grant(root, *acls)
+        topic_id = topics["x"].id if "x" in topics else create(root, "x")
+        values = {"topic_id": topic_id, "acks": 1, "error_code": 0, **values}
+        if "name" in values:
+            values["name"] += str(len(topics))
+        user = as_user(town.client(1, at_controller))
+        user.send(filled(APIS[key].request, version, **values), version)
+        assert town.run(70_000, user.answers)
+        told = user.take()
+        return {31} if (key, version) in CODELESS and not told.results else codes(told) & DENIALS
+
+    for version in range(served_range(key)[0], served_range(key)[1] + 1):
+        needs = [one for one in (AT_CONTROLLERS if at_controller else RIGHTS)[key] if version in one.versions]
+        least = [entry(*one[:2]) for one in needs]
+        assert denials(version, {}, *least) == set(), version
+        for need in (one for one in needs if one.without not in IN_OTHER_TESTS):
+            values = CASES.get(need.when and need.when.text, {})
+            but = [entry(*need[:2], permission=Permission.DENY), *least]
+            assert denials(version, values, *but) == {need.error}, (version, need)
+            assert denials(version, values, *least) == set(), (version, need)
+            if need.instead is not None:
+                assert denials(version, values, entry(need.instead, ResourceType.CLUSTER), *but) == set()
+
+
+def manual():
+    """APIs with the same rights share a row."""
+    rows = {}
+    named = [(APIS[key].name, RIGHTS[key]) for key in sorted(RIGHTS)]
+    named += [(f"{APIS[key].name} at a controller", own) for key, own in AT_CONTROLLERS.items() if own != RIGHTS[key]]
+    for name, needs in named:
+        rows.setdefault("<br>".join(map(sentence, needs)) or "nothing", []).append(name)
+    lines = [f"| {', '.join(names)} | {text} |" for text, names in rows.items()]
+    return "\n".join(["| API | needs (and what happens without it) |", "|---|---|", *lines])
+
+
+def sentence(need):
+    first, last = need.versions[0], need.versions[-1]
+    versions = f"v{first}–{last}" if last < 100 else f"from v{first}" if first else ""
+    when = ", ".join(filter(None, (versions, need.when and need.when.text)))
+    text = right(*need[:2]).replace(" on ", " on any " if need.field is None else " on ")
+    text += f" or {right(need.instead, ResourceType.CLUSTER)}" if need.instead else ""
+    text += "" if need.without is Without.REQUEST else f" ({need.without.value})"
+    return f"{when}: {text}" if when else text
+
+
+def test_the_manual_has_the_table():
+    assert manual() in (Path(__file__).parents[3] / "core" / "security" / "README.md").read_text(encoding="utf-8")
+
+
+if __name__ == "__main__":
+    print(manual())
