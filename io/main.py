@@ -20,6 +20,8 @@ COMMANDS = {
     "broker": ("odradek.io.cli.broker", "list brokers; show and change their settings"),
     "topic": ("odradek.io.cli.topic", "create, list, describe, alter and delete topics"),
     "partition": ("odradek.io.cli.partition", "show and change the replicas and leaders of partitions"),
+    "acl": ("odradek.io.cli.acl", "grant, list and remove the rights of principals"),
+    "quota": ("odradek.io.cli.quota", "set, list and remove the quotas of users, clients and addresses"),
     "produce": ("odradek.io.cli.produce", "write records"),
     "consume": ("odradek.io.cli.consume", "read records"),
     "group": ("odradek.io.cli.group", "list, describe, reset and delete consumer groups"),

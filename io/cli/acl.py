@@ -1,0 +1,186 @@
+"""The command `odradek acl`: add, list, remove.
+
+Knows: its options, which are those of `kafka-acls`.  Does not know: the protocol.
+Invariant: `add` creates nothing if one of its entries is invalid; `remove` deletes what `list` shows for the same
+options.
+"""
+
+import argparse
+from collections.abc import Callable, Sequence
+from enum import IntEnum
+from itertools import product
+
+from odradek.core.errors import Refused
+from odradek.core.security.acl import (
+    APPLICABLE,
+    CLUSTER_NAME,
+    WILDCARD,
+    Acl,
+    AclFilter,
+    Operation,
+    PatternType,
+    Permission,
+    ResourceType,
+)
+from odradek.io.cli.jsonlines import row_line
+from odradek.io.cli.tables import table
+from odradek.io.cli.terminal import Failed, Parser, Usage, client, put, reaching, run, verbs
+from odradek.io.client import Client
+from odradek.io.client_acls import ROLES, create_acls, delete_acls, list_acls
+
+PROG = "odradek acl"
+NAMED = {
+    "--topic": ResourceType.TOPIC,
+    "--group": ResourceType.GROUP,
+    "--transactional-id": ResourceType.TRANSACTIONAL_ID,
+    "--delegation-token": ResourceType.DELEGATION_TOKEN,
+    "--user-principal": ResourceType.USER,
+}
+COLUMNS = ("resource", "name", "pattern", "principal", "host", "operation", "permission")
+WORDS = (ResourceType, None, PatternType, None, None, Operation, Permission)
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek acl …`; returns the exit code."""
+    table = {"add": (add, "grant or deny rights"), "list": (listing, "show ACLs"), "remove": (remove, "delete ACLs")}
+    return run(lambda rest: verbs(PROG, "Who may do what with which resources.", table, rest), argv)
+
+
+def add(argv: list[str]) -> int:
+    """`acl add`."""
+    chosen = _parser(
+        "add",
+        "Create an ACL for each combination of resource, principal, host and operation.",
+        "--allow-principal User:shop --producer --topic orders",
+        "--allow-principal User:billing --consumer --topic orders --group billing",
+        "--deny-principal 'User:*' --operation Delete --topic audit. --prefixed",
+    ).parse_args(argv)
+    if not _resources(chosen):
+        raise Usage("name a resource: --topic, --group, --transactional-id or --cluster")
+    if chosen.principal or not (chosen.allow_principal or chosen.deny_principal):
+        raise Usage("name principals with --allow-principal or --deny-principal")
+    if not (chosen.operation or chosen.roles):
+        raise Usage("name rights: --producer, --consumer, or --operation (All for every one)")
+    if "consumer" in chosen.roles and not (chosen.TOPIC and chosen.GROUP):
+        raise Usage("--consumer needs --topic and --group")
+    acls = [_entry(one) for one in _filters(chosen, PatternType.LITERAL)]
+    with client(chosen) as connected:
+        create_acls(connected, acls)
+    _show(acls, chosen, "Added")
+    return 0
+
+
+def listing(argv: list[str]) -> int:
+    """`acl list`."""
+    examples = ("", "--principal User:shop", "--topic orders --resource-pattern-type match")
+    chosen = _parser("list", "Show the ACLs that match all options.", *examples).parse_args(argv)
+    with client(chosen) as connected:
+        _show(_found(connected, chosen), chosen)
+    return 0
+
+
+def remove(argv: list[str]) -> int:
+    """`acl remove`."""
+    examples = ("--allow-principal User:shop --producer --topic orders", "--principal User:shop --dry-run")
+    parser = _parser("remove", "Delete the ACLs that match all options.", *examples)
+    parser.add_argument("--dry-run", action="store_true", help="only show them")
+    chosen = parser.parse_args(argv)
+    if not (_resources(chosen) or chosen.principal or chosen.allow_principal or chosen.deny_principal):
+        raise Usage("name a resource or a principal: this would delete the ACLs of all")
+    with client(chosen) as connected:
+        found = _found(connected, chosen) if chosen.dry_run else delete_acls(connected, _filters(chosen))
+    if not found:
+        raise Failed("no ACL matches: `odradek acl list` shows them")
+    _show(found, chosen, "Would remove" if chosen.dry_run else "Removed")
+    return 0
+
+
+def _parser(verb: str, summary: str, *examples: str) -> Parser:
+    lines = [f"  {PROG} {verb} {one}".rstrip() for one in examples]
+    parser = Parser(f"{PROG} {verb}", f"{summary}  Options may be repeated.", "\n".join(["examples:", *lines]))
+    for option, kind in NAMED.items():
+        parser.add_argument(option, dest=kind.name, action="append", default=[], metavar="NAME", help="* for all")
+    parser.add_argument("--cluster", action="store_true", help="the cluster itself")
+    parser.add_argument(
+        "--resource-pattern-type",
+        dest="pattern",
+        type=word(PatternType),
+        metavar="TYPE",
+        help="literal or prefixed; to select also any, or match: all that cover the name",
+    )
+    parser.add_argument("--prefixed", dest="pattern", action="store_const", const=PatternType.PREFIXED)
+    for option in ("--allow-principal", "--deny-principal", "--principal"):
+        parser.add_argument(option, action="append", default=[], metavar="User:NAME")
+    for option in ("--allow-host", "--deny-host"):
+        parser.add_argument(option, action="append", default=[], metavar="IP", help="(all)")
+    parser.add_argument("--operation", action="append", default=[], type=word(Operation), help="Read, Write, …, All")
+    for role in ROLES:
+        text = f"the operations of a {role}"
+        parser.add_argument(f"--{role}", dest="roles", action="append_const", const=role, default=[], help=text)
+    parser.add_argument("--json", action="store_true", help="one JSON object for each ACL")
+    reaching(parser, controllers=True)
+    return parser
+
+
+def word(words: type[IntEnum]) -> Callable[[str], IntEnum]:
+    """A type for argparse: `DescribeConfigs`, `describe-configs` and `DESCRIBE_CONFIGS` are the same word."""
+
+    def read(text: str) -> IntEnum:
+        for one in words:
+            if one.name.replace("_", "") == text.upper().replace("_", "").replace("-", ""):
+                return one
+        raise argparse.ArgumentTypeError(f"{text!r} is not one of {', '.join(one.name for one in words)}")
+
+    return read
+
+
+def _resources(chosen: argparse.Namespace) -> list[tuple[ResourceType, str | None]]:
+    named = [(kind, name) for kind in NAMED.values() for name in getattr(chosen, kind.name)]
+    return [*named, (ResourceType.CLUSTER, CLUSTER_NAME)] if chosen.cluster else named
+
+
+def _filters(chosen: argparse.Namespace, pattern: PatternType = PatternType.ANY) -> list[AclFilter]:
+    """All combinations of the options."""
+    if (chosen.allow_host and not chosen.allow_principal) or (chosen.deny_host and not chosen.deny_principal):
+        raise Usage("--allow-host needs --allow-principal, and --deny-host needs --deny-principal")
+    whom = [
+        *product(chosen.allow_principal, chosen.allow_host or [None], [Permission.ALLOW]),
+        *product(chosen.deny_principal, chosen.deny_host or [None], [Permission.DENY]),
+        *product(chosen.principal, [None], [Permission.ANY]),
+    ] or [(None, None, Permission.ANY)]
+    found = []
+    for kind, name in _resources(chosen) or [(ResourceType.ANY, None)]:
+        operations = [*chosen.operation, *(one for role in chosen.roles for one in ROLES[role].get(kind, ()))]
+        if chosen.roles and not operations:
+            raise Usage(f"--{chosen.roles[0]} has no rights on {kind.name}: use --operation")
+        how = pattern if kind is ResourceType.CLUSTER else chosen.pattern or pattern
+        for (principal, host, permission), operation in product(whom, operations or [Operation.ANY]):
+            found.append(AclFilter(kind, name, how, principal, host, operation, permission))
+    return list(dict.fromkeys(found))
+
+
+def _entry(one: AclFilter) -> Acl:
+    acl = Acl(one[0], one.name or "", one[2], one.principal or "", WILDCARD if one.host is None else one.host, *one[5:])
+    try:
+        acl.check()
+    except Refused as refused:
+        raise Usage(refused.message) from None
+    suitable = [it for it in Operation if it is Operation.ALL or APPLICABLE[acl.resource_type] >> it & 1]
+    if acl.operation not in suitable:
+        kind, names = ResourceType(acl.resource_type).name, ", ".join(it.name for it in suitable)
+        raise Usage(f"{kind} has no operation {Operation(acl.operation).name}: use {names}")
+    return acl
+
+
+def _found(connected: Client, chosen: argparse.Namespace) -> list[Acl]:
+    return sorted({acl for one in _filters(chosen) for acl in list_acls(connected, one)})
+
+
+def _show(acls: Sequence[Acl], chosen: argparse.Namespace, done: str = "") -> None:
+    names: list[dict[object, str]] = [{one: one.name for one in words or ()} for words in WORDS]
+    rows = [[known.get(value, value) for known, value in zip(names, acl, strict=True)] for acl in acls]
+    if chosen.json:
+        for row in rows:
+            put(row_line(dict(zip(COLUMNS, row, strict=True))))
+    else:
+        put((f"{done}:\n" if done else "") + table([name.upper() for name in COLUMNS], rows))

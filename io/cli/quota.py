@@ -1,0 +1,119 @@
+"""The command `odradek quota`: set, list, remove.
+
+Knows: its options.  Does not know: the protocol, which quotas are valid.
+"""
+
+import argparse
+
+from odradek.core.security.quota import CLIENT_ID, IP, USER, Entity
+from odradek.io.cli.jsonlines import row_line
+from odradek.io.cli.tables import shown, table
+from odradek.io.cli.terminal import Failed, Parser, Usage, client, pair, put, reaching, run, verbs
+from odradek.io.client_quotas import alter_quotas, list_quotas
+
+PROG = "odradek quota"
+OPTIONS = {USER: "user", CLIENT_ID: "client", IP: "ip"}
+DEFAULT = "<default>"
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek quota …`; returns the exit code."""
+    table = {"set": (setting, "set quotas"), "list": (listing, "show quotas"), "remove": (remove, "remove quotas")}
+    return run(lambda rest: verbs(PROG, "How much users, clients and addresses may use.", table, rest), argv)
+
+
+def setting(argv: list[str]) -> int:
+    """`quota set NAME=VALUE…`."""
+    parser = _parser(
+        "set",
+        "Set quotas of one entity.  Each broker grants them separately.",
+        "examples:\n"
+        "  odradek quota set --user shop producer_byte_rate=1048576 consumer_byte_rate=2097152\n"
+        "  odradek quota set --default-user request_percentage=20 controller_mutation_rate=10\n"
+        "  odradek quota set --default-ip connection_creation_rate=50",
+    )
+    parser.add_argument("values", nargs="+", type=_number, metavar="NAME=VALUE")
+    chosen = parser.parse_args(argv)
+    entity = _required(chosen)
+    with client(chosen) as connected:
+        alter_quotas(connected, entity, dict(chosen.values))
+    print(f"Set {', '.join(dict(chosen.values))} for {_text(entity)}.")
+    return 0
+
+
+def listing(argv: list[str]) -> int:
+    """`quota list`."""
+    parser = _parser("list", "Show quotas.", "examples:\n  odradek quota list\n  odradek quota list --user shop")
+    parser.add_argument("--json", action="store_true", help="one JSON object for each entity; null is a default")
+    chosen = parser.parse_args(argv)
+    with client(chosen) as connected:
+        found = list_quotas(connected, _entity(chosen))
+    rows = []
+    for entity, values in found.items():
+        plain = {key: int(value) if value.is_integer() else value for key, value in values.items()}
+        names = {kind: name or DEFAULT for kind, name in entity}
+        rows += [[*map(names.get, OPTIONS), *one] for one in plain.items()]
+        if chosen.json:
+            put(row_line({**dict(entity), **plain}))
+    if not chosen.json:
+        put(table([*map(str.upper, OPTIONS), "QUOTA", "VALUE"], rows))
+    return 0
+
+
+def remove(argv: list[str]) -> int:
+    """`quota remove [NAME…]`."""
+    examples = "examples:\n  odradek quota remove --user shop producer_byte_rate\n  odradek quota remove --default-ip"
+    parser = _parser("remove", "Remove the named quotas of one entity, or all of them.", examples)
+    parser.add_argument("names", nargs="*", metavar="NAME")
+    chosen = parser.parse_args(argv)
+    entity = _required(chosen)
+    with client(chosen) as connected:
+        own = [key for one, keys in list_quotas(connected, entity).items() if len(one) == len(entity) for key in keys]
+        names = chosen.names or own
+        if not names or not set(names) <= set(own):
+            raise Failed(f"{_text(entity)} has {'only ' + ', '.join(own) if own else 'no quotas'}")
+        alter_quotas(connected, entity, dict.fromkeys(names))
+    print(f"Removed {', '.join(names)} for {_text(entity)}.")
+    return 0
+
+
+def _parser(verb: str, summary: str, examples: str) -> Parser:
+    parser = Parser(f"{PROG} {verb}", summary, examples)
+    for kind, option in OPTIONS.items():
+        either = parser.add_mutually_exclusive_group()
+        either.add_argument(f"--{option}", dest=kind, default=argparse.SUPPRESS, metavar="NAME", help=f"one {kind}")
+        either.add_argument(
+            f"--default-{option}",
+            f"--{option}-defaults",
+            dest=kind,
+            action="store_const",
+            const=None,
+            default=argparse.SUPPRESS,
+            help=f"each {kind} without a quota of its own",
+        )
+    reaching(parser)
+    return parser
+
+
+def _number(text: str) -> tuple[str, float]:
+    name, value = pair(text)
+    try:
+        return name, float(value)
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"{value!r} is not a number: write it without a unit") from None
+
+
+def _entity(chosen: argparse.Namespace) -> Entity:
+    if (getattr(chosen, USER, None) or "").startswith("User:"):
+        raise Usage("--user takes the name without User:")
+    return tuple((kind, getattr(chosen, kind)) for kind in OPTIONS if kind in chosen)
+
+
+def _required(chosen: argparse.Namespace) -> Entity:
+    if not _entity(chosen):
+        raise Usage("name an entity: --user, --client, --ip, --default-user, --default-client or --default-ip")
+    return _entity(chosen)
+
+
+def _text(entity: Entity) -> str:
+    return shown(" with ".join(f"{kind} {name or DEFAULT}" for kind, name in entity))
