@@ -33,6 +33,11 @@ class Move(NamedTuple):
     adding: tuple[int, ...]
     removing: tuple[int, ...]
 
+    @property
+    def target(self) -> tuple[int, ...]:
+        """The replicas when it is complete."""
+        return tuple(node for node in self.replicas if node not in self.removing)
+
 
 def reassign(client: Client, targets: Mapping[Place, Sequence[int] | None]) -> Outcomes:
     """Give partitions other replicas, the preferred leader first; None cancels a reassignment (KIP-455)."""

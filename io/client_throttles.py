@@ -10,7 +10,7 @@ from typing import Final
 from odradek.core.errors import ErrorCode
 from odradek.io.client import Client, Place
 from odradek.io.client_admin import PASSING, alter_configs
-from odradek.io.client_configs import BROKER, change_request
+from odradek.io.client_configs import BROKER, TOPIC, change_request, describe_configs
 from odradek.io.client_errors import check
 from odradek.io.client_partitions import Move, reassignments
 
@@ -40,6 +40,18 @@ def throttle(client: Client, targets: Mapping[Place, Sequence[int]], rate: int) 
     for node in nodes:
         _alter_broker(client, node, dict.fromkeys(RATES, str(rate)))
     return tuple(nodes)
+
+
+def throttled(client: Client) -> tuple[list[str], list[int]]:
+    """The topics and the live brokers that have a throttle."""
+    cluster = client.persist(lambda: client.cluster(None))
+
+    def having(kind: int, names: Iterable[str], keys: Sequence[str]) -> list[str]:
+        found = describe_configs(client, kind, names)
+        return [name for name, entries in found.items() if any(one.own and one.name in keys for one in entries)]
+
+    nodes = having(BROKER, map(str, cluster.nodes), RATES)
+    return having(TOPIC, cluster.topics, (SENDERS, TAKERS)), [int(node) for node in nodes]
 
 
 def unthrottle(client: Client, topics: Iterable[str], nodes: Iterable[int]) -> None:

@@ -24,6 +24,7 @@ def main(argv: list[str]) -> int:
     table = {
         "describe": (describe, "show nodes, quorum and features"),
         "dev": (_in("dev", "dev"), "run several nodes on this machine"),
+        "rebalance": (_in("rebalance", "rebalance"), "spread replicas and leaders; empty or fill brokers"),
         "add-controller": (_in("members", "add_controller"), "make a controller a voter"),
         "remove-controller": (_in("members", "remove_controller"), "remove a controller from the voters"),
         "unregister": (_in("members", "unregister"), "remove a broker that will not return"),

@@ -147,7 +147,7 @@ def reassigning(argv: list[str]) -> int:
             return _report(
                 reassign(connected, dict.fromkeys(places)), "Successfully cancelled partition reassignment{} for"
             )
-        targets = _file(chosen.file) if chosen.file else dict(map(_move, chosen.moves))
+        targets = reassignment_file(chosen.file) if chosen.file else dict(map(_move, chosen.moves))
         before = _present(connected, targets)
         nodes = _hold_down(connected, targets, chosen.throttle)
         outcomes = reassign(connected, targets)
@@ -180,19 +180,27 @@ def _move(text: str) -> tuple[Place, tuple[int, ...]]:
     return Place(topic, int(number)), tuple(map(int, nodes))
 
 
-def _file(path: str) -> dict[Place, Sequence[int] | None]:
-    with open(path, "rb") as file:
-        text = text_of(file.read())
+def json_file(path: str) -> Any:
+    """The content of a JSON file.  Raises `Failed` or OSError."""
     try:
-        rows = parsed(text.encode())["partitions"]
-        found = {Place(str(row["topic"]), int(row["partition"])): tuple(map(int, row["replicas"])) for row in rows}
+        with open(path, "rb") as file:
+            return parsed(text_of(file.read()).encode())
+    except UnicodeDecodeError as error:
+        raise Failed(f"{path} begins as {error.encoding}, but is invalid at byte {error.start}") from None
     except BadLine as error:
         raise Failed(f"{path}, line {error.line + 1}: {error}") from None
+
+
+def reassignment_file(path: str) -> dict[Place, tuple[int, ...]]:
+    """The replicas that a file for Kafka's tool names."""
+    try:
+        rows = json_file(path)["partitions"]
+        found = {Place(str(row["topic"]), int(row["partition"])): tuple(map(int, row["replicas"])) for row in rows}
     except (ArithmeticError, ValueError, TypeError, KeyError) as error:
         raise Failed(f'{path} is not a reassignment: use {{"version": 1, "partitions": […]}} ({error!r})') from None
     if not found:
         raise Failed(f"{path} names no partition")
-    return dict(found)
+    return found
 
 
 def _present(connected: Client, targets: Iterable[Place]) -> str:

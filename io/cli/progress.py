@@ -60,11 +60,11 @@ class StatusLine:
     nothing."""
 
     def __init__(self) -> None:
-        self._terminal = sys.stderr.isatty()
+        self.visible = sys.stderr.isatty()
 
     def show(self, text: str) -> None:
         """Replace the line; "" removes it."""
-        if self._terminal:
+        if self.visible:
             sys.stderr.write(f"{CLEAR}{text}")
             sys.stderr.flush()
 

@@ -21,6 +21,7 @@ from tests.bench import (
     atsize,
     cluster,
     controller,
+    lag,
     manypartitions,
     memory,
     metrics,
@@ -48,6 +49,7 @@ MEASURES = (
     "cluster",
     "controller",
     "metrics",
+    "lag",
 )
 KINDS = ("odradek", "floor", "mock")
 
@@ -139,6 +141,7 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
         "manypartitions": lambda: manypartitions.measure(made, tally),
         "cluster": lambda: cluster.measure(made, tally),
         "controller": lambda: controller.measure(made, tally),
+        "lag": lambda: lag.measure(made, tally),
         "metrics": lambda: metrics.measure(made, tally),
     }
     failures = []

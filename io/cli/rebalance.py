@@ -1,0 +1,176 @@
+"""The command `odradek cluster rebalance`: shows a plan with its reasons, and carries it out.
+
+Knows: its options and tables.  Does not know: how a plan is found, the protocol.
+Invariant: without --execute or --cancel nothing is changed.
+"""
+
+import argparse
+import re
+import sys
+from collections.abc import Sequence
+
+from odradek.io.balance.execution import Execution, cancel
+from odradek.io.balance.model import CAPACITY, LOADS, Change, Impossible, Plan, Wishes
+from odradek.io.balance.planner import plan
+from odradek.io.balance.survey import survey
+from odradek.io.cli.jsonlines import row_line
+from odradek.io.cli.partition import reassignment_file
+from odradek.io.cli.progress import StatusLine, sized
+from odradek.io.cli.tables import table
+from odradek.io.cli.terminal import Failed, Parser, Usage, client, counted, put, reaching
+from odradek.io.client import Client, Place
+from odradek.io.client_throttles import throttled
+
+ROWS_MAX = 50
+
+
+def rebalance(argv: list[str]) -> int:
+    """`cluster rebalance`."""
+    chosen = _options(argv)
+    with client(chosen) as connected, StatusLine() as status:
+        if chosen.cancel:
+            print(f"Cancelled {cancel(connected)} reassignments, and removed all replication throttles.")
+        elif chosen.execute:
+            _execute(chosen, connected, status)
+        elif _proposed(chosen, connected, status):
+            print("Nothing was changed: add --execute, and --throttle on a busy cluster.", file=sys.stderr)
+    return 0
+
+
+def _execute(chosen: argparse.Namespace, connected: Client, status: StatusLine) -> None:
+    execution = Execution(connected, chosen.throttle, status)
+    try:
+        execution.finish_running()
+        execution.run(_proposed(chosen, connected, status), chosen.parallel)
+    except (KeyboardInterrupt, SystemExit):
+        status.show("")
+        print(
+            "odradek: stopped; copies that have begun go on with their throttle: run the same command to continue, or "
+            "use --cancel",
+            file=sys.stderr,
+        )
+        raise
+    if chosen.throttle is None and any(throttled(connected)):
+        print("Warning: replication throttles are set; --cancel removes them.", file=sys.stderr)
+    for node in chosen.remove_broker:
+        print(f"Broker {node} is empty: stop it before topics are created, then run odradek cluster unregister {node}.")
+
+
+def _proposed(chosen: argparse.Namespace, connected: Client, status: StatusLine) -> Sequence[Change]:
+    """Find the changes, and print them."""
+    made = None if chosen.plan else _planned(chosen, connected, status)
+    changes = _from_file(connected, chosen.plan) if made is None else made.changes
+    if chosen.output == "json":
+        rows = [
+            {"topic": one.load.topic, "partition": one.load.partition, "replicas": one.replicas, "why": one.why}
+            for one in changes
+        ]
+        put(row_line({"version": 1, "partitions": rows}))
+    else:
+        put(("" if made is None else _standings(made)) + _changes(changes, None if chosen.verbose else ROWS_MAX))
+    return changes
+
+
+def _planned(chosen: argparse.Namespace, connected: Client, status: StatusLine) -> Plan:
+    status.show(f"measuring the traffic for {chosen.sample} s")
+    sites, loads = survey(connected, chosen.sample)
+    known = {site.id for site in sites} | {node for one in loads for node in one.replicas}
+    for node in sorted(set(chosen.remove_broker) - known):
+        print(f"Warning: broker {node} is not running and has no replicas.", file=sys.stderr)
+    status.show(f"planning for {len(loads)} partitions")
+    wishes = Wishes(tuple(chosen.add_broker), tuple(chosen.remove_broker), chosen.tolerance, chosen.disk_percent)
+    try:
+        return plan(sites, loads, wishes)
+    except Impossible as error:
+        raise Failed(str(error)) from None
+    finally:
+        status.show("")
+
+
+def _from_file(connected: Client, path: str) -> list[Change]:
+    targets = reassignment_file(path)
+    loads = {Place(*one[:2]): one for one in survey(connected, 0)[1]}
+    for place in sorted(targets.keys() - loads.keys()):
+        raise Failed(f"{path} names the partition {place}, which does not exist: make a new plan")
+    return [Change(loads[place], new, (path,)) for place, new in targets.items() if new != loads[place].replicas]
+
+
+def _amount(goal: str, value: int) -> str:
+    if goal.startswith("bytes"):
+        return f"{sized(value)}/s"
+    return sized(value) if goal in ("capacity", "disk") else str(value)
+
+
+def _standings(made: Plan) -> str:
+    def verdict(goal: str, miss: int) -> str:
+        return f"off by {_amount(goal, miss)}" if miss else "met"
+
+    def shift(node: int, goal: int) -> str:
+        old, new = (_amount(LOADS[goal], one.loads[node][goal]) for one in (made.before, made.after))
+        return old if old == new else f"{old} -> {new}"
+
+    before, after = made.before.misses, made.after.misses
+    goals = [(goal, verdict(goal, before[goal]), verdict(goal, after[goal])) for goal in before]
+    columns = [goal for goal in range(len(LOADS)) if goal != CAPACITY]
+    head = ["BROKER", *(LOADS[goal].upper().replace(" ", "-") for goal in columns)]
+    nodes = [(node, *(shift(node, goal) for goal in columns)) for node in made.before.loads]
+    return f"{table(('GOAL', 'NOW', 'PLANNED'), goals)}\n{table(head, nodes)}\n"
+
+
+def _changes(changes: Sequence[Change], most: int | None) -> str:
+    if not changes:
+        return "There is nothing to move.\n"
+    rows = [
+        (*one.load[:2], _ids(one.load.replicas), _ids(one.replicas), sized(one.copied), "; ".join(one.why))
+        for one in changes[:most]
+    ]
+    rest = f"... and {len(changes) - len(rows)} more, which -v shows\n" if len(rows) < len(changes) else ""
+    copies, size = sum(len(one.adding) for one in changes), sized(sum(one.copied for one in changes))
+    summary = f"{len(changes)} partitions change; {copies} replicas with {size} are copied.\n"
+    return f"{table(('TOPIC', 'PARTITION', 'REPLICAS', 'NEW-REPLICAS', 'COPIED', 'WHY'), rows)}{rest}\n{summary}"
+
+
+def _ids(nodes: Sequence[int]) -> str:
+    return ",".join(map(str, nodes))
+
+
+def _rate(text: str) -> int:
+    found = re.fullmatch(r"([1-9][0-9]{0,9})([kmg]?)b?(?:/s)?", text.lower())
+    if found is None:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number of bytes per second, such as 500000 or 50MB")
+    return int(found[1]) * {"": 1, "k": 10**3, "m": 10**6, "g": 10**9}[found[2]]
+
+
+def _nodes(text: str) -> list[int]:
+    return [counted(0, 2**31 - 1)(part) for part in text.split(",")]
+
+
+def _options(argv: list[str]) -> argparse.Namespace:
+    parser = Parser(
+        "odradek cluster rebalance",
+        "Spread replicas and leaders over the brokers.  Without --execute it only shows the plan.",
+        "examples:\n"
+        "  odradek cluster rebalance\n"
+        "  odradek cluster rebalance --execute --throttle 50MB     # ^C stops; the same command continues\n"
+        "  odradek cluster rebalance --remove-broker 3 --execute\n"
+        "  odradek cluster rebalance -o json > plan.json; odradek cluster rebalance --plan plan.json --execute",
+    )
+    add = parser.add_argument
+    add("--add-broker", type=_nodes, action="extend", default=[], metavar="ID,…", help="copy only to these brokers")
+    add("--remove-broker", type=_nodes, action="extend", default=[], metavar="ID,…", help="empty these brokers")
+    add("--tolerance", type=counted(0, 100), default=10, metavar="PERCENT", help="around each broker's share (10)")
+    add("--disk-percent", type=counted(1, 100), default=80, metavar="PERCENT", help="how full a disk may be (80)")
+    add("--sample", type=counted(0, 3600), default=3, metavar="S", help="seconds to measure traffic; 0 ignores it (3)")
+    add("--plan", metavar="FILE", help="use this plan, from -o json, instead of a new one")
+    action = parser.add_mutually_exclusive_group()
+    action.add_argument("--execute", action="store_true", help="make the changes, and wait for them")
+    action.add_argument("--cancel", action="store_true", help="cancel all reassignments, and remove all throttles")
+    add("--throttle", type=_rate, metavar="BYTES", help="how much each broker copies per second (no limit)")
+    add("--parallel", type=counted(1, 1000), default=10, metavar="N", help="copies at once for each broker (10)")
+    add("-o", "--output", choices=("text", "json"), default="text", help="json: a reassignment for Kafka's tool (text)")
+    add("-v", "--verbose", action="store_true", help=f"show more than {ROWS_MAX} changes")
+    reaching(parser)
+    chosen = parser.parse_args(argv)
+    if chosen.plan and (chosen.add_broker or chosen.remove_broker):
+        raise Usage("--plan names all changes: leave out --add-broker and --remove-broker")
+    return chosen
