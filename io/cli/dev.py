@@ -8,8 +8,10 @@ import argparse
 import os
 import re
 import signal
+import sys
 import time
 
+from odradek.io.cli.dev_control import VERBS, NodeControl, control
 from odradek.io.cli.terminal import Failed, Parser, counted
 from odradek.io.testing import BrokerFailed, Cluster
 
@@ -21,12 +23,15 @@ LOOK_S = 0.2
 
 def dev(argv: list[str]) -> int:
     """`cluster dev`."""
+    if argv and argv[0] in VERBS:
+        return control(argv)
     parser = Parser(
         "odradek cluster dev",
-        "Run a cluster of real processes on this machine until ^C.  A node that ends is not started again.",
+        "Run a cluster of real processes on this machine until ^C.",
         "examples:\n"
         "  odradek cluster dev\n"
-        "  odradek cluster dev --nodes 5 --data-dir ./cluster     # kept, and used again the next time",
+        "  odradek cluster dev --nodes 5 --data-dir ./cluster     # kept, and used again the next time\n"
+        "  odradek cluster dev restart 2     # from another terminal; also stop, kill, start, pause, resume",
     )
     parser.add_argument("-n", "--nodes", type=counted(1, NODES_MAX), default=3, metavar="N", help="how many (3)")
     parser.add_argument("--data-dir", metavar="DIR", help="keep the data there (a temporary directory)")
@@ -44,21 +49,34 @@ def dev(argv: list[str]) -> int:
         base_port=chosen.base_port,
     )  # fmt: skip
     signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
+    orders = None
     try:
         cluster.start()
+        orders = node_control(cluster)
         kept = f", data in {chosen.data_dir}" if chosen.data_dir else ""
         print(
             f"{chosen.nodes} nodes ready on {cluster.bootstrap_servers}{kept}, cluster id {cluster.cluster_id}",
             flush=True,
         )
-        _watch(cluster)
+        _watch(cluster, orders)
         raise Failed("all nodes have ended")
     except BrokerFailed as error:
         raise Failed(str(error)) from None
     except (KeyboardInterrupt, SystemExit):
         return _stop(cluster)
     finally:
+        if orders is not None:
+            orders.close()
         cluster.close()
+
+
+def node_control(cluster: Cluster) -> NodeControl | None:
+    """The cluster is useful without it too."""
+    try:
+        return NodeControl(cluster)
+    except OSError as error:
+        print(f"Warning: single nodes cannot be restarted: {error}", file=sys.stderr)
+        return None
 
 
 def _stop(cluster: Cluster) -> int:
@@ -78,13 +96,14 @@ def _check_size(chosen: argparse.Namespace) -> None:
         raise Failed(f"{chosen.data_dir} has the data of {there} nodes: use --nodes {there}, or another directory")
 
 
-def _watch(cluster: Cluster) -> None:
-    """Report each node that ends; return when the last one has ended."""
-    running = dict(enumerate(cluster.nodes, 1))
-    while running:
-        time.sleep(LOOK_S)
-        for number, node in list(running.items()):
+def _watch(cluster: Cluster, orders: NodeControl | None = None) -> None:
+    """Obey orders, and report each node that ends by itself; return when that was the last one."""
+    wait = time.sleep if orders is None else orders.serve
+    while True:
+        wait(LOOK_S)
+        for number, node in enumerate(cluster.nodes, 1):
             if node.exit_code is not None:
                 print(f"node {number} ended with exit code {node.exit_code}: {node.last_words()}", flush=True)
                 node.kill()
-                del running[number]
+                if all(other.pid is None for other in cluster.nodes):
+                    return

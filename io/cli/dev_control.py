@@ -1,0 +1,112 @@
+"""`odradek cluster dev restart 2` and its like: one command tells the running `cluster dev` what to do with nodes.
+
+Knows: the verbs, and the socket between the two commands.  Does not know: how a node is run.
+Invariant: the socket is in a directory that only this user can enter.
+"""
+
+import os
+import select
+import socket
+import stat
+import tempfile
+from contextlib import suppress
+
+from odradek.io.cli.terminal import Failed, Parser, counted
+from odradek.io.testing import Broker, BrokerFailed, Cluster
+
+VERBS = {
+    "restart": "restarted",
+    "stop": "stopped",
+    "kill": "killed",
+    "start": "started",
+    "pause": "paused",
+    "resume": "resumed",
+}
+ORDER_S_MAX = 2.0
+ANSWER_S_MAX = 300.0
+
+
+def control(argv: list[str]) -> int:
+    """`cluster dev VERB NODE…`."""
+    parser = Parser(
+        "odradek cluster dev",
+        "Act on nodes of the cluster that odradek cluster dev runs.  They keep their ports and data.",
+        "examples:\n  odradek cluster dev restart 2\n  odradek cluster dev kill 1 3 && odradek cluster dev start 1 3",
+    )
+    parser.add_argument("verb", choices=tuple(VERBS))
+    parser.add_argument("nodes", nargs="+", type=counted(1, 99), metavar="NODE")
+    parser.add_argument("--base-port", type=counted(1, 65_535), default=9092, help="the port of its node 1 (9092)")
+    chosen = parser.parse_args(argv)
+    with socket.socket(socket.AF_UNIX) as sock:
+        sock.settimeout(ANSWER_S_MAX)
+        if sock.connect_ex(_path(chosen.base_port)):
+            raise Failed(f"no odradek cluster dev runs on port {chosen.base_port}: start it, or use --base-port")
+        sock.sendall(f"{chosen.verb} {' '.join(map(str, chosen.nodes))}\n".encode())
+        with sock.makefile(encoding="utf-8") as answer:
+            word, _, text = answer.read().partition(" ")
+    if word != "ok":
+        raise Failed(text or "odradek cluster dev has ended")
+    print(text)
+    return 0
+
+
+def _path(port: int) -> str:
+    home = os.path.join(tempfile.gettempdir(), f"odradek.{os.getuid()}")
+    os.makedirs(home, mode=0o700, exist_ok=True)
+    found = os.lstat(home)
+    if found.st_uid != os.getuid() or not stat.S_ISDIR(found.st_mode) or found.st_mode & 0o077:
+        raise PermissionError(f"{home} is not a private directory of this user: remove it")
+    return os.path.join(home, str(port))
+
+
+class NodeControl:
+    """Takes such orders for a cluster that runs.  Creating it raises OSError."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._nodes = {str(number): node for number, node in enumerate(cluster.nodes, 1)}
+        self._path = _path(cluster.nodes[0].port)
+        with suppress(FileNotFoundError):  # This cluster has the port, so the socket is that of an earlier one.
+            os.unlink(self._path)
+        self._socket = socket.socket(socket.AF_UNIX)
+        self._socket.bind(self._path)
+        self._socket.listen()
+
+    def close(self) -> None:
+        self._socket.close()
+        with suppress(OSError):
+            os.unlink(self._path)
+
+    def serve(self, wait_s: float) -> None:
+        """Obey the next order, if one comes in time."""
+        if not select.select([self._socket], [], [], wait_s)[0]:
+            return
+        with self._socket.accept()[0] as peer, peer.makefile("rb") as order, suppress(OSError):
+            peer.settimeout(ORDER_S_MAX)
+            verb, _, numbers = order.readline(1000).decode("latin-1").partition(" ")
+            try:
+                answer = f"ok {self._obey(verb, list(dict.fromkeys(numbers.split())))}"
+            except BrokerFailed as error:
+                answer = f"no {' '.join(str(error).split())}"
+            peer.sendall(answer.encode())
+
+    def _obey(self, verb: str, numbers: list[str]) -> str:
+        if verb not in VERBS or not self._nodes.keys() >= set(numbers):
+            raise BrokerFailed(f"this cluster has the nodes {', '.join(self._nodes)}")
+        nodes = [self._nodes[number] for number in numbers]
+        if verb in ("pause", "resume") and any(node.pid is None for node in nodes):
+            raise BrokerFailed(f"only a node that runs can be {VERBS[verb]}: start it first")
+        for node in nodes if verb != "start" else ():
+            getattr(node, "stop" if verb == "restart" else verb)()
+        if verb in ("start", "restart"):
+            self._start([node for node in nodes if node.pid is None])
+        done = f"node {', '.join(numbers)} {VERBS[verb]}"
+        print(done, flush=True)
+        return done
+
+    def _start(self, nodes: list[Broker]) -> None:
+        """Without a majority no node can become ready, so there is nothing to wait for."""
+        for node in nodes:
+            node.launch()
+        if 2 * sum(node.pid is not None for node in self._nodes.values()) > len(self._nodes):
+            for node in nodes:
+                node.wait_until_ready()
