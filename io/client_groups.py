@@ -227,13 +227,18 @@ def by_topic(places: Iterable[Place]) -> list[tuple[str, tuple[int, ...]]]:
 
 
 def commit_request(
-    group: str, offsets: Mapping[Place, int], *, generation: int = -1, member: str = ""
+    group: str,
+    offsets: Mapping[Place, int],
+    *,
+    generation: int = -1,
+    member: str = "",
+    metadata: Mapping[Place, str] | None = None,
 ) -> OffsetCommitRequest:
     """The commit of a member, or of a client that is not one: the latter is accepted while the group has no members."""
     topics: dict[str, list[OffsetCommitRequestPartition]] = {}
     for place, offset in sorted(offsets.items()):
         row = OffsetCommitRequestPartition(
-            partition_index=place.partition, committed_offset=offset, committed_metadata=""
+            partition_index=place.partition, committed_offset=offset, committed_metadata=(metadata or {}).get(place, "")
         )
         topics.setdefault(place.topic, []).append(row)
     return OffsetCommitRequest(
@@ -244,11 +249,19 @@ def commit_request(
     )
 
 
-def commit(client: Client, group: str, offsets: Mapping[Place, int], *, generation: int = -1, member: str = "") -> None:
+def commit(
+    client: Client,
+    group: str,
+    offsets: Mapping[Place, int],
+    *,
+    generation: int = -1,
+    member: str = "",
+    metadata: Mapping[Place, str] | None = None,
+) -> None:
     """Commit offsets.  Raises `ServerError`; UNKNOWN_MEMBER_ID when a non-member commits for a group with members."""
     if not offsets:
         return
-    request = commit_request(group, offsets, generation=generation, member=member)
+    request = commit_request(group, offsets, generation=generation, member=member, metadata=metadata)
 
     def act() -> None:
         answer = client.coordinator(group).ask(request, highest=BY_NAME)

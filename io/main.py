@@ -26,6 +26,8 @@ COMMANDS = {
     "consume": ("odradek.io.cli.consume", "read records"),
     "group": ("odradek.io.cli.group", "list, describe, reset and delete consumer groups"),
     "lag": ("odradek.io.lag.service", "monitor the lag of consumer groups, for Prometheus and Burrow's clients"),
+    "backup": ("odradek.io.backup.save", "save topics and the offsets of groups to files"),
+    "restore": ("odradek.io.backup.restore", "write a backup into a cluster"),
 }
 
 NEED_UNIX = (["serve"], ["format"], ["cluster", "dev"], ["cluster", "add-controller"])

@@ -43,7 +43,7 @@ def reset_offsets(argv: list[str]) -> int:
     if bool(chosen.topic) == chosen.all_topics:
         raise Usage("name the topics: --topic TOPIC[:N,N…], or --all-topics for those with committed offsets")
     with client(chosen) as connected:
-        _require_empty(connected, chosen.group)
+        require_empty(connected, chosen.group)
         committed = committed_offsets(connected, chosen.group)
         places = sorted(committed) if chosen.all_topics else places_named(connected, chosen.topic)
         if not places:
@@ -63,7 +63,8 @@ def reset_offsets(argv: list[str]) -> int:
     return 0
 
 
-def _require_empty(connected: Client, name: str) -> None:
+def require_empty(connected: Client, name: str) -> None:
+    """Raises `Failed` if the group has members."""
     try:
         group = describe_group(connected, name)
     except ServerError as error:

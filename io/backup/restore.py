@@ -1,0 +1,231 @@
+"""The command `odradek restore`: writes a backup into a cluster.
+
+Knows: how offsets are translated, and which settings must wait for the records.  Does not know: the layout of files.
+Invariant: everything is checked before the first change.  The n-th saved record of a partition gets the offset n, so an
+interrupted restore can continue, and a group continues with the record that it would have read next.
+"""
+
+import argparse
+import sys
+from collections.abc import Iterable
+from functools import partial
+from pathlib import Path
+from time import time
+
+from odradek.core.records.read import Record
+from odradek.io.backup.archive import Manifest, SavedLog, SavedTopic, log_path, read_manifest, saved_records, verify
+from odradek.io.backup.save import selected, topic_option
+from odradek.io.cli.progress import Progress, StatusLine
+from odradek.io.cli.reset import require_empty
+from odradek.io.cli.terminal import Failed, Parser, client, counted, pair, reaching, run
+from odradek.io.client import Client, Place
+from odradek.io.client_admin import create_topics
+from odradek.io.client_configs import TOPIC, change_configs
+from odradek.io.client_fetcher import first_record
+from odradek.io.client_groups import commit
+from odradek.io.client_offsets import EARLIEST, LATEST, offsets_at
+from odradek.io.client_producer import Delivery, Producer
+
+FOREVER = str(2**63 - 1)
+WHILE_LOADING = {
+    "cleanup.policy": "delete",
+    "retention.ms": "-1",
+    "retention.bytes": "-1",
+    "message.timestamp.type": "CreateTime",
+    "message.timestamp.before.max.ms": FOREVER,
+    "message.timestamp.after.max.ms": FOREVER,
+}
+"""With these settings a topic takes every old record as it is, and removes none."""
+
+RETENTION_MS_DEFAULT = 7 * 86_400_000
+BATCH_BYTES_DEFAULT = 1_048_588
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek restore`; returns the exit code."""
+    return run(restore, argv)
+
+
+def restore(argv: list[str]) -> int:
+    """`restore DIR`."""
+    chosen = _options(argv)
+    manifest = _wanted(read_manifest(chosen.home), chosen)
+    with StatusLine() as status:
+        for name, topic in manifest.topics.items():
+            for number, log in enumerate(topic.logs):
+                status.show(f"checking {name}-{number}")
+                verify(log_path(chosen.home, topic.folder, number), log)
+    content = f"{len(manifest.topics)} topics and {len(manifest.groups)} groups"
+    if chosen.verify:
+        print(f"The backup is intact: {content}.")
+        return 0
+    with client(chosen) as connected:
+        missing = _check_cluster(connected, manifest, chosen.resume)
+        progress = Progress("restored", quiet=not sys.stderr.isatty())
+        try:
+            _restore(connected, chosen.home, manifest, missing, progress)
+        except BaseException:
+            progress.end()
+            print("The restore is incomplete: --resume continues it.", file=sys.stderr)
+            raise
+        progress.end()
+    print(f"Restored {content}; {progress.records} records were written.")
+    return 0
+
+
+def _wanted(manifest: Manifest, chosen: argparse.Namespace) -> Manifest:
+    """What the options make of the backup."""
+    topics = {}
+    for name in selected(manifest.topics, chosen.topic):
+        old = manifest.topics[name]
+        replicas, configs = chosen.replicas or old.replicas, dict(old.configs)
+        if (least := configs.get("min.insync.replicas", "")).isdecimal():
+            configs["min.insync.replicas"] = str(min(int(least), replicas))
+        topics[chosen.prefix + name] = old._replace(replicas=replicas, configs=configs | dict(chosen.config))
+    places = {Place(name, number) for name, topic in topics.items() for number in range(len(topic.logs))}
+    groups = {}
+    for name, offsets in () if chosen.no_groups else manifest.groups.items():
+        renamed = {Place(chosen.prefix + place.topic, place.partition): one for place, one in offsets.items()}
+        if kept := {place: one for place, one in renamed.items() if place in places}:
+            groups[chosen.prefix + name] = kept
+    return manifest._replace(topics=topics, groups=groups)
+
+
+def _check_cluster(connected: Client, manifest: Manifest, resume: bool) -> list[str]:
+    """Returns the topics that must be created."""
+    cluster = connected.persist(lambda: connected.cluster(None))
+    for name, topic in manifest.topics.items():
+        there = cluster.topics.get(name)
+        if there is None and topic.replicas > len(cluster.nodes):
+            count = len(cluster.nodes)
+            raise Failed(f"topic {name} has {topic.replicas} replicas, but {count} brokers run: use -r {count}")
+        if there is None:
+            _create(connected, name, topic, dry=True)
+        elif not resume:
+            raise Failed(f"topic {name} exists: delete it, use --prefix, or --resume after an interrupted restore")
+        elif len(there.partitions) != len(topic.logs):
+            raise Failed(f"topic {name} has {len(there.partitions)} partitions, and {len(topic.logs)} in the backup")
+    for name in manifest.groups:
+        require_empty(connected, name)
+    return [name for name in manifest.topics if name not in cluster.topics]
+
+
+def _create(connected: Client, name: str, topic: SavedTopic, dry: bool) -> None:
+    configs = topic.configs if dry else topic.configs | _loading(topic)
+    made = create_topics(
+        connected, [name], partitions=len(topic.logs), replicas=topic.replicas, configs=configs, dry=dry
+    )
+    if (error := made[name]) is not None:
+        raise error
+
+
+def _loading(topic: SavedTopic) -> dict[str, str]:
+    """A batch may grow when it is compressed again."""
+    return WHILE_LOADING | {
+        "max.message.bytes": str(max(BATCH_BYTES_DEFAULT, *(2 * log.largest for log in topic.logs)))
+    }
+
+
+def _restore(connected: Client, home: Path, manifest: Manifest, missing: list[str], progress: Progress) -> None:
+    marks: dict[Place, set[int]] = {}
+    for offsets in manifest.groups.values():
+        for place, one in offsets.items():
+            marks.setdefault(place, set()).add(one.offset)
+    for name in missing:
+        _create(connected, name, manifest.topics[name], dry=False)
+    loaded: dict[Place, _Load] = {}
+    for name, topic in manifest.topics.items():
+        for number, log in enumerate(topic.logs):
+            place = Place(name, number)
+            loaded[place] = load = _Load(connected, place, progress)
+            load.run(log_path(home, topic.folder, number), log, marks.get(place, ()))
+    for group, offsets in manifest.groups.items():
+        translated = {place: loaded[place].translated[one.offset] for place, one in offsets.items()}
+        commit(connected, group, translated, metadata={place: one.metadata for place, one in offsets.items()})
+    progress.end()
+    for name, topic in manifest.topics.items():
+        change_configs(connected, TOPIC, name, {key: topic.configs.get(key) for key in _loading(topic)})
+        _remark(name, topic, [loaded[Place(name, number)] for number in range(len(topic.logs))])
+
+
+class _Load:
+    """Writes one partition.  Afterwards `translated` has the new offset for each old one that a group had."""
+
+    def __init__(self, connected: Client, place: Place, progress: Progress) -> None:
+        self.translated: dict[int, int] = {}
+        self.count = 0
+        self.first_ms = -1
+        self._client = connected
+        self._place = place
+        self._progress = progress
+        self._end = offsets_at(connected, {place: LATEST})[place]
+
+    def run(self, path: Path, log: SavedLog, marks: Iterable[int]) -> None:
+        producer = Producer(self._client, compression=log.codec, told=self._delivered)
+        waiting, present = sorted(marks, reverse=True), self._end
+        for record in saved_records(path, self._place, log):
+            while waiting and waiting[-1] <= record.offset:
+                self.translated[waiting.pop()] = self.count
+            if not self.count:
+                self.first_ms = record.timestamp
+            if self.count >= present:
+                producer.put(*self._place, record)
+            elif self.count == present - 1:
+                self._client.persist(partial(self._compare, record._replace(offset=self.count)))
+            self.count += 1
+        producer.flush()
+        if self._end != self.count:
+            raise self._foreign()
+        self.translated |= dict.fromkeys(waiting, self.count)
+
+    def _compare(self, expected: Record) -> None:
+        """The last record of an interrupted restore shows that the topic came from this backup."""
+        place, connected = self._place, self._client
+        if offsets_at(connected, {place: EARLIEST})[place] <= expected.offset:
+            found = first_record(connected.node(connected.leader(place)), place, expected.offset)[0]
+            if found != expected:
+                raise self._foreign()
+
+    def _delivered(self, delivery: Delivery) -> None:
+        if delivery.base_offset not in (self._end, -1):
+            raise self._foreign()
+        self._end += len(delivery.records)
+        self._progress.add(len(delivery.records), sum(len(record.value or b"") for record in delivery.records))
+
+    def _foreign(self) -> Failed:
+        return Failed(f"{self._place} has records that are not from this backup: stop its producers, and delete it")
+
+
+def _remark(name: str, topic: SavedTopic, loads: list[_Load]) -> None:
+    if any(load.count != log.end for load, log in zip(loads, topic.logs, strict=True)):
+        print(f"Topic {name} has new offsets: they begin at 0 and have no gaps.")
+    retention = int(topic.configs.get("retention.ms", RETENTION_MS_DEFAULT))
+    expiring = retention >= 0 and "delete" in topic.configs.get("cleanup.policy", "delete")
+    if expiring and any(0 <= load.first_ms < time() * 1000 - retention for load in loads):
+        print(
+            f"Warning: topic {name} has records that are older than its retention and will be deleted: to keep them, "
+            "restore with -c retention.ms=-1.",
+            file=sys.stderr,
+        )
+
+
+def _options(argv: list[str]) -> argparse.Namespace:
+    parser = Parser(
+        "odradek restore",
+        "Create the topics and groups of a backup.  Existing topics are never overwritten.",
+        "examples:\n"
+        "  odradek restore monday -b new:9092\n"
+        "  odradek restore monday --topic orders --prefix old. -c retention.ms=-1    # beside the original\n"
+        "  odradek restore monday --verify",
+    )
+    add = parser.add_argument
+    add("home", type=Path, metavar="DIR", help="what odradek backup wrote")
+    topic_option(parser)
+    add("--prefix", default="", metavar="TEXT", help="put this before the names of topics and groups")
+    add("-r", "--replicas", type=counted(1, 32767), metavar="N", help="replicas of each partition (as they were)")
+    add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="a setting for all topics")
+    add("--no-groups", action="store_true", help="leave out the offsets of groups")
+    add("--resume", action="store_true", help="continue an interrupted restore")
+    add("--verify", action="store_true", help="only check the files; needs no cluster")
+    reaching(parser)
+    return parser.parse_args(argv)

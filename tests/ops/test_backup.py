@@ -1,0 +1,102 @@
+"""Backup and restore, from one end to the other."""
+
+import json
+from contextlib import suppress
+from random import Random
+
+import pytest
+
+from odradek.io import client_producer
+from odradek.io.backup import restore
+from odradek.io.backup.archive import read_manifest
+from odradek.io.cli.terminal import Failed
+from odradek.io.client import Client, Place
+from odradek.io.client_groups import commit, commits_at
+from odradek.io.testing import Broker
+
+WHOLE = ("-e", "-f", "%p %T %K %k %V %v %h\\n")
+
+
+@pytest.fixture
+def saved(odradek, client, name, tmp_path):
+    """Partition 1 had the offsets 0 to 9, of which the first three are deleted; a group is at offset 5."""
+    odradek.ok("topic", "create", name, "-p", 2, "-c", "message.timestamp.type=LogAppendTime", "-c", "retention.ms=-1")
+    lines = b"".join(b"k%d:\xff%d\n" % (n, n) for n in range(9)) + b"gone:\n"
+    odradek.ok("produce", name, "-p", 1, "-K:", "-Z", "-H", "a:b", "-z", "zstd", stdin=lines)
+    odradek.ok("topic", "delete-records", f"{name}:1", "--before", 3, "--execute")
+    commit(client, name, {Place(name, 0): 0, Place(name, 1): 5}, metadata={Place(name, 1): "ü"})
+    odradek.ok("backup", tmp_path / "saved", "--topic", name)
+    return tmp_path / "saved"
+
+
+def test_another_cluster_gets_the_records_settings_and_positions(odradek, name, saved):
+    with Broker() as other, Client(other.bootstrap_servers) as client:
+        at = ("-b", other.bootstrap_servers)
+        assert "use -r 1" in odradek("restore", saved, "-r", 3, *at).err
+        assert "has new offsets" in odradek.ok("restore", saved, *at).out
+
+        assert odradek.ok("consume", name, *WHOLE, *at).bytes == odradek.ok("consume", name, *WHOLE).bytes
+        old, new = (odradek.ok("topic", "describe", name, "-o", "json", *where).objects[0] for where in ((), at))
+        assert new["configs"] == old["configs"]
+        assert commits_at(client.any(), [name])[name] == {Place(name, 0): (0, ""), Place(name, 1): (2, "ü")}
+        assert odradek.ok("consume", name, "-g", name, "-n", 1, "-f", "%k", *at).out == "k5"
+
+
+def test_an_interrupted_restore_continues_without_duplicates(odradek, name, saved, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr(client_producer, "PENDING_BYTES_MAX", 100)
+        patch.setattr(restore.Progress, "add", interrupt)
+        assert "--resume continues" in odradek("restore", saved, "--prefix", "r").err
+
+    assert "4 records were written" in odradek.ok("restore", saved, "--prefix", "r", "--resume").out
+    assert odradek.ok("consume", f"r{name}", *WHOLE).bytes == odradek.ok("consume", name, *WHOLE).bytes
+
+
+def test_nothing_is_overwritten(odradek, name, saved):
+    odradek.ok("topic", "create", f"r{name}", "-p", 2)
+    odradek.ok("produce", f"r{name}", "-p", 1, stdin=b"other\n")
+
+    assert "is not empty" in odradek("backup", saved).err
+    assert f"topic {name} exists" in odradek("restore", saved).err
+    assert "not from this backup" in odradek("restore", saved, "--prefix", "r", "--resume").err
+    assert odradek.ok("consume", f"r{name}", "-e").lines == ["other"]
+
+
+def test_damage_is_found_before_anything_is_created(odradek, name, saved):
+    assert "intact" in odradek.ok("restore", saved, "--verify").out
+    (log,) = saved.glob("*/*.log")
+    log.write_bytes(log.read_bytes()[:-1])
+
+    assert "checksum differs" in odradek("restore", saved, "--prefix", "r").err
+    assert f"r{name}" not in odradek.ok("topic", "list").lines
+    assert "did not finish" in odradek("restore", log.parent).err
+
+
+def test_large_and_old_records_are_restored_with_a_warning(odradek, at_broker, name, tmp_path):
+    odradek.ok("topic", "create", name, "-c", "max.message.bytes=3000000", "-c", "retention.ms=-1")
+    odradek.ok("produce", name, "-f", "%T %v\\n", stdin=b"5 " + b"x" * 2_000_000)
+    odradek.ok("topic", "alter", name, "-c", "max.message.bytes=1000", "-c", "message.timestamp.before.max.ms=10")
+    odradek.ok("backup", tmp_path / "b", "--topic", name)
+
+    done = odradek.ok("restore", tmp_path / "b", "--prefix", "r", "-c", "retention.ms=1000")
+    assert "1 records were written" in done.out
+    assert "older than its retention" in done.err
+
+
+def test_any_changed_manifest_is_read_or_rejected(saved):
+    path, rng = saved / "manifest.json", Random(1)
+    text = path.read_text()
+    for _ in range(300):
+        content = inner = json.loads(text)
+        while True:
+            key = rng.choice(list(inner) if isinstance(inner, dict) else range(len(inner)))
+            if not isinstance(inner[key], dict | list) or rng.random() < 0.2:
+                break
+            inner = inner[key]
+        inner[key] = rng.choice((None, -1, 99, 1.5, "../x", [], [1], {}, {"a": 1}))
+        path.write_text(json.dumps(content))
+        with suppress(Failed):
+            assert all("/" not in topic.folder for topic in read_manifest(saved).topics.values())
