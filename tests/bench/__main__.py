@@ -4,6 +4,7 @@
     python -m tests.bench --quick                 the same with tiny sizes (about 2 minutes): only a check that it runs
     python -m tests.bench --only produce,small    some of them
     python -m tests.bench --sides floor,mock      without Odradek
+    python -m tests.bench --against HOST:PORT --pid PID    beside a broker that runs already, such as Apache Kafka
     python -m tests.bench --profile small         Odradek alone under cProfile, with one load (produce, consume, small)
 
 It starts the `odradek` command that is installed beside the interpreter it runs under.  Run it on a quiet machine:
@@ -12,15 +13,18 @@ profiler at the broker: `py-spy record --native --pid PID -o flame.svg` (py-spy 
 """
 
 import argparse
+import os
 import signal
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
 from tests.bench import (
+    against,
     atsize,
     cluster,
     controller,
+    cores,
     lag,
     manypartitions,
     memory,
@@ -46,6 +50,7 @@ MEASURES = (
     "idlepartitions",
     "memory",
     "manypartitions",
+    "cores",
     "cluster",
     "controller",
     "metrics",
@@ -71,12 +76,15 @@ def parser() -> argparse.ArgumentParser:
     made = argparse.ArgumentParser(
         prog="python -m tests.bench", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    made.add_argument("--only", type=listed(MEASURES), default=list(MEASURES), help=",".join(MEASURES))
-    made.add_argument("--sides", type=listed(KINDS), default=list(KINDS), help=",".join(KINDS))
-    durabilities = list(sides.DURABILITIES)
+    made.add_argument("--only", type=listed(MEASURES), help=",".join(MEASURES))
+    made.add_argument("--sides", type=listed(KINDS), help=",".join(KINDS))
+    made.add_argument("--durability", type=listed(sides.DURABILITIES), help=",".join(sides.DURABILITIES))
+    made.add_argument("--against", type=against.address, metavar="HOST:PORT", help="a running broker as a further side")
+    made.add_argument("--pid", type=int, default=0, help="its process, for its processor time and memory")
     made.add_argument(
-        "--durability", type=listed(sides.DURABILITIES), default=durabilities, help=",".join(durabilities)
+        "--warm-s", type=float, default=-1, help="load that it gets before the first trial (60; quick: 0)"
     )
+    made.add_argument("--nodes", type=int, default=max(2, len(os.sched_getaffinity(0))), help="for cores (one a core)")
     made.add_argument("--shapes", type=listed(("default", "large", "16k")), default=["default", "large"])
     made.add_argument("--partitions", type=listed(("1", "12")), default=["1", "12"])
     made.add_argument("--trials", type=int, default=0, help="of each measure (3; quick: 1)")
@@ -90,6 +98,24 @@ def parser() -> argparse.ArgumentParser:
         "--profile", choices=("produce", "consume", "small"), help="one load under cProfile, nothing else"
     )
     return made
+
+
+def chosen_options() -> argparse.Namespace:
+    """The options, with the defaults that depend on --against."""
+    made = parser()
+    options = made.parse_args()
+    usual = (
+        (against.MEASURES, ["odradek"], ["replicated"]) if options.against else (MEASURES, KINDS, sides.DURABILITIES)
+    )
+    for name, value in zip(("only", "sides", "durability"), usual, strict=True):
+        setattr(options, name, getattr(options, name) or list(value))
+    if options.pid and not options.against:
+        made.error("--pid needs --against")
+    if options.against and not set(options.only) <= set(against.MEASURES):
+        made.error(f"with --against, --only takes {', '.join(against.MEASURES)}")
+    if options.nodes < 1:
+        made.error("--nodes must be 1 or more")
+    return options
 
 
 def chosen_sides(kinds: list[str], durabilities: list[str]) -> tuple[sides.Side, ...]:
@@ -112,8 +138,10 @@ def made_plan(options: argparse.Namespace, directory: str) -> plan.Plan:
             warm_mb=options.warm_mb if options.warm_mb >= 0 else 32 if quick else 1536,
             odradek=sides.installed_odradek() if "odradek" in options.sides else (),
             serve=("--config", str(Path(options.config).resolve())) if options.config else (),
+            other=against.reached(options.against, options.pid) if options.against else None,
         ),
-        sides=chosen_sides(options.sides, options.durability),
+        sides=chosen_sides(options.sides, options.durability) + ((sides.OTHER,) if options.against else ()),
+        nodes=options.nodes,
         trials=options.trials or (1 if quick else 3),
         megabytes=options.megabytes or (16 if quick else 512),
         retained_mb=options.retained_mb or (200 if quick else 10_000),
@@ -139,6 +167,7 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
         "idlepartitions": lambda: atsize.idle_partitions(made, tally),
         "memory": lambda: memory.measure(made, tally),
         "manypartitions": lambda: manypartitions.measure(made, tally),
+        "cores": lambda: cores.measure(made, tally),
         "cluster": lambda: cluster.measure(made, tally),
         "controller": lambda: controller.measure(made, tally),
         "lag": lambda: lag.measure(made, tally),
@@ -161,7 +190,7 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
 
 
 def main() -> None:
-    options = parser().parse_args()
+    options = chosen_options()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     base = options.dir or tempfile.gettempdir()
     Path(base).mkdir(parents=True, exist_ok=True)
@@ -171,9 +200,13 @@ def main() -> None:
         if options.profile:
             profiled.run(made, options.profile)
             return
+        if options.against:
+            against.warm(made, options.warm_s if options.warm_s >= 0 else 0 if options.quick else 60)
         tally = table.Tally()
         failures = run(made, options.only, tally)
     print("\n" + tally.show())
+    if options.pid and not failures:
+        print(against.memory(made.place.other))
     if failures:
         raise SystemExit("not measured: " + "; ".join(failures))
 

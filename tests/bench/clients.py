@@ -6,6 +6,7 @@ Knows: a client module prints one line of JSON.  Invariant: a client that hangs 
 import json
 import subprocess
 import sys
+from itertools import pairwise
 
 from tests.bench.sides import CHECKOUT, Broker
 
@@ -15,9 +16,11 @@ CLIENT_S_MAX = 180
 def run(module: str, broker: Broker, *words: object) -> dict[str, float]:
     """Run `tests.bench.<module>` against the broker, return its figures."""
     called = [sys.executable, "-m", f"tests.bench.{module}", "--bootstrap", broker.bootstrap, "--pid", str(broker.pid)]
+    called += ["--routed"] if broker.routed else []
+    called += [f"{broker.prefix if before == '--topic' else ''}{word}" for before, word in pairwise(("", *words))]
     try:
         process = subprocess.run(
-            [*called, *map(str, words)], cwd=CHECKOUT, capture_output=True, text=True, timeout=CLIENT_S_MAX, check=False
+            called, cwd=CHECKOUT, capture_output=True, text=True, timeout=CLIENT_S_MAX, check=False
         )
     except subprocess.TimeoutExpired:
         raise SystemExit(f"client {module} {words} was not done after {CLIENT_S_MAX} s") from None

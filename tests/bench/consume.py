@@ -21,6 +21,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bootstrap", required=True)
     parser.add_argument("--pid", type=int, required=True, help="the broker's process, whose processor time is read")
+    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
     parser.add_argument("--topic", required=True)
     parser.add_argument("--partitions", type=int, required=True)
     parser.add_argument("--records", type=int, required=True)
@@ -36,7 +37,7 @@ def main() -> None:
         "fetch.queue.backoff.ms": 2,
     }
     consumer = Consumer(settings)
-    cpu = gauge.cpu_s(options.pid)
+    cpu = gauge.broker_cpu_s(options.pid, options.routed)
     consumer.assign([TopicPartition(options.topic, partition, 0) for partition in range(options.partitions)])
     first = read(consumer, AT_ONCE, 0, options.record_bytes)
     began = time.perf_counter()
@@ -44,7 +45,7 @@ def main() -> None:
     while seen < options.records:
         seen += read(consumer, min(AT_ONCE, options.records - seen), seen, options.record_bytes)
     seconds = time.perf_counter() - began
-    cpu = gauge.cpu_s(options.pid) - cpu
+    cpu = gauge.broker_cpu_s(options.pid, options.routed) - cpu
 
     if seen != options.records:
         raise SystemExit(f"{seen} records came, {options.records} were written")

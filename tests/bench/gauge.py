@@ -3,6 +3,8 @@
 Knows: Linux's /proc.  Does not know: what the process runs.
 """
 
+import contextlib
+import math
 import os
 
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
@@ -14,6 +16,25 @@ def cpu_s(pid: int) -> float:
     with open(f"/proc/{pid}/stat", encoding="utf-8") as stat:
         fields = stat.read().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / TICKS_PER_S
+
+
+def family(pid: int) -> list[int]:
+    """A process and its descendants."""
+    children: dict[int, list[int]] = {}
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError), open(f"/proc/{name}/stat", "rb") as stat:
+            children.setdefault(int(stat.read().rpartition(b")")[2].split()[1]), []).append(int(name))
+    found = [pid]
+    for one in found:
+        found += children.get(one, [])
+    return found
+
+
+def broker_cpu_s(pid: int, routed: bool) -> float:
+    """As `cpu_s`.  A broker that may have several nodes counts with its descendants; pid 0 gives NaN."""
+    if not pid:
+        return math.nan
+    return sum(map(cpu_s, family(pid))) if routed else cpu_s(pid)
 
 
 def cpu_fine_s(pid: int) -> float:

@@ -18,6 +18,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bootstrap", required=True)
     parser.add_argument("--pid", type=int, required=True, help="unused here; every client takes it")
+    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
     parser.add_argument("--topic", required=True)
     parser.add_argument("--requests", type=int, required=True)
     parser.add_argument("--record-bytes", type=int, default=1024)

@@ -11,7 +11,7 @@ import select
 import socket
 import time
 
-from tests.bench import gauge, wire
+from tests.bench import gauge, leaders, wire
 
 READ_BYTES = 256 * 1024
 
@@ -19,9 +19,10 @@ READ_BYTES = 256 * 1024
 class Producer:
     """One connection: how many bytes of answers are still incomplete, which partition comes next."""
 
-    __slots__ = ("acked", "have", "next", "sock")
+    __slots__ = ("acked", "frames", "have", "next", "sock")
 
-    def __init__(self, sock: socket.socket, partition: int) -> None:
+    def __init__(self, sock: socket.socket, frames: list[bytes], partition: int) -> None:
+        self.frames = frames
         self.sock = sock
         self.next = partition
         self.have = 0
@@ -29,23 +30,28 @@ class Producer:
 
 
 class Load:
-    def __init__(self, address: tuple[str, int], topic: str, partitions: int, connections: int, size: int) -> None:
+    def __init__(
+        self, address: tuple[str, int], topic: str, partitions: int, connections: int, size: int, routed: bool = False
+    ) -> None:
         record = wire.batch(bytes(range(256))[:size] if size <= 256 else bytes(size))
         self.frames = [wire.produce_frame(topic, partition, record) for partition in range(partitions)]
+        self.led = leaders.of(address, topic, partitions, routed)
+        nodes = [(node, [self.frames[number] for number in numbers]) for node, numbers in self.led.items()]
         self.epoll = select.epoll()
         self.producers: dict[int, Producer] = {}
         self.latencies: list[float] = []
         self.acked = 0
         self.answer_bytes = 0
         for at in range(connections):
-            sock = wire.connect(address)
-            self.producers[sock.fileno()] = Producer(sock, at * partitions // connections)
+            node, frames = nodes[at % len(nodes)]
+            sock = wire.connect(node)
+            self.producers[sock.fileno()] = Producer(sock, frames, at * len(frames) // connections)
             self.epoll.register(sock.fileno(), select.EPOLLIN)
 
     def first(self) -> None:
         """One request over each connection, its answer read in full: it must say yes, and shows an answer's length."""
         for producer in self.producers.values():
-            response = wire.ask(producer.sock, self.frames[producer.next])
+            response = wire.ask(producer.sock, producer.frames[producer.next])
             code = wire.produce_error(response)
             if code:
                 raise SystemExit(f"the broker refused a record with error {code}")
@@ -53,7 +59,7 @@ class Load:
             self.acked += 1
 
     def send(self, producer: Producer, count: int) -> None:
-        frames = self.frames
+        frames = producer.frames
         if count == 1:
             producer.sock.sendall(frames[producer.next])
             producer.next = (producer.next + 1) % len(frames)
@@ -98,7 +104,7 @@ class Load:
         sock, size, clock = producer.sock, self.answer_bytes, time.perf_counter
         latencies = []
         for at in range(count):
-            frame = self.frames[at % len(self.frames)]
+            frame = producer.frames[at % len(producer.frames)]
             began = clock()
             sock.sendall(frame)
             got = len(sock.recv(size))
@@ -122,6 +128,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bootstrap", required=True)
     parser.add_argument("--pid", type=int, required=True, help="the broker's process, whose processor time is read")
+    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
     parser.add_argument("--topic", required=True)
     parser.add_argument("--partitions", type=int, default=1)
     parser.add_argument("--connections", type=int, default=1)
@@ -134,7 +141,7 @@ def main() -> None:
     host, _, port = options.bootstrap.rpartition(":")
     address = (host, int(port))
 
-    load = Load(address, options.topic, options.partitions, options.connections, options.record_bytes)
+    load = Load(address, options.topic, options.partitions, options.connections, options.record_bytes, options.routed)
     load.first()
     figures: dict[str, float] = {}
     if options.requests:
@@ -143,17 +150,17 @@ def main() -> None:
         figures = {"p50_ms": quantile(latencies, 0.5) * 1e3, "p99_ms": quantile(latencies, 0.99) * 1e3}
     else:
         load.run(options.seconds / 5, options.in_flight)
-        cpu, own, began = gauge.cpu_s(options.pid), own_cpu_s(), time.perf_counter()
+        cpu, own, began = gauge.broker_cpu_s(options.pid, options.routed), own_cpu_s(), time.perf_counter()
         done = load.run(options.seconds, options.in_flight)
         seconds = time.perf_counter() - began
         figures = {
             "per_s": done / options.seconds,
-            "broker_us": (gauge.cpu_s(options.pid) - cpu) / done * 1e6,
-            "broker_busy": (gauge.cpu_s(options.pid) - cpu) / seconds,
+            "broker_us": (gauge.broker_cpu_s(options.pid, options.routed) - cpu) / done * 1e6,
+            "broker_busy": (gauge.broker_cpu_s(options.pid, options.routed) - cpu) / seconds,
             "client_busy": (own_cpu_s() - own) / seconds,
         }
     if not options.no_check:
-        end = wire.log_end(address, options.topic, options.partitions)
+        end = leaders.records(load.led, options.topic)
         if end != load.acked:
             raise SystemExit(f"{load.acked} requests were acknowledged, the log holds {end} records")
     print(json.dumps(figures))

@@ -15,6 +15,7 @@ class Plan(NamedTuple):
     trials: int
     megabytes: int
     retained_mb: int
+    nodes: int
     load_s: float
     requests: int
     idle_s: float
@@ -23,7 +24,7 @@ class Plan(NamedTuple):
     record_bytes: int
     small_bytes: int
 
-    def rotated(self, trial: int, kinds: tuple[str, ...] = ("odradek", "floor", "mock")) -> list[Side]:
+    def rotated(self, trial: int, kinds: tuple[str, ...] = ("odradek", "floor", "mock", "other")) -> list[Side]:
         """The sides in turn; each trial begins with another one, so that none is always first."""
         sides = [side for side in self.sides if side.kind in kinds]
         at = trial % len(sides) if sides else 0

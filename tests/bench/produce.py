@@ -11,7 +11,7 @@ from typing import Any
 
 from confluent_kafka import Producer
 
-from tests.bench import gauge, wire
+from tests.bench import gauge, leaders
 
 SHAPES: dict[str, dict[str, object]] = {
     "default": {},
@@ -26,6 +26,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bootstrap", required=True)
     parser.add_argument("--pid", type=int, required=True, help="the broker's process, whose processor time is read")
+    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
     parser.add_argument("--topic", required=True)
     parser.add_argument("--partitions", type=int, required=True)
     parser.add_argument("--megabytes", type=int, required=True)
@@ -46,18 +47,19 @@ def main() -> None:
     producer = Producer(settings)
     producer.list_topics(options.topic, timeout=30)
 
-    cpu = gauge.cpu_s(options.pid)
+    cpu = gauge.broker_cpu_s(options.pid, options.routed)
     began = time.perf_counter()
     send(producer, options.topic, bytes(range(256)) * (options.record_bytes // 256 + 1), options.record_bytes, records)
     left = producer.flush(FLUSH_S_MAX)
     seconds = time.perf_counter() - began
-    cpu = gauge.cpu_s(options.pid) - cpu
+    cpu = gauge.broker_cpu_s(options.pid, options.routed) - cpu
 
     if left or failures:
         raise SystemExit(f"{left} records unanswered, {len(failures)} refused: {failures[:1]}")
     host, _, port = options.bootstrap.rpartition(":")
     if not options.no_check:
-        end = wire.log_end((host, int(port)), options.topic, options.partitions)
+        led = leaders.of((host, int(port)), options.topic, options.partitions, options.routed)
+        end = leaders.records(led, options.topic)
         if end != records:
             raise SystemExit(f"{records} records were acknowledged, the log holds {end}")
     size = records * options.record_bytes

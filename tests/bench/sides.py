@@ -1,4 +1,4 @@
-"""The three kinds of broker that are measured (sides).  Each trial starts and stops its own process.
+"""The kinds of broker that are measured (sides).  Each trial has its own process, or on the `other` broker its topics.
 
 Knows: how each is started, when it answers, how it ends.  Does not know: what is measured.
 Invariant: a side's process ends before `running` returns, and nothing of its data is left.
@@ -17,7 +17,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.bench import wire
+from confluent_kafka import KafkaException
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from tests.bench import leaders, wire
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 READY_S_MAX = 20.0
@@ -27,7 +30,7 @@ DURABILITIES = ("sync", "replicated", "interval")
 
 
 class Side(NamedTuple):
-    """`kind` is odradek, floor or mock; `durability` is Odradek's, or `sync` for a floor that syncs its file."""
+    """`kind` is odradek, floor, mock or other; `durability` is Odradek's, or `sync` for a floor that syncs."""
 
     kind: str
     durability: str
@@ -43,12 +46,17 @@ class Side(NamedTuple):
 
 
 MOCK = Side("mock", "")
+OTHER = Side("other", "")
 
 
 class Broker(NamedTuple):
     address: tuple[str, int]
     pid: int
     started_s: float
+    routed: bool = False
+    """It may have several nodes."""
+    prefix: str = ""
+    """What stands before the name of each topic."""
 
     @property
     def bootstrap(self) -> str:
@@ -63,6 +71,8 @@ class Place(NamedTuple):
     warm_mb: int
     odradek: tuple[str, ...]
     serve: tuple[str, ...] = ()
+    nodes: int = 1
+    other: Broker | None = None
 
 
 def installed_odradek() -> tuple[str, ...]:
@@ -96,6 +106,9 @@ def command(side: Side, place: Place, port: int, directory: str, topics: dict[st
     if side.kind == "odradek":
         listen = f"127.0.0.1:{port}"
         promise = ["--durability", side.durability]
+        if place.nodes > 1:
+            where = ["--data-dir", f"{directory}/data", "--listen", "127.0.0.1:0"]
+            return [*place.odradek, "cluster", "serve", "--nodes", str(place.nodes), *where, *promise, *place.serve]
         return [*place.odradek, "serve", "--ephemeral", "--listen", listen, *promise, *place.serve]
     if side.kind == "floor":
         sync = ["--sync"] if side.durability == "sync" else []
@@ -109,6 +122,10 @@ def running(side: Side, place: Place, topics: dict[str, int], warmed: bool = Tru
     """Start `side` with these topics, yield it once it answers, end it and remove what it wrote."""
     if warmed:
         warm(place)
+    if side == OTHER:
+        yield from borrowed(place.other, topics)
+        return
+    routed = side.kind == "odradek" and place.nodes > 1
     directory = tempfile.mkdtemp(prefix=f"{side.kind}-", dir=place.directory)
     said = Path(directory) / "said"
     port = free_port()
@@ -124,11 +141,13 @@ def running(side: Side, place: Place, topics: dict[str, int], warmed: bool = Tru
                 stderr=subprocess.STDOUT,
             )
         try:
-            address = mock_address(said, process) if side.kind == "mock" else ("127.0.0.1", port)
+            address = printed_address(said, process) if side.kind == "mock" or routed else ("127.0.0.1", port)
             started_s = wait_until_it_answers(address, process, began, said)
             if side.kind == "odradek" and topics:
                 create_topics(address, topics)
-            yield Broker(address, process.pid, started_s)
+            if routed:
+                wait_until_led(address, topics)
+            yield Broker(address, process.pid, started_s, routed)
             if process.poll() is not None:
                 raise SystemExit(f"{side.name} ended by itself:\n{tail(said)}")
         finally:
@@ -137,15 +156,47 @@ def running(side: Side, place: Place, topics: dict[str, int], warmed: bool = Tru
         shutil.rmtree(directory, ignore_errors=True)
 
 
-def mock_address(said: Path, process: subprocess.Popen[bytes]) -> tuple[str, int]:
-    """The mock chooses its port and prints it."""
+def borrowed(other: Broker, topics: dict[str, int]) -> Iterator[Broker]:
+    """Yield a broker that runs already, with these topics under names of their own; then delete them."""
+    prefix = f"odradek-{os.urandom(4).hex()}-"
+    named = {prefix + name: count for name, count in topics.items()}
+    admin = AdminClient({"bootstrap.servers": other.bootstrap})
+    try:
+        # The prebuilt records have an old timestamp.
+        create_topics(other.address, named, config={"retention.ms": "-1", "cleanup.policy": "delete"})
+        try:
+            wait_until_led(other.address, named)
+            yield other._replace(prefix=prefix)
+        finally:
+            for future in admin.delete_topics(list(named), operation_timeout=30).values():
+                future.result()
+    except KafkaException as error:
+        raise SystemExit(f"creating or deleting {', '.join(named)} at {other.bootstrap} failed: {error}") from None
+
+
+def wait_until_led(address: tuple[str, int], topics: dict[str, int]) -> None:
+    """In a cluster the leaders learn of a new topic after it was created."""
+    end = time.monotonic() + READY_S_MAX
+    while True:
+        try:
+            for name, count in topics.items():
+                leaders.records(leaders.of(address, name, count, routed=True), name)
+            return
+        except (RuntimeError, OSError) as error:
+            if time.monotonic() > end:
+                raise SystemExit(f"a new topic is not served after {READY_S_MAX:.0f} s: {error}") from None
+            time.sleep(0.05)
+
+
+def printed_address(said: Path, process: subprocess.Popen[bytes]) -> tuple[str, int]:
+    """The mock and `cluster serve` choose their ports and print them."""
     end = time.monotonic() + READY_S_MAX
     while time.monotonic() < end and process.poll() is None:
-        found = re.search(r"^127\.0\.0\.1:(\d+)\n", said.read_text(encoding="utf-8"), re.MULTILINE)
+        found = re.search(r"(?:^|ready on )127\.0\.0\.1:(\d+)[,\n]", said.read_text(encoding="utf-8"), re.MULTILINE)
         if found:
             return "127.0.0.1", int(found[1])
         time.sleep(0.01)
-    raise SystemExit(f"the mock cluster did not start:\n{tail(said)}")
+    raise SystemExit(f"{process.args!r} did not start:\n{tail(said)}")
 
 
 def wait_until_it_answers(
@@ -165,12 +216,11 @@ def wait_until_it_answers(
     raise SystemExit(f"{process.args!r} did not answer within {READY_S_MAX:.0f} s:\n{tail(said)}")
 
 
-def create_topics(address: tuple[str, int], topics: dict[str, int], replicas: int = 1) -> None:
-    from confluent_kafka.admin import AdminClient  # noqa: PLC0415
-    from confluent_kafka.cimpl import NewTopic  # noqa: PLC0415
-
+def create_topics(
+    address: tuple[str, int], topics: dict[str, int], replicas: int = 1, config: dict[str, str] | None = None
+) -> None:
     admin = AdminClient({"bootstrap.servers": f"{address[0]}:{address[1]}"})
-    wanted = [NewTopic(name, count, replicas) for name, count in topics.items()]
+    wanted = [NewTopic(name, count, replicas, config=config or {}) for name, count in topics.items()]
     for future in admin.create_topics(wanted, operation_timeout=60).values():
         future.result(timeout=60)
 

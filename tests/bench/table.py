@@ -4,17 +4,22 @@ Knows: which figures belong together, and their targets.  Does not know: how a f
 Invariant: a ratio is the median of the trials' own ratios, never a ratio of figures from different minutes.
 """
 
+import math
 from fnmatch import fnmatch
 from statistics import median
 from typing import NamedTuple
 
-from tests.bench.sides import MOCK, Side
+from tests.bench.sides import MOCK, OTHER, Side
 
-COLUMNS = ("measure", "unit", "odradek", "floor", "mock", "/floor", "/mock", "spread", "reach")
+COLUMNS = (
+    *("measure", "unit", "odradek", "floor", "mock", "other", "/floor", "/mock", "/other"),
+    *("spread", "other's spread", "reach"),
+)
+TEXTS = ("measure", "unit", "reach")
 
 
 class Reach(NamedTuple):
-    """A line to reach: of the figure itself (`odradek`), or of its ratio to the `floor` or the `mock`."""
+    """A line to reach: of the figure itself (`odradek`), or of its ratio to the `floor`, the `mock` or the `other`."""
 
     pattern: str
     of: str
@@ -31,6 +36,13 @@ REACHES = (
     Reach("produce large *: MB/s", "mock", "≥", 0.65),
     Reach("consume large *: MB/s", "floor", "≥", 0.80),
     Reach("small * conn: requests", "floor", "≥", 0.50),
+    Reach("small 64 conn × 16: requests", "floor", "≥", 0.60),
+    Reach("small 64 conn × 16: requests", "other", "≥", 1.2),
+    Reach("small [18] conn: requests", "other", "≥", 1.0),
+    Reach("small 64 conn: requests", "other", "≥", 0.75),
+    Reach("* nodes, 64 conn: requests", "other", "≥", 1.2),
+    Reach("produce default *: MB/s", "other", "≥", 1.6),
+    Reach("consume default *: MB/s", "other", "≥", 2.5),
     Reach("64 producers, rate over 100 partitions / over 1", "odradek", "≥", 0.50),
     Reach("start-up", "odradek", "≤", 0.4),
     Reach("start after * / 100 MB*", "odradek", "≤", 1.2),
@@ -54,6 +66,8 @@ class Tally:
         self.figures: dict[str, dict[Side, list[float]]] = {}
 
     def add(self, measure: str, unit: str, side: Side, value: float) -> None:
+        if math.isnan(value):  # The processor time of a broker whose process is not known.
+            return
         assert self.units.setdefault(measure, unit) == unit
         self.figures.setdefault(measure, {}).setdefault(side, []).append(value)
 
@@ -71,27 +85,29 @@ class Tally:
         floor = sides.get(side.peer if own else side, []) if side.kind != "mock" else []
         mock = sides.get(MOCK, [])
         ratios = {"odradek": median(own) if own else None, "floor": ratio(own, floor), "mock": ratio(own, mock)}
+        other = sides.get(OTHER, [])
+        ratios["other"] = ratio(own, other)
         verdicts = []
         for reach in REACHES:
             value = ratios[reach.of]
-            judged = not (reach.of == "mock" and side.durability == "sync")  # the mock keeps nothing on a disk
+            judged = not (reach.of in ("mock", "other") and side.durability == "sync")  # Kafka does not sync either.
             if fnmatch(measure, reach.pattern) and value is not None and judged:
                 verdicts.append(reach.verdict(value))
         name = f"{measure} [{side.durability}]" if side.durability else measure
-        shown = [figure(median(each)) if each else "–" for each in (own, floor, mock)]
-        return (name, self.units[measure], *shown, *map(share, (ratios["floor"], ratios["mock"])), spread(own or floor),
-                " ".join(verdicts))  # fmt: skip
+        shown = [figure(median(each)) if each else "–" for each in (own, floor, mock, other)]
+        shares = [share(ratios[of]) for of in ("floor", "mock", "other")]
+        return (name, self.units[measure], *shown, *shares, spread(own or floor), spread(other), " ".join(verdicts))
 
     def show(self, measures: list[str] | None = None) -> str:
+        """The table, without its empty columns."""
         wanted = list(self.figures) if measures is None else measures
         rows = [COLUMNS, *(line for measure in wanted for line in self.lines(measure))]
-        widths = [max(len(row[at]) for row in rows) for at in range(len(COLUMNS))]
-        rows.insert(1, tuple("-" * width for width in widths))
-        return "\n".join(
-            " | ".join(cell.ljust(width) if at in (0, 1, 8) else cell.rjust(width)
-                       for at, (cell, width) in enumerate(zip(row, widths, strict=True))).rstrip()
-            for row in rows
-        )  # fmt: skip
+        columns = []
+        for head, *cells in zip(*rows, strict=True):
+            if any(cell not in ("", "–") for cell in cells):
+                width, pad = max(map(len, (head, *cells))), str.ljust if head in TEXTS else str.rjust
+                columns.append([pad(cell, width) for cell in (head, "-" * width, *cells)])
+        return "\n".join(" | ".join(row).rstrip() for row in zip(*columns, strict=True))
 
 
 def ratio(own: list[float], other: list[float]) -> float | None:
@@ -109,5 +125,5 @@ def share(value: float | None) -> str:
 
 
 def spread(values: list[float]) -> str:
-    """Lowest and highest trial of the first side shown."""
+    """Lowest and highest trial."""
     return f"{figure(min(values))}…{figure(max(values))}" if len(values) > 1 else ""

@@ -17,6 +17,7 @@ def lines(plan: Plan) -> list[str]:
     packages = ", ".join(f"{name} {installed(name)}" for name in ("odradek", "trio", "crc32c", "confluent-kafka"))
     load = os.getloadavg()[0]
     serve = " ".join(plan.place.serve) or "with its defaults"
+    other = f"; the other broker is at {plan.place.other.bootstrap}" if plan.place.other else ""
     return [
         f"machine: {os.cpu_count()} cores, {processor()}, Linux {platform.release()}, load {load:.2f} now",
         f"interpreter: CPython {platform.python_version()} ({'optimised' if optimised else 'not an optimised'} build), "
@@ -29,7 +30,7 @@ def lines(plan: Plan) -> list[str]:
         "shapes: default = librdkafka's own (batch.size 1 MB, linger 5 ms); large = batch.size 1 MB, linger 50 ms; "
         "16k = batch.size 16 KiB",
         f"sides: {', '.join(side.name for side in plan.sides)}; odradek serve {serve}; "
-        "all clients and brokers on 127.0.0.1 of this machine",
+        f"all clients and brokers on 127.0.0.1 of this machine{other}",
     ]
 
 

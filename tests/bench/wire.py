@@ -86,16 +86,17 @@ def ask(sock: socket.socket, frame: bytes) -> bytes:
     return read_exactly(sock, size)
 
 
-def log_end(address: tuple[str, int], topic: str, partitions: int) -> int:
-    """Records the broker says it holds in all partitions: what was acknowledged must be there."""
-    asked = b"".join(struct.pack(">iq", partition, -1) for partition in range(partitions))
-    body = struct.pack(">ii", -1, 1) + text(topic) + struct.pack(">i", partitions) + asked
+def log_end(address: tuple[str, int], topic: str, partitions: int | list[int]) -> int:
+    """Records the broker says it holds in these partitions, or in so many: what was acknowledged must be there."""
+    numbers = range(partitions) if isinstance(partitions, int) else partitions
+    asked = b"".join(struct.pack(">iq", partition, -1) for partition in numbers)
+    body = struct.pack(">ii", -1, 1) + text(topic) + struct.pack(">i", len(numbers)) + asked
     with connect(address) as sock:
         answer = ask(sock, framed(LIST_OFFSETS, 1, body))
     (name_bytes,) = struct.unpack_from(">h", answer, 8)
     at = 10 + name_bytes + 4
     total = 0
-    for _ in range(partitions):
+    for _ in numbers:
         partition, code, _timestamp, offset = struct.unpack_from(">ihqq", answer, at)
         if code:
             raise RuntimeError(f"ListOffsets of {topic}-{partition} answered error {code}")
