@@ -60,6 +60,7 @@ class BrokerConfig(NamedTuple):
     node_id: int
     alone: bool
     process_roles: tuple[str, ...]
+    broker_machine: int | None
     broker_rack: str | None
     log_dirs: tuple[str, ...]
     listeners: tuple[Listener, ...]

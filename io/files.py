@@ -289,7 +289,10 @@ class Files:
         return OpenFile(name, fd, os.fstat(fd).st_size)
 
 
-DRIVERS_OWN = frozenset({"meta.properties"})
+NODES = "nodes"
+"""The directory with the data of the other nodes of this machine (see `machine`)."""
+
+DRIVERS_OWN = frozenset({"meta.properties", NODES})
 """Files in the root that belong to the driver: the node neither sees nor uses them.  The same holds for all hidden
 names."""
 

@@ -30,7 +30,7 @@ COMMANDS = {
     "restore": ("odradek.io.backup.restore", "write a backup into a cluster"),
 }
 
-NEED_UNIX = (["serve"], ["format"], ["cluster", "dev"], ["cluster", "add-controller"])
+NEED_UNIX = (["serve"], ["format"], ["cluster", "dev"], ["cluster", "serve"], ["cluster", "add-controller"])
 """The commands that run a node or use its data directory."""
 
 

@@ -288,7 +288,14 @@ def _owned(owned: str, path: str) -> str:
 
 
 def _configuration(chosen: argparse.Namespace) -> BrokerConfig:
-    """The file's properties, overridden by the options, parsed as one configuration."""
+    try:
+        return parse_broker(properties_of(chosen))
+    except ConfigError as error:
+        raise CannotStart(f"{error.name}: {error.message}") from None
+
+
+def properties_of(chosen: argparse.Namespace) -> dict[str, str]:
+    """The file's properties, overridden by the options."""
     properties: dict[str, str] = {}
     if chosen.config is not None:
         try:
@@ -309,11 +316,7 @@ def _configuration(chosen: argparse.Namespace) -> BrokerConfig:
         properties["durability"] = chosen.durability
     elif chosen.ephemeral:
         properties.setdefault("durability", "replicated")
-    properties |= _observing(chosen)
-    try:
-        return parse_broker(properties)
-    except ConfigError as error:
-        raise CannotStart(f"{error.name}: {error.message}") from None
+    return properties | _observing(chosen)
 
 
 def _replace(properties: dict[str, str], setting: str, address: str) -> None:

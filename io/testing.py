@@ -111,7 +111,7 @@ class Broker:
         """Start the broker without waiting: a node of a cluster is only ready together with others."""
         assert self._process is None, "the broker runs already"
         with open(os.path.join(self.home, "server.properties"), "w", encoding="utf-8") as file:
-            file.writelines(f"{_escaped(name)}={_escaped(value)}\n" for name, value in self.config.items())
+            file.writelines(f"{escaped(name)}={escaped(value)}\n" for name, value in self.config.items())
         environment = {k: v for k, v in os.environ.items() if not k.startswith("ODRADEK_") and k != "PYTHONOPTIMIZE"}
         with open(os.path.join(self.home, "stderr"), "ab") as stderr:
             self._process = subprocess.Popen(
@@ -370,7 +370,7 @@ def _require_unix() -> None:
         raise BrokerFailed(USE_WSL)
 
 
-def _escaped(text: str) -> str:
+def escaped(text: str) -> str:
     """The text as a key or value of a properties file."""
     for char in "\\=: #!":
         text = text.replace(char, "\\" + char)

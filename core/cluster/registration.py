@@ -19,6 +19,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
 from odradek.core.quorum.brokers import UNWELCOME, unwelcome
 from odradek.core.quorum.features import supported
+from odradek.core.quorum.placement import machine_feature
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,
@@ -216,7 +217,7 @@ def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) 
         ),
         features=tuple(
             BrokerRegistrationRequestFeature(name=name, min_supported_version=low, max_supported_version=high)
-            for name, low, high in supported(broker.limits)
+            for name, low, high in supported(broker.limits) + machine_feature(config.broker_machine)
         ),
         rack=config.broker_rack,
         log_dirs=(directory_id,),

@@ -70,6 +70,7 @@ _NODE = (
         "manages the metadata. Default both (an Odradek difference: Kafka requires a value).",
         choices=("broker", "controller"),
     ),
+    _int("broker.machine", None, "Brokers with one number never share a partition. An Odradek setting.", 0, 32_767),
     _text("broker.rack", None, "The rack of this node, which clients see in the metadata."),
     _names(
         "log.dirs",

@@ -1,8 +1,8 @@
 """Chooses the brokers of new partitions.
 
 Knows: the brokers, their racks, and how many replicas each has.  Does not know: topics, requests, settings.
-Invariant: the replicas of a partition are on different brokers and on as many racks as possible, and the first is on a
-live broker.
+Invariant: the replicas of a partition are on different machines and on as many racks as possible, and the first is on a
+live broker.  A broker without `broker.machine` is a machine of its own.
 
 The partitions of a topic are assigned to the brokers in turn, so that each broker leads and has as many of them as any
 other.  The followers of one leader differ, so that its load is shared when it fails.  The first broker of a topic is
@@ -12,18 +12,31 @@ balanced, and still does not put all of them on a new broker.
 
 from collections import deque
 from collections.abc import Mapping, Sequence
-from itertools import chain
 from random import Random
+from typing import Final
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum.image import Image, PartitionImage, RegisteredBroker
 from odradek.core.types import NodeId
 
+MACHINE: Final = "odradek.machine"
+"""A registration has no field for the machine, so it names it as the only level of this feature.  Every release stores
+the features of a broker, and ignores those that it does not know."""
+
+
+def machine_feature(machine: int | None) -> tuple[tuple[str, int, int], ...]:
+    """What a broker with this `broker.machine` adds to the features in its registration."""
+    return () if machine is None else ((MACHINE, machine, machine),)
+
+
+def _machine(broker: RegisteredBroker) -> int:
+    return next((low for name, low, _ in broker.features if name == MACHINE), -1 - broker.node_id)
+
 
 class Placer:
     """Places the partitions of one request, one after the other."""
 
-    __slots__ = ("_asleep", "_holds", "_leads", "_live", "_racks", "_rng", "_sizes")
+    __slots__ = ("_asleep", "_holds", "_leads", "_live", "_machines", "_rack_count", "_racks", "_rng")
 
     def __init__(self, image: Image, rng: Random) -> None:
         self._rng = rng
@@ -33,9 +46,8 @@ class Placer:
         self._holds = image.holds.copy()
         self._leads = image.leads.copy()
         self._racks = {node_id: image.brokers[node_id].rack for node_id in (*self._live, *asleep)}
-        self._sizes: dict[str | None, int] = {}
-        for rack in self._racks.values():
-            self._sizes[rack] = self._sizes.get(rack, 0) + 1
+        self._rack_count = len(set(self._racks.values()))
+        self._machines = {node_id: _machine(image.brokers[node_id]) for node_id in self._racks}
 
     def place(self, count: int, factor: int, beside: Sequence[PartitionImage] = ()) -> list[PartitionImage]:
         """`count` new partitions with `factor` replicas each, for a topic whose existing partitions are `beside`.
@@ -47,6 +59,8 @@ class Placer:
         if factor > len(self._racks):
             why = f"cannot be reached because only {len(self._racks)} broker(s) are registered."
             raise _unplaceable(factor, f"The target replication factor of {factor} {why}")
+        if factor > (machines := len(set(self._machines.values()))):
+            raise _unplaceable(factor, f"The brokers run on {machines} machine(s), and each replica needs its own.")
 
         own_leads = _counted([one.replicas[0] for one in beside])
         own_holds = _counted([node_id for one in beside for node_id in one.replicas])
@@ -74,16 +88,26 @@ class Placer:
         skipped stay first in turn."""
         followers: list[NodeId] = []
         used = {self._racks[leader]: 1}
+        taken = [self._machines[leader]]
         while len(followers) < factor - 1:
-            fewest = 0 if len(used) < len(self._sizes) else min(n for rack, n in used.items() if n < self._sizes[rack])
-            fit = (one for one in turns if one != leader and used.get(self._racks[one], 0) == fewest)
-            first = next(fit)
-            chosen = next((one for one in chain((first,), fit) if one not in self._asleep), first)
+            chosen = self._follower(turns, taken, used)
             turns.remove(chosen)
             followers.append(chosen)
-            used[self._racks[chosen]] = fewest + 1
+            taken.append(self._machines[chosen])
+            used[self._racks[chosen]] = used.get(self._racks[chosen], 0) + 1
         turns.extend(followers)
         return [leader, *followers]
+
+    def _follower(self, turns: deque[NodeId], taken: list[int], used: dict[str | None, int]) -> NodeId:
+        """The first broker in turn of those on a free machine and on the least used rack; a live one if possible."""
+        ideal = (0 if len(used) < self._rack_count else min(used.values()), False)
+        ranks = {}
+        for one in turns:
+            if self._machines[one] not in taken:
+                ranks[one] = (used.get(self._racks[one], 0), one in self._asleep)
+                if ranks[one] == ideal:
+                    return one
+        return min(ranks, key=ranks.__getitem__)
 
 
 def _counted(nodes: Sequence[NodeId]) -> dict[NodeId, int]:
@@ -124,18 +148,22 @@ def _new_partition(replicas: Sequence[NodeId], live: Sequence[NodeId]) -> Partit
 
 
 def check_assignment(brokers: Mapping[NodeId, RegisteredBroker], replicas: Sequence[int], factor: int | None) -> None:
-    """Raise INVALID_REPLICA_ASSIGNMENT unless these are different registered brokers, and as many as `factor` if it is
-    given."""
+    """Raise INVALID_REPLICA_ASSIGNMENT unless these are registered brokers on different machines, and as many as
+    `factor` if it is given."""
     code = ErrorCode.INVALID_REPLICA_ASSIGNMENT
     start = "The manual partition assignment includes"
     if not replicas:
         raise Refused(code, f"{start} an empty replica list.")
     seen: dict[int, None] = {}
+    machines: dict[int, int] = {}
     for one in replicas:
         if one in seen:
             raise Refused(code, f"{start} the broker {one} more than once.")
         if NodeId(one) not in brokers:
             raise Refused(code, f"{start} broker {one}, but no such broker is registered.")
+        other = machines.setdefault(_machine(brokers[NodeId(one)]), one)
+        if other != one:
+            raise Refused(code, f"{start} the brokers {other} and {one}, which run on one machine.")
         seen[one] = None
     if factor is not None and factor != len(replicas):
         raise Refused(

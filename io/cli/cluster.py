@@ -25,6 +25,7 @@ def main(argv: list[str]) -> int:
         "describe": (describe, "show nodes, quorum and features"),
         "dev": (_in("dev", "dev"), "run several nodes on this machine"),
         "rebalance": (_in("rebalance", "rebalance"), "spread replicas and leaders; empty or fill brokers"),
+        "serve": (_in("machine", "serve"), "use all cores of this machine: a supervised node for each"),
         "add-controller": (_in("members", "add_controller"), "make a controller a voter"),
         "remove-controller": (_in("members", "remove_controller"), "remove a controller from the voters"),
         "unregister": (_in("members", "unregister"), "remove a broker that will not return"),

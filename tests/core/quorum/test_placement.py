@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum.image import Image, PartitionImage, partition_record
-from odradek.core.quorum.placement import Placer, assigned
+from odradek.core.quorum.placement import Placer, assigned, machine_feature
 from odradek.core.quorum.records import BrokerRegistrationChangeRecord, RegisterBrokerRecord, TopicRecord
 from odradek.core.types import NodeId
 
@@ -133,3 +133,32 @@ def test_an_assignment_that_cannot_be_is_refused(assignments: list[list[int]], w
 def test_an_assigned_replica_that_is_fenced_is_not_in_sync() -> None:
     (one,) = assigned(up(None, None, fenced=(None,)), [[2, 1]], None, 0)
     assert (one.replicas, one.isr, one.leader) == ((2, 1), (1,), 1)
+
+
+def on_machines(places: list[tuple[int | None, str | None]]) -> Image:
+    """Brokers 0, 1, …, each with its machine and its rack."""
+    image = up(*(rack for _, rack in places))
+    for node, (machine, _) in enumerate(places):
+        image.brokers[NodeId(node)] = image.brokers[NodeId(node)]._replace(features=machine_feature(machine))
+    return image
+
+
+@given(st.lists(st.tuples(st.sampled_from([None, 0, 1, 2]), st.sampled_from([None, "a", "b"])), min_size=1, max_size=8))
+def test_no_machine_has_two_replicas_of_a_partition(places: list[tuple[int | None, str | None]]) -> None:
+    machines = [f"own {node}" if machine is None else machine for node, (machine, _) in enumerate(places)]
+    placer = Placer(on_machines(places), Random(0))
+    for factor in range(1, len(set(machines)) + 1):
+        placed = placer.place(12, factor)
+        assert all(len({machines[node] for node in one.replicas}) == factor for one in placed)
+        assert spread([one.leader for one in placed], len(places)) <= 1
+    with pytest.raises(Refused) as refused:
+        placer.place(1, len(set(machines)) + 1)
+    assert refused.value.code is ErrorCode.INVALID_REPLICATION_FACTOR
+
+
+def test_an_assignment_with_two_nodes_of_one_machine_is_refused() -> None:
+    image = on_machines([(5, None), (5, None), (6, None)])
+    assert assigned(image, [[0, 2]], None, 0)[0].replicas == (0, 2)
+    with pytest.raises(Refused) as refused:
+        assigned(image, [[0, 1]], None, 0)
+    assert "brokers 0 and 1, which run on one machine" in refused.value.message
