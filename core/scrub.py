@@ -144,16 +144,12 @@ class Scrub:
             return
         most = min(READ_BYTES, self._broker.limits.recovery_read_bytes)
         found = checked.read(log, offset, most, log.written, True, now.mono + 1)
-        if not isinstance(found, Slice):
-            self._asked = found
-            self._read(found.file, found.at, found.size, out)
+        if isinstance(found, Slice):  # Nothing counts as checked, so it is empty.
+            self._log = None
+            self._pause(0, now)
             return
-        # Nothing counts as checked, so the slice is empty: no batch from here on ends inside the log.
-        segment = log.segment_of(offset)
-        if segment is not None and segment.base < log.written:
-            log.quarantine(f"{segment.file} is damaged, the batch at offset {offset} ends beyond the log", out)
-        self._log = None
-        self._pause(0, now)
+        self._asked = found
+        self._read(found.file, found.at, found.size, out)
 
     def _finish(self, state: ScrubState, now: Now, out: Out) -> None:
         self.state = ScrubState(state.began, now.wall)
