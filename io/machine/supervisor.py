@@ -5,6 +5,7 @@ Invariant: no node outlives this process for longer than it needs to stop.  The 
 is stopped last.
 """
 
+import math
 import os
 import subprocess
 import sys
@@ -21,6 +22,9 @@ PAUSE_S_FIRST = 0.25
 PAUSE_S_MAX = 30.0
 STEADY_S = 60.0
 """The pause before a restart doubles, until a process has run this long."""
+
+REPEAT_S = 0.5
+"""Signals within this time count as one: `timeout` signals the process, and then its group."""
 
 LINE_BYTES_MAX = 1 << 20
 NOT_INHERITED = ("ODRADEK_", "NOTIFY_SOCKET", "WATCHDOG_")
@@ -57,8 +61,10 @@ class Supervisor:
 
     async def _obey(self, signals: AsyncIterator[int]) -> None:
         """The first signal stops the nodes, the second kills them."""
+        kills_from = math.inf
         async for _ in signals:
-            if self._stopping.is_set():
+            kills_from = min(kills_from, trio.current_time() + REPEAT_S)
+            if trio.current_time() > kills_from:
                 for process in self._running.values():
                     process.kill()
             self._stopping.set()
