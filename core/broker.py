@@ -8,8 +8,9 @@ Invariant: a parked call is answered, abandoned with its connection, or expired:
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import cached_property
 from random import Random
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from odradek.core.cluster.links import Links
 from odradek.core.configs import BrokerConfig, TopicConfig
@@ -20,6 +21,7 @@ from odradek.core.events import SpaceMeasured
 from odradek.core.limits import Limits
 from odradek.core.log.store import Store
 from odradek.core.machine import FileReader, Out
+from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.records.batch import CREATE_TIME, GZIP, LOG_APPEND_TIME, LZ4, ZSTD
 from odradek.core.records.validate import ZSTD_PRODUCE_VERSION, Rules, codec_named
 from odradek.core.replica.follower import Follower
@@ -36,7 +38,10 @@ from odradek.core.wire.frames import encode_response
 if TYPE_CHECKING:
     from odradek.core.cluster.controllers import Controllers
     from odradek.core.cluster.producer_ids import ProducerIds
-    from odradek.core.coordinator.host import GroupCoordinator
+    from odradek.core.coordinator.groups.hosting import GroupCoordinator
+    from odradek.core.coordinator.host import ShardHost
+    from odradek.core.coordinator.hosts import ShardHosts
+    from odradek.core.coordinator.txns.hosting import Transactions
     from odradek.core.metadata.metadata_log import MetadataLog
 
 
@@ -148,10 +153,12 @@ class Broker:
         self.controllers: Controllers
         self.coordinator: GroupCoordinator
         self.producer_ids: ProducerIds
-        self.groupless: Instant | None = None
-        """Since when no group can have a coordinator, because `__consumer_offsets` cannot be created ..."""
-        self.groupless_told = False
-        """... and whether the operator and the clients were told so."""
+        self.coordinators: dict[str, ShardHosts[Any]] = {}
+        """The coordinators that are in use, by the name of their topic."""
+        self.uncreated: dict[str, Instant] = {}
+        """Since when the topic of a coordinator cannot be created, because there are too few brokers ..."""
+        self.uncreated_told: dict[str, None] = {}
+        """... and those of them of which the operator and the clients were told."""
         self.sessions: dict[ConnId, Session] = {}
         self.hosts: dict[str, int] = {}
         """Open connections by peer address."""
@@ -194,6 +201,24 @@ class Broker:
         self._tickets = 0
 
     # Finding things ----------------------------------------------------------------------------------------------
+
+    @cached_property
+    def transactions(self) -> Transactions:
+        """Loaded at the first use: a node without transactions starts faster."""
+        from odradek.core.coordinator.txns.hosting import Transactions  # noqa: PLC0415
+
+        made = Transactions(self)
+        self.coordinators[TRANSACTIONS_TOPIC] = made.shards
+        return made
+
+    def coordinator_of(self, topic: str) -> ShardHosts[Any] | None:
+        """The coordinator whose state is in this topic; None for other topics."""
+        return self.transactions.shards if topic == TRANSACTIONS_TOPIC else self.coordinators.get(topic)
+
+    def host_at(self, leader: Leader) -> ShardHost[Any] | None:
+        """The shard whose state is in this partition, if there is one."""
+        hosts = self.coordinators.get(leader.name)
+        return None if hosts is None else hosts.host_at(leader)
 
     def topic_of(self, name: str, topic_id: TopicId, by_id: bool) -> Topic | None:
         """The topic that a request names, by id or by name; None if there is none."""

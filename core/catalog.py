@@ -10,7 +10,7 @@ from typing import Final
 from odradek.core.broker import Broker, Topic
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.configs import BrokerConfig, TopicConfig, topic_config, with_dynamic
-from odradek.core.coordinator.host import GroupCoordinator
+from odradek.core.coordinator.groups.hosting import GroupCoordinator, topic_deleted
 from odradek.core.errors import ErrorCode
 from odradek.core.facts import ReplicaDamaged
 from odradek.core.log.config import Durability, LogConfig
@@ -21,7 +21,7 @@ from odradek.core.machine_settings import log_config, replica_config
 from odradek.core.metadata.metadata_log import METADATA_LOG, known_topics
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 from odradek.core.quorum.image import TopicImage as Described
-from odradek.core.quorum.names import INTERNAL_TOPICS, OFFSETS_TOPIC
+from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.quorum.records import (
     ConfigRecord,
     Metadata,
@@ -152,11 +152,11 @@ class Catalog:
                 self._leave(TopicPartition(described.topic_id, index), now, out)
                 leads = None
             topic.leaders[index] = leads
-            if described.name == OFFSETS_TOPIC and leads is not before:
+            if leads is not before and (hosts := broker.coordinator_of(described.name)) is not None:
                 if leads is None:
-                    self._coordinator.unled(index, now, out)
+                    hosts.unled(index, now, out)
                 else:
-                    self._coordinator.led(leads, now, out)
+                    hosts.led(leads, now, out)
         if config.leader_replication_throttled_replicas or config.follower_replication_throttled_replicas:
             self._throttle(topic)
         broker.topics[topic.name] = topic
@@ -180,7 +180,7 @@ class Catalog:
             now,
             out,
             min_isr=config.min_insync_replicas,
-            tells=described.name == OFFSETS_TOPIC,
+            tells=topic.internal,
         )
         if log.quarantined:
             out.tell(ReplicaDamaged(partition))
@@ -207,13 +207,13 @@ class Catalog:
         del broker.topics[topic.name]
         broker.deleted.add(topic.traffic)
         for index in range(len(topic.leaders)):
-            if topic.name == OFFSETS_TOPIC:
-                self._coordinator.unled(index, now, out)
+            if topic.name in broker.coordinators:
+                broker.coordinators[topic.name].unled(index, now, out)
             partition = TopicPartition(topic_id, index)
             broker.replicas.drop(partition, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, out)
             if log_name(partition) in broker.store.logs:
                 broker.store.delete(log_name(partition), now, out)
-        self._coordinator.topic_deleted(topic.name, now, out)
+        topic_deleted(self._coordinator, topic.name, now, out)
         out.note("topic deleted", topic=topic.name, partitions=len(topic.leaders))
 
     # Settings ----------------------------------------------------------------------------------------------------

@@ -148,6 +148,12 @@ class BrokerConfig(NamedTuple):
     offsets_topic_num_partitions: int
     offsets_topic_replication_factor: int
     offsets_topic_segment_bytes: int
+    transaction_max_timeout_ms: int
+    transaction_state_log_min_isr: int
+    transaction_state_log_num_partitions: int
+    transaction_state_log_replication_factor: int | None
+    transaction_state_log_segment_bytes: int
+    transactional_id_expiration_ms: int
     producer_id_expiration_ms: int
     http_listener: str | None
     http_metrics_names: str

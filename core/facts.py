@@ -44,7 +44,8 @@ class ReplicaDamaged(NamedTuple):
 
 
 class Returned(NamedTuple):
-    """A request that `asker` sent to this node itself has ended: `body` is the response, or a `links.Unanswered`."""
+    """A request that `asker` sent to this node itself has ended: `body` is the response, or a `links.Unanswered`.
+    Also the way to continue `asker` later in the same step."""
 
     asker: Any
     body: Any

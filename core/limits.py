@@ -203,6 +203,16 @@ class Limits:
     """Records of kinds that this broker does not know, which it keeps and writes again, in one partition of
     `__consumer_offsets`."""
 
+    # Transactions ------------------------------------------------------------------------------------------------
+    txn_bytes_total: int = 256 * MIB
+    """Bytes of all transactional ids that this node coordinates, with the partitions of their transactions."""
+
+    txn_senders_max: int = 100_000
+    """Entries of each table in which this node remembers the last connections and batches of producers."""
+
+    producer_epoch_max: int = 32_766
+    """The last epoch that a transactional producer gets; then it gets a new producer id.  Equal on all nodes."""
+
     # The quorum --------------------------------------------------------------------------------------------------
     raft_held_messages: int = 1_000
     """Messages of the metadata quorum that wait until its vote file is durable."""

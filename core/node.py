@@ -20,7 +20,7 @@ from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.accept import Acceptor
 from odradek.core.connections.session import Call, ItsTurn
-from odradek.core.coordinator.host import GroupCoordinator
+from odradek.core.coordinator.groups.hosting import group_coordinator
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.facts import HighMoved, IsrWanted, ReplicaDamaged, Returned
@@ -55,7 +55,8 @@ class Node:
         self.limits = limits
         self.store = Store(limits, Random(rng.getrandbits(64)), lambda file: is_metadata(file) or file == SCRUB_FILE)
         self.broker = Broker(config, limits, Random(rng.getrandbits(64)), self.store, identity.cluster_id)
-        self.broker.coordinator = GroupCoordinator(self.broker, group_config(config), Random(rng.getrandbits(64)))
+        self.broker.coordinator = group_coordinator(self.broker, group_config(config), Random(rng.getrandbits(64)))
+        self.broker.coordinators[self.broker.coordinator.kind.topic] = self.broker.coordinator
         self.broker.producer_ids = ProducerIds(self.broker)
         self.broker.controllers = Controllers(self.broker, partial(serve, self.broker))
         self._wishes = IsrChanges(self.broker)
@@ -239,7 +240,7 @@ class Node:
 
     def _high_moved(self, fact: HighMoved, now: Now, out: Out) -> None:
         leader = self.broker.replicas.by_partition.get(fact.partition)
-        host = self.broker.coordinator.host_at(leader) if isinstance(leader, Leader) else None
+        host = self.broker.host_at(leader) if isinstance(leader, Leader) else None
         if host is not None:
             host.committed(fact.high, now, out)
 
@@ -255,7 +256,7 @@ class Node:
         if not isinstance(leader, Leader):
             return  # A follower fetches them again.
         leader.cut(fact.to, out)
-        host = self.broker.coordinator.host_at(leader)
+        host = self.broker.host_at(leader)
         if host is not None:
             host.undone(fact.to, now, out)
 
@@ -266,6 +267,6 @@ class Node:
         replica = self.broker.replicas.damaged(fact.name, now, out)
         if replica is not None:
             out.tell(ReplicaDamaged(replica.partition))
-        host = self.broker.coordinator.host_at(replica) if isinstance(replica, Leader) else None
+        host = self.broker.host_at(replica) if isinstance(replica, Leader) else None
         if host is not None:
             host.close(ErrorCode.COORDINATOR_NOT_AVAILABLE, now, out)

@@ -106,7 +106,7 @@ class Client:
         self._nodes: dict[int, Address] = {}
         self._controller = -1
         self._topics: dict[str, Topic] = {}
-        self._coordinators: dict[str, Address] = {}
+        self._coordinators: dict[tuple[int, str], Address] = {}
         self._met = False
 
     def __enter__(self) -> "Client":
@@ -165,22 +165,25 @@ class Client:
             return self.node(self._controller)
         return self.any()
 
-    def coordinator(self, group: str) -> Link:
-        """A connection to the broker that coordinates the group."""
+    def coordinator(self, group: str, *, transactional: bool = False) -> Link:
+        """A connection to the broker that coordinates the group, or the transactional id."""
         from odradek.core.wire.membership import FindCoordinatorRequest  # noqa: PLC0415 - start-up time
 
-        address = self._coordinators.get(group)
+        kind, what = (1, f"transactional id {group}") if transactional else (0, f"group {group}")
+        address = self._coordinators.get((kind, group))
         if address is None:
             link = self.any()
             if link.version(FIND_COORDINATOR) >= 4:
-                answer = link.ask(FindCoordinatorRequest(coordinator_keys=(group,)), timeout_s=WHO_TIMEOUT_S)
+                answer = link.ask(
+                    FindCoordinatorRequest(coordinator_keys=(group,), key_type=kind), timeout_s=WHO_TIMEOUT_S
+                )
                 found = answer.coordinators[0] if answer.coordinators else None
             else:
-                found = link.ask(FindCoordinatorRequest(key=group), timeout_s=WHO_TIMEOUT_S)
+                found = link.ask(FindCoordinatorRequest(key=group, key_type=kind), timeout_s=WHO_TIMEOUT_S)
             if found is None:
-                raise ServerError(ErrorCode.COORDINATOR_NOT_AVAILABLE, f"group {group}")
-            check(found.error_code, f"group {group}", found.error_message)
-            address = self._coordinators[group] = Address(found.host, found.port)
+                raise ServerError(ErrorCode.COORDINATOR_NOT_AVAILABLE, what)
+            check(found.error_code, what, found.error_message)
+            address = self._coordinators[kind, group] = Address(found.host, found.port)
         return self._link(address)
 
     def _link(self, address: Address) -> Link:

@@ -56,6 +56,7 @@ ADVICE = {
         (code for code in ErrorCode if code.name.endswith("_AUTHORIZATION_FAILED")),
         "this user lacks a right: the broker's log names it, and `odradek acl add` grants it",
     ),
+    ErrorCode.TRANSACTIONAL_ID_NOT_FOUND: "it does not exist: `odradek txn list` shows the transactional ids",
     ErrorCode.INVALID_GROUP_ID: "a group's name cannot be empty",
 }
 

@@ -28,6 +28,7 @@ COMMANDS = {
     "lag": ("odradek.io.lag.service", "monitor the lag of consumer groups, for Prometheus and Burrow's clients"),
     "backup": ("odradek.io.backup.save", "save topics and the offsets of groups to files"),
     "restore": ("odradek.io.backup.restore", "write a backup into a cluster"),
+    "txn": ("odradek.io.cli.txn", "list, describe and abort transactions, and find those that hang"),
 }
 
 NEED_UNIX = (["serve"], ["format"], ["cluster", "dev"], ["cluster", "serve"], ["cluster", "add-controller"])

@@ -9,6 +9,7 @@ from odradek.core.config.access import ACCESS
 from odradek.core.config.operating import OPERATING
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
 from odradek.core.config.topic import COMPRESSIONS, DURABILITIES, SEGMENT_BYTES_MIN, TIMESTAMP_TYPES
+from odradek.core.config.transactions import TRANSACTIONS
 
 _HOUR_MS = 3_600_000
 _MINUTE_MS = 60_000
@@ -403,6 +404,7 @@ _GROUPS = (
 )
 
 _PRODUCERS = (
+    *TRANSACTIONS,
     _int("producer.id.expiration.ms", 86_400_000, "Milliseconds that an idle producer is remembered.", 1, dynamic=True),
 )
 

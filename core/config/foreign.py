@@ -90,7 +90,7 @@ WITHOUT_EFFECT = frozenset(  # one text: a literal of 150 lines would hide the r
     socket.listen.backlog.size socket.receive.buffer.bytes socket.send.buffer.bytes ssl.allow.dn.changes
     ssl.allow.san.changes ssl.cipher.suites ssl.enabled.protocols ssl.endpoint.identification.algorithm
     ssl.keymanager.algorithm ssl.keystore.type ssl.protocol ssl.provider ssl.secure.random.implementation
-    ssl.trustmanager.algorithm ssl.truststore.type telemetry.max.bytes transactional.id.expiration.ms
+    ssl.trustmanager.algorithm ssl.truststore.type telemetry.max.bytes
     unclean.leader.election.interval.ms unstable.api.versions.enable unstable.feature.versions.enable
     """.split()  # noqa: SIM905
 )
@@ -119,7 +119,10 @@ WITHOUT_EFFECT_PREFIXES = (
     "sasl.login.refresh.",
     "sasl.login.retry.",
     "share.",
-    "transaction.",
+    "transaction.abort.",
+    "transaction.remove.",
+    "transaction.state.log.load.",
+    "transaction.two.phase.",
     "zookeeper.",
 )
 """The same for whole families of names, which grow with every release of Kafka."""

@@ -1,31 +1,24 @@
-"""The group coordinator of this node: a `ShardHost` for each partition of `__consumer_offsets` that the node leads, and
-the replies that wait for a commit.
+"""The host of one shard: a machine whose state is a partition of an internal topic.  Groups and transactions share it.
 
-Knows: when a shard's records are committed, and whether this node is still the coordinator.  Does not know: the rules
-of groups (`groups/`), the content of requests.
-Invariant: a reply is sent only after every record that the shard appended before it is committed.  A reply that reports
-the current state of a group (`Reply.current`) is sent only if no other coordinator had acknowledged anything when the
-request arrived.  A shard serves requests only after its log was replayed (KAFKA-5600).
+Knows: how a shard is loaded and restated, when its records are committed, and whether this node is still the
+coordinator.  Does not know: the rules of any shard, the content of requests.
+Invariant: a reply is sent, and a next step taken, only after every record that the shard appended before it is
+committed.  A reply that reports the current state (`Reply.current`) is sent only if no other coordinator had
+acknowledged anything when the request arrived.  A shard serves requests only after its log was replayed (KAFKA-5600).
 """
 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable, Hashable
 from random import Random
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Protocol, TypeVar
 
-from odradek.core.coordinator.groups.answers import failed
-from odradek.core.coordinator.groups.config import GroupConfig
-from odradek.core.coordinator.groups.out import GroupAppend, ShardOut, Ticket
-from odradek.core.coordinator.groups.room import Room
-from odradek.core.coordinator.groups.routing import shard_of
-from odradek.core.coordinator.groups.shard import Shard
+from odradek.core.coordinator.out import Record, Reply, ShardAppend, ShardOut, Ticket
 from odradek.core.coordinator.replay import Replay
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
-from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.records.batch import Header
-from odradek.core.records.read import records
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset
 
@@ -39,7 +32,50 @@ of that restatement."""
 RESTATE_BATCH_BYTES = 512 * 1024
 
 
-class ShardAsker(Protocol):
+class HostedShard(Protocol):
+    """What a host needs from its shard.  The shard applies its records in the step that hands them out."""
+
+    @property
+    def deadline(self) -> Instant | None:
+        """When `wake` must be called next; None for never."""
+
+    def wake(self, now: Now, out: ShardOut) -> None:
+        """The deadline has come."""
+
+    def replayed(self, batch: memoryview, header: Header, first: Offset) -> None:
+        """Take the next batch of the log, without its records before `first`.  Raises `Refused` if it is unreadable."""
+
+    def loaded(self, now: Now, out: ShardOut) -> None:
+        """The log is replayed."""
+
+    def committed(self, steps: list[Any], now: Now, out: ShardOut) -> None:
+        """The records before these `ShardOut.steps` are committed, however long that took."""
+
+    def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
+        """The log refused a batch: undo it.  Batches come back newest first, in the step that handed them out."""
+
+    def failed(self, body: Any, code: ErrorCode) -> Any:
+        """The answer in place of `body`, whose records were not committed because of `code`."""
+
+    def restate(self, first: bool) -> tuple[list[Record], bool]:
+        """Live records to append again, and whether that is all since the `first` call."""
+
+    def resign(self, now: Now, out: ShardOut) -> None:
+        """Answer the requests that wait in the shard.  It is not used again."""
+
+
+S = TypeVar("S", bound=HostedShard)
+
+
+class ShardKind(NamedTuple, Generic[S]):
+    """A kind of coordinator: its topic, the partition of a key, and a new empty shard."""
+
+    topic: str
+    shard_of: Callable[[str, int], int]
+    make: Callable[[Leader, Random], S]
+
+
+class ShardAsker(Hashable, Protocol):
     """The caller behind a ticket: it receives the answer of the shard."""
 
     def told(self, body: Any, out: Out) -> None:
@@ -48,7 +84,7 @@ class ShardAsker(Protocol):
 
 class HeldAnswer(NamedTuple):
     """An answer that waits until everything below `upto` is committed.  `due`: when it is answered with an error
-    instead; None if the request wrote nothing.  `current`: see `groups.out.Reply`."""
+    instead; None if the request wrote nothing.  `current`: see `out.Reply`."""
 
     upto: Offset
     ticket: Ticket
@@ -60,9 +96,10 @@ class HeldAnswer(NamedTuple):
 class StateAnswer:
     """An answer that waits for the proof that this node was still the coordinator when the answer was made."""
 
-    __slots__ = ("asker", "body")
+    __slots__ = ("asker", "body", "shard")
 
-    def __init__(self, asker: ShardAsker, body: Any) -> None:
+    def __init__(self, shard: HostedShard, asker: ShardAsker, body: Any) -> None:
+        self.shard = shard
         self.asker = asker
         self.body = body
 
@@ -72,18 +109,17 @@ class StateAnswer:
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
         """Another node may have been the coordinator: the client gets an error and looks up the coordinator again."""
-        self.asker.told(failed(self.body, code), out)
+        self.asker.told(self.shard.failed(self.body, code), out)
 
 
-class ShardHost:
+class ShardHost(Generic[S]):
     """One shard, its partition, and the answers that wait for it."""
 
     __slots__ = (
         "_broker",
-        "_config",
+        "_kind",
         "_replay",
         "_rng",
-        "_room",
         "drop_to",
         "held",
         "leader",
@@ -91,29 +127,38 @@ class ShardHost:
         "overdue_at",
         "restated_at",
         "restated_bytes",
+        "restating",
         "shard",
+        "steps",
     )
 
-    def __init__(self, broker: Broker, leader: Leader, config: GroupConfig, rng: Random, room: Room) -> None:
+    def __init__(self, broker: Broker, leader: Leader, kind: ShardKind[S], rng: Random) -> None:
         self._broker = broker
-        self._config = config
+        self._kind = kind
         self._rng = rng
-        self._room = room
         self.leader = leader
         self.held: deque[HeldAnswer] = deque()
+        self.steps: deque[tuple[Offset, list[Any]]] = deque()
+        """Next steps of the shard, each with the offset below which the log must be committed."""
         self._replay: Replay | None = None
         self.shard = self._fresh_shard()
         self.loading = False
         self.restated_at = leader.log.size
         self.restated_bytes = 0
+        self.restating: Offset | None = None
+        """Where a restatement began that is not complete yet."""
         self.drop_to: tuple[Offset, Offset] | None = None
         self.overdue_at: Instant | None = None
         """When to look for answers that waited for too long: not later than the earliest `due` in `held`."""
 
-    def _fresh_shard(self) -> Shard:
+    @property
+    def name(self) -> str:
+        """The partition, for notes."""
+        return f"{self.leader.name}-{self.leader.partition.partition}"
+
+    def _fresh_shard(self) -> S:
         # A new random stream: a shard that is loaded again must not hand out member ids that it has handed out before.
-        rng = Random(self._rng.getrandbits(64))
-        return Shard(self.leader.partition.partition, self._config, self._broker.limits, rng, self._room)
+        return self._kind.make(self.leader, Random(self._rng.getrandbits(64)))
 
     def load(self, now: Now, out: Out) -> None:
         """Rebuild the shard from its log; it answers COORDINATOR_LOAD_IN_PROGRESS meanwhile."""
@@ -123,8 +168,10 @@ class ShardHost:
         self._replay.go_on(now, out)
 
     def _resign(self, now: Now, out: Out) -> None:
-        """Stop serving: requests that wait in the shard for a rebalance are answered with NOT_COORDINATOR."""
+        """Stop serving: requests that wait in the shard are answered with NOT_COORDINATOR."""
         self.loading = True
+        self.steps.clear()
+        self.restating = None
         if self._replay is not None:
             self._replay.stop()
             self._replay = None
@@ -132,16 +179,13 @@ class ShardHost:
         self.shard.resign(now, step)
         out.effects.extend(step.notes)
         for act in step.acts:
-            assert not isinstance(act, GroupAppend), "a shard that resigns writes nothing"
+            assert not isinstance(act, ShardAppend), "a shard that resigns writes nothing"
             self._tell(act.ticket, act.body, out)
         self.arm()
 
     def replayed(self, batch: memoryview, header: Header, first: Offset, now: Now) -> None:
         """Load the records of one batch of the log (see `Sink`)."""
-        for record in records(batch):
-            if record.offset >= first:
-                assert record.key is not None, "a record of __consumer_offsets has a key"
-                self.shard.load(record.key, record.value)
+        self.shard.replayed(batch, header, first)
 
     def finished(self, now: Now, out: Out) -> None:
         """The log is replayed: serve requests."""
@@ -152,35 +196,61 @@ class ShardHost:
         self.perform(step, now, out)
 
     def broke(self, why: str, now: Now, out: Out) -> None:
-        """The log cannot be replayed: the shard stays closed, because serving would lose committed offsets."""
+        """The log cannot be replayed: the shard stays closed, because serving would lose committed state."""
         self._replay = None
-        out.note("group shard cannot be loaded", level="error", shard=self.leader.partition.partition, why=why)
+        out.note("shard cannot be loaded", shard=self.name, level="error", why=why)
         self.leader.log.quarantine(why, out)
 
     def perform(self, step: ShardOut, now: Now, out: Out) -> None:
         """Carry out what the shard decided in one step.  If the log refuses a batch, all later batches of the step are
         refused too."""
         out.effects.extend(step.notes)
+        out.facts.extend(step.facts)
         refused: ErrorCode | None = None
-        lost: list[GroupAppend] = []
+        lost: list[ShardAppend] = []
         wrote = False
         for act in step.acts:
-            if isinstance(act, GroupAppend):
+            if isinstance(act, ShardAppend):
                 wrote = True
                 if refused is None:
                     refused = self._append(act, now, out)
                 if refused is not None:
                     lost.append(act)
+            elif refused is not None and act.tentative:
+                self._tell(act.ticket, self.shard.failed(act.body, refused), out)
             else:
-                upto = self.leader.log.end if act.after_commit else 0
-                current = act.current and not (wrote and act.after_commit)
-                self._answer(HeldAnswer(upto, act.ticket, act.body, None, current), now, out)
+                self._reply(act, wrote, now, out)
+        if step.steps:
+            self.steps.append((self.leader.log.end, step.steps))
         if refused is not None:
             undoing = ShardOut()
             for act in reversed(lost):
                 self.shard.refused(act, refused, now, undoing)
             self.perform(undoing, now, out)
+        elif wrote or self.restating is not None:
+            self._restate_if_grown(now, out)
+        if step.steps:
+            self._go_on(now, out)
         self.arm()
+
+    def _reply(self, reply: Reply, wrote: bool, now: Now, out: Out) -> None:
+        upto = self.leader.log.end if reply.after_commit else 0
+        due = self._due(now) if reply.tentative else None
+        current = reply.current and not (wrote and reply.after_commit)
+        self._answer(HeldAnswer(upto, reply.ticket, reply.body, due, current), now, out)
+
+    def _due(self, now: Now) -> Instant:
+        return now.mono + self._broker.config.offsets_commit_timeout_ms * MS
+
+    def _go_on(self, now: Now, out: Out) -> None:
+        """Let the shard take the next steps whose records are committed."""
+        due: list[Any] = []
+        while self.steps and self.steps[0][0] <= self.leader.high:
+            due += self.steps.popleft()[1]
+        if due:
+            step = ShardOut()
+            self.shard.committed(due, now, step)
+            self.perform(step, now, out)
 
     def arm(self) -> None:
         """Set this host's timer to the earliest deadline of the shard and of its held answers."""
@@ -212,21 +282,19 @@ class ShardHost:
             kept = [held for held in self.held if held.due is None or held.due > now.mono]
             self.held.clear()
             self.held.extend(kept)
-            out.note("group records not committed in time", shard=self.leader.partition.partition, answers=len(overdue))
+            out.note("shard records not committed in time", shard=self.name, answers=len(overdue))
         self.overdue_at = min([held.due for held in self.held if held.due is not None], default=None)
         for held in overdue:
-            self._tell(held.ticket, failed(held.body, ErrorCode.REQUEST_TIMED_OUT), out)
+            self._tell(held.ticket, self.shard.failed(held.body, ErrorCode.REQUEST_TIMED_OUT), out)
 
-    def _append(self, act: GroupAppend, now: Now, out: Out) -> ErrorCode | None:
+    def _append(self, act: ShardAppend, now: Now, out: Out) -> ErrorCode | None:
         """Append one batch; returns the error code when the log refuses it."""
         try:
-            upto = self.leader.write(act.records, now, out)
+            upto = self.leader.write(act.records, now, out, act.producer)
         except Refused as refused:
             return refused.code
-        due = now.mono + self._broker.config.offsets_commit_timeout_ms * MS
         for ticket, body in act.replies:
-            self._answer(HeldAnswer(upto, ticket, body, due, current=False), now, out)
-        self._restate_if_grown(now, out)
+            self._answer(HeldAnswer(upto, ticket, body, self._due(now), current=False), now, out)
         return None
 
     def _answer(self, held: HeldAnswer, now: Now, out: Out) -> None:
@@ -240,7 +308,7 @@ class ShardHost:
     def _release(self, held: HeldAnswer, now: Now, out: Out) -> None:
         """Everything the answer waited for is committed: send it, after a proof of leadership if it needs one."""
         if held.current and self.leader.followers is not None:
-            answer = StateAnswer(held.ticket, held.body)  # type: ignore[arg-type]
+            answer = StateAnswer(self.shard, held.ticket, held.body)  # type: ignore[arg-type]
             self._broker.replicas.leadership.confirm(self.leader, answer, 0, now, out)
         else:
             self._tell(held.ticket, held.body, out)
@@ -253,7 +321,9 @@ class ShardHost:
         """The high watermark moved: send the answers that waited for it."""
         while self.held and self.held[0].upto <= high:
             self._release(self.held.popleft(), now, out)
-        if self.drop_to is not None and self.drop_to[1] <= high:
+        if self.steps:
+            self._go_on(now, out)
+        if self.drop_to is not None and self.drop_to[1] <= high and self.drop_to[0] <= self.leader.log.stable(high):
             start, self.drop_to = self.drop_to[0], None
             if not self.leader.log.closed:  # If the log is closed, the next start restates it.
                 self.leader.log.advance_start(start, high, now, out)
@@ -269,7 +339,7 @@ class ShardHost:
         self.drop_to = None
         self.restated_at = min(self.restated_at, self.leader.log.size)
         for held in lost:
-            self._tell(held.ticket, failed(held.body, ErrorCode.COORDINATOR_NOT_AVAILABLE), out)
+            self._tell(held.ticket, self.shard.failed(held.body, ErrorCode.COORDINATOR_NOT_AVAILABLE), out)
         self.load(now, out)
 
     def close(self, code: ErrorCode, now: Now, out: Out) -> None:
@@ -277,29 +347,34 @@ class ShardHost:
         `code`."""
         self._resign(now, out)
         for held in list(self.held):
-            self._tell(held.ticket, failed(held.body, code), out)
+            self._tell(held.ticket, self.shard.failed(held.body, code), out)
         self.held.clear()
 
     def _restate_if_grown(self, now: Now, out: Out) -> None:
-        """Keep the log bounded, as there is no log compaction: append every live record again, then delete everything
-        before."""
+        """Keep the log short, so that it loads quickly: append every live record again, then delete everything before.
+        Compaction would leave the whole active segment."""
         log = self.leader.log
-        grown = log.size - self.restated_at
-        if self.drop_to is not None or grown < max(RESTATE_BYTES_MIN, 2 * self.restated_bytes):
-            return
-        log.roll(now, out)
-        start, before = log.end, log.size
+        first = self.restating is None
+        if self.restating is None:
+            grown = log.size - self.restated_at
+            if self.drop_to is not None or grown < max(RESTATE_BYTES_MIN, 2 * self.restated_bytes):
+                return
+            log.roll(now, out)
+            self.restating, self.restated_bytes = log.end, 0
+        before = log.size
+        live, whole = self.shard.restate(first)
         try:
-            for batch in _batches(self.shard.snapshot()):
+            for batch in _batches(live):
                 self.leader.write(batch, now, out)
         except Refused as refused:
-            out.note("group log not restated", shard=self.leader.partition.partition, code=refused.code.name)
-            self.restated_at = log.size
+            out.note("shard log not restated", shard=self.name, code=refused.code.name)
+            self.restating, self.restated_at = None, log.size
             return
-        self.restated_bytes = log.size - before
+        self.restated_bytes += log.size - before
         self.restated_at = log.size
-        self.drop_to = (start, log.end)
-        out.note("group log restated", shard=self.leader.partition.partition, bytes=self.restated_bytes)
+        if whole:
+            self.drop_to, self.restating = (self.restating, log.end), None
+            out.note("shard log restated", shard=self.name, bytes=self.restated_bytes)
 
 
 def _batches(pairs: list[tuple[bytes, bytes | None]]) -> list[list[tuple[bytes, bytes | None]]]:
@@ -313,60 +388,3 @@ def _batches(pairs: list[tuple[bytes, bytes | None]]) -> list[list[tuple[bytes, 
             size = 0
         batches[-1].append((key, value))
     return [batch for batch in batches if batch]
-
-
-class GroupCoordinator:
-    """All shards of this node, by partition number: one for each partition of `__consumer_offsets` that it leads."""
-
-    __slots__ = ("_broker", "_config", "_rng", "hosts", "room")
-
-    def __init__(self, broker: Broker, config: GroupConfig, rng: Random) -> None:
-        self._broker = broker
-        self._config = config
-        self._rng = rng
-        self.room = Room(broker.limits.group_bytes_total)
-        self.hosts: dict[int, ShardHost] = {}
-
-    def led(self, leader: Leader, now: Now, out: Out) -> None:
-        """This node now leads a partition of `__consumer_offsets`, or leads it in a new epoch: load its shard."""
-        index = leader.partition.partition
-        self.unled(index, now, out)
-        rng = Random(self._rng.getrandbits(64))
-        host = self.hosts[index] = ShardHost(self._broker, leader, self._config, rng, self.room)
-        host.load(now, out)
-
-    def unled(self, index: int, now: Now, out: Out) -> None:
-        """This node no longer leads the partition, or the partition was deleted: another node coordinates its groups,
-        or none."""
-        host = self.hosts.pop(index, None)
-        if host is not None:
-            host.close(ErrorCode.NOT_COORDINATOR, now, out)
-
-    def host_of(self, group: str) -> ShardHost:
-        """The shard of a group.  While it is loading, the shard itself answers with an error.  Raises `Refused`:
-        COORDINATOR_NOT_AVAILABLE (no topic yet, or its log has failed) or NOT_COORDINATOR."""
-        topic = self._broker.topics.get(OFFSETS_TOPIC)
-        if topic is None:
-            raise Refused(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        host = self.hosts.get(shard_of(group, len(topic.leaders)))
-        if host is None:
-            raise Refused(ErrorCode.NOT_COORDINATOR)
-        if host.leader.failure is not None:
-            raise Refused(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        return host
-
-    def topic_deleted(self, name: str, now: Now, out: Out) -> None:
-        """Delete every group's offsets of a deleted topic."""
-        for host in self.hosts.values():
-            if host.shard.serving:
-                step = ShardOut()
-                host.shard.topic_deleted(name, now, step)
-                host.perform(step, now, out)
-
-    def host_at(self, leader: Leader) -> ShardHost | None:
-        """The shard of a partition; None when it is not a partition of `__consumer_offsets`, or its shard is not open
-        yet."""
-        if leader.name != OFFSETS_TOPIC:
-            return None
-        host = self.hosts.get(leader.partition.partition)
-        return host if host is not None and host.leader is leader else None

@@ -1,5 +1,5 @@
 """Every table of figures that a node has."""
 
-from odradek.core.figures import clients, cluster, own, replicas
+from odradek.core.figures import clients, cluster, own, replicas, transactions
 
-TABLES = (*cluster.TABLES, *clients.TABLES, *replicas.TABLES, *own.TABLES)
+TABLES = (*cluster.TABLES, *clients.TABLES, *replicas.TABLES, *transactions.TABLES, *own.TABLES)

@@ -25,10 +25,14 @@ from odradek.core.wire.features import (
     UpdateFeaturesResponse,
 )
 
+TRANSACTION_VERSION: Final = "transaction.version"
+"""At level 2, clients that know it raise their epoch with every transaction (KIP-890)."""
+
 FEATURES: Final[Mapping[str, tuple[int, int]]] = {
     "eligible.leader.replicas.version": (1, 1),
     "metadata.version": (25, 25),
     level.FEATURE: (level.FIRST, level.NEWEST),
+    TRANSACTION_VERSION: (0, 2),
 }
 """Name, and the lowest and highest level that this release supports.  The metadata records are those of Kafka 4.0."""
 
@@ -45,7 +49,11 @@ Ranges = tuple[tuple[str, int, int], ...]
 def supported(limits: Limits) -> Ranges:
     """The feature levels that this node supports."""
     most = {level.FEATURE: limits.level_max}
-    return tuple((name, low, min(high, most.get(name, high))) for name, (low, high) in FEATURES.items())
+    return tuple(
+        (name, low, min(high, most.get(name, high)))
+        for name, (low, high) in FEATURES.items()
+        if name != TRANSACTION_VERSION or limits.level_max >= level.TRANSACTIONS
+    )
 
 
 def levels(image: Image) -> dict[str, int]:
@@ -67,7 +75,7 @@ def bootstrap(image: Image, limits: Limits, newcomer: Ranges | None = None) -> t
     records = []
     for name, low, high in supported(limits):
         common = low if image.brokers else max(low, min([high, *(_range(features, name)[1] for features in nodes)]))
-        if common != UNNAMED.get(name):
+        if common != UNNAMED.get(name, 0):
             records.append(r.FeatureLevelRecord(name=name, feature_level=common))
     return tuple(records)
 

@@ -16,7 +16,15 @@ from odradek.core.quorum import records as r
 from odradek.core.quorum.describe import effective_topic
 from odradek.core.quorum.identity import new_topic_id
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image, PartitionImage, TopicImage, partition_record
-from odradek.core.quorum.names import INTERNAL_TOPICS, METADATA_TOPIC, OFFSETS_TOPIC, collides, unified, why_invalid
+from odradek.core.quorum.names import (
+    INTERNAL_TOPICS,
+    METADATA_TOPIC,
+    OFFSETS_TOPIC,
+    TRANSACTIONS_TOPIC,
+    collides,
+    unified,
+    why_invalid,
+)
 from odradek.core.quorum.placement import Placer, assigned
 from odradek.core.quorum.view import Decision, View
 from odradek.core.types import NO_TOPIC_ID, TopicId
@@ -166,8 +174,14 @@ def check_overrides(view: View, name: str, overrides: dict[str, str]) -> None:
 
 
 def internal_settings(name: str, config: BrokerConfig) -> dict[str, str]:
-    """The settings that an internal topic is created with: group offsets are compacted, and always have `sync`
-    durability."""
+    """The settings that an internal topic is created with: it is compacted, and always has `sync` durability."""
+    if name == TRANSACTIONS_TOPIC:
+        return internal_settings(OFFSETS_TOPIC, config) | {
+            "compression.type": "uncompressed",
+            "min.insync.replicas": str(min(config.transaction_state_log_min_isr, default_shape(name, config)[1])),
+            "segment.bytes": str(config.transaction_state_log_segment_bytes),
+            "unclean.leader.election.enable": "false",
+        }
     if name != OFFSETS_TOPIC:
         return {}
     return {
@@ -178,10 +192,19 @@ def internal_settings(name: str, config: BrokerConfig) -> dict[str, str]:
     }
 
 
+def default_shape(name: str, config: BrokerConfig) -> tuple[int, int]:
+    """Partitions and replicas of a topic that is created without these numbers."""
+    if name == OFFSETS_TOPIC:
+        return config.offsets_topic_num_partitions, config.offsets_topic_replication_factor
+    if name == TRANSACTIONS_TOPIC:
+        factor = config.transaction_state_log_replication_factor or config.offsets_topic_replication_factor
+        return config.transaction_state_log_num_partitions, factor
+    return config.num_partitions, config.default_replication_factor
+
+
 def _partitions_of_new(view: View, topic: CreatableTopic, placer: Placer) -> list[PartitionImage]:
     if topic.assignments:
         return _assigned_partitions(view, topic)
-    internal = topic.name == OFFSETS_TOPIC
     count, factor = topic.num_partitions, topic.replication_factor
     if factor < -1 or factor == 0:
         raise Refused(
@@ -191,9 +214,9 @@ def _partitions_of_new(view: View, topic: CreatableTopic, placer: Placer) -> lis
     if count < -1 or count == 0:
         raise Refused(ErrorCode.INVALID_PARTITIONS, "Number of partitions was set to an invalid non-positive value.")
     if count == -1:
-        count = view.config.offsets_topic_num_partitions if internal else view.config.num_partitions
+        count = default_shape(topic.name, view.config)[0]
     if factor == -1:
-        factor = view.config.offsets_topic_replication_factor if internal else view.config.default_replication_factor
+        factor = default_shape(topic.name, view.config)[1]
     assert factor <= FACTOR_MAX
     if count > view.limits.partitions_per_request:
         raise _too_many(view.limits.partitions_per_request)

@@ -20,7 +20,7 @@ from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.progress import Clock, Progress
 from odradek.core.replica.throttle import Throttle
 from odradek.core.replica.view import ReadListener, check, divergence
-from odradek.core.types import NO_EPOCH, NodeId, Now, Offset, TopicPartition
+from odradek.core.types import NO_EPOCH, NO_PRODUCER, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import FetchPartition
 
 UNDONE = (ErrorCode.INELIGIBLE_REPLICA, ErrorCode.OPERATION_NOT_ATTEMPTED)
@@ -69,6 +69,7 @@ class Leader:
         "epoch",
         "failure",
         "followers",
+        "for_durable",
         "for_high",
         "for_low",
         "for_written",
@@ -119,6 +120,8 @@ class Leader:
         self.failure: ErrorCode | None = None
         self.for_high: list[Wait] = []
         self.for_written: list[Wait] = []
+        self.for_durable: list[Wait] = []
+        """Waits for a sync of committed records, which the waiter has asked for; ascending."""
         self.for_low: list[Wait] = []
         """Waits for a higher low watermark (DeleteRecords), in no order."""
         self.listeners: dict[ReadListener, None] = {}
@@ -209,6 +212,9 @@ class Leader:
         while self.for_written and self.for_written[0].upto <= log.written:
             wait = self.for_written.pop(0)
             wait.waiter.reached(wait.number, out)
+        while self.for_durable and self.for_durable[0].upto <= log.durable:
+            wait = self.for_durable.pop(0)
+            wait.waiter.reached(wait.number, out)
         followers = self.followers
         if followers is not None:
             high = self.high if self.short else followers.bound(high)
@@ -270,7 +276,7 @@ class Leader:
         """Stop serving: the log is damaged, its directory has failed, the topic was deleted, or another node leads
         (NOT_LEADER_OR_FOLLOWER)."""
         self.failure = code
-        for queue in (self.for_written, self.for_high, self.for_low):
+        for queue in (self.for_written, self.for_high, self.for_low, self.for_durable):
             self._lose(queue, lambda wait: True, code, out)
         self.poke(out)
 
@@ -316,11 +322,21 @@ class Leader:
         self.for_high = [wait for wait in self.for_high if wait.waiter is not waiter]
         self.for_low = [wait for wait in self.for_low if wait.waiter is not waiter]
 
-    def write(self, pairs: Iterable[tuple[bytes | None, bytes | None]], now: Now, out: Out) -> Offset:
-        """Append records of the broker itself as one batch; returns the offset after the last.  Raises `Refused` like
-        `Log.append`."""
+    def write(
+        self,
+        pairs: Iterable[tuple[bytes | None, bytes | None]],
+        now: Now,
+        out: Out,
+        producer: tuple[int, int] | None = None,
+    ) -> Offset:
+        """Append records of the broker itself as one batch; returns the offset after the last.  With a `producer` (id
+        and epoch) they belong to its transaction.  Raises `Refused` like `Log.append`."""
+        producer_id, epoch = producer or (NO_PRODUCER, NO_EPOCH)
         batch = build(
-            [Record(offset, now.wall, key, value) for offset, (key, value) in enumerate(pairs)], base_offset=0
+            [Record(offset, now.wall, key, value) for offset, (key, value) in enumerate(pairs)],
+            producer_id=producer_id,
+            producer_epoch=epoch,
+            transactional=producer is not None,
         )
         info = self.log.append(memoryview(batch), parse(batch), self.epoch, now, out)
         return info.last + 1

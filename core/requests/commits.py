@@ -7,13 +7,13 @@ Invariant: an offset is reported as committed only after its record is.
 from collections.abc import Iterable
 from functools import partial
 from itertools import compress
-from typing import Any
+from typing import Any, Protocol
 
 from odradek.core.broker import Broker, Topic
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.groups.commits import asked_groups, commit_refused, fetch_response
-from odradek.core.coordinator.groups.out import ShardOut
 from odradek.core.coordinator.groups.shard import Shard
+from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
 from odradek.core.requests.groups import GatheredCall, ask_shard
@@ -40,7 +40,11 @@ TOPIC_IDS_SINCE = 10
 """The first version of OffsetCommit and OffsetFetch that names topics by id (KIP-848)."""
 
 
-Outcome = OffsetCommitResponsePartition | OffsetDeleteResponsePartition
+class PartitionOutcome(Protocol):
+    """The part of a response for one partition."""
+
+    partition_index: int
+    error_code: int
 
 
 class PartitionOutcomes:
@@ -53,9 +57,11 @@ class PartitionOutcomes:
         self.broker = broker
         self.call = call
         self.response: Any = None
-        self.open: list[Outcome] = []
+        self.open: list[PartitionOutcome] = []
 
-    def existing(self, topic: Topic | None, outcomes: Iterable[Outcome], unknown_topic: ErrorCode) -> list[bool]:
+    def existing(
+        self, topic: Topic | None, outcomes: Iterable[PartitionOutcome], unknown_topic: ErrorCode
+    ) -> list[bool]:
         """Which of a topic's partitions exist.  The outcome of the others is set to an error."""
         count = 0 if topic is None else len(topic.leaders)
         exist = []
@@ -120,7 +126,7 @@ def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
                 if topic.topic_id in broker.topics_by_id
             )
         ticket = OffsetFetchCall(broker, gathering, index, unknown, by_id)
-        _ask(broker, asked, ticket, now, out)
+        _ask(broker, asked, body.require_stable, ticket, now, out)
     if not groups:
         gathering.nothing_to_ask(out)
 
@@ -155,11 +161,16 @@ class OffsetFetchCall:
         self.gathering.put(self.index, body, out)
 
 
-def _ask(broker: Broker, asked: OffsetFetchRequestGroup, ticket: OffsetFetchCall, now: Now, out: Out) -> None:
+def _ask(
+    broker: Broker, asked: OffsetFetchRequestGroup, stable: bool, ticket: OffsetFetchCall, now: Now, out: Out
+) -> None:
     def refusal(code: ErrorCode) -> OffsetFetchResponseGroup:
         return OffsetFetchResponseGroup(group_id=asked.group_id, error_code=code)
 
-    ask_shard(broker, asked.group_id, ticket, refusal, lambda shard, step: shard.fetch(asked, ticket, step), now, out)
+    def ask(shard: Shard, step: ShardOut) -> None:
+        shard.fetch(asked, ticket, step, stable)
+
+    ask_shard(broker, asked.group_id, ticket, refusal, ask, now, out)
 
 
 def _unknown_id(asked: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:

@@ -26,7 +26,7 @@ from odradek.core.wire.offsets import (
 )
 
 HIGH_WATERMARK = -1
-"""Stands for everything below the high watermark."""
+"""Stands for everything below the last stable offset: records of open transactions cannot be deleted."""
 
 
 class AwaitedDeletion(NamedTuple):
@@ -56,8 +56,9 @@ class DeleteRecordsCall:
         result = DeleteRecordsPartitionResult(partition_index=asked.partition_index, low_watermark=NO_OFFSET)
         try:
             leader = self._leader(name, asked.partition_index)
-            upto = leader.high if asked.offset == HIGH_WATERMARK else asked.offset
-            leader.log.advance_start(upto, leader.high, now, out)
+            stable = leader.log.stable(leader.high)
+            upto = stable if asked.offset == HIGH_WATERMARK else asked.offset
+            leader.log.advance_start(upto, stable, now, out)
         except Refused as refused:
             result.error_code = refused.code
             return result

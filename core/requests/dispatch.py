@@ -32,6 +32,7 @@ from odradek.core.requests import (
     unsupported,
     versions,
 )
+from odradek.core.requests.lazy import lazily
 from odradek.core.types import Now
 from odradek.core.wire.frames import API_VERSIONS, UnsupportedApi, decode_request
 from odradek.core.wire.primitives import WireError
@@ -57,6 +58,11 @@ SERVED: dict[int, Handler] = {
     21: deletion.delete_records,
     22: producers.init_producer_id,
     23: offsets.offset_for_leader_epoch,
+    24: lazily("txns", "add_partitions"),
+    25: lazily("txns", "add_offsets"),
+    26: lazily("txns", "end"),
+    27: lazily("txn_markers", "write"),
+    28: lazily("txn_commits", "commit"),
     32: configs.describe,
     33: configs.alter,
     34: log_dirs.alter_replica_log_dirs,
@@ -73,6 +79,8 @@ SERVED: dict[int, Handler] = {
     60: metadata.describe_cluster,
     61: producers.describe_producers,
     64: brokers.unregister,
+    65: lazily("txn_views", "describe"),
+    66: lazily("txn_views", "list_all"),
     74: configs.list_resources,
     75: metadata.describe_topic_partitions,
     80: quorum.add_voter,
@@ -104,12 +112,15 @@ AMONG_NODES: dict[int, Handler] = {
 
 
 PRODUCE, FETCH, OFFSET_COMMIT = 0, 1, 8
+ADD_PARTITIONS, WRITE_MARKERS = 24, 27
 MEMBERSHIP = (11, 12, 13, 14)
 
 BESIDE: dict[int, frozenset[int]] = {
     PRODUCE: frozenset({PRODUCE, FETCH}),
     FETCH: frozenset({FETCH}),
     OFFSET_COMMIT: frozenset({OFFSET_COMMIT}),
+    ADD_PARTITIONS: frozenset({ADD_PARTITIONS}),
+    WRITE_MARKERS: frozenset({WRITE_MARKERS}),
     **dict.fromkeys(MEMBERSHIP, frozenset({FETCH, *MEMBERSHIP})),
 }
 """By API, the APIs whose earlier calls on the same connection it need not wait for.

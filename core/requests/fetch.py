@@ -2,12 +2,13 @@
 
 Knows: the budgets of a fetch, and what makes it wait.  Does not know: the bytes of its response, which the driver sends
 straight from the file; replicas, which read further than clients (`replication`).
-Invariant: a client never gets anything at or above the high watermark, and a fetch that waited is answered exactly
-once.
+Invariant: a client never gets anything at or above the high watermark, nor with read_committed at or above the last
+stable offset.  A fetch that waited is answered exactly once.
 """
 
 from collections import deque
 from collections.abc import Iterable, Mapping
+from operator import attrgetter
 from typing import NamedTuple, Protocol
 
 from odradek.core.broker import Broker, ReadFor
@@ -27,6 +28,7 @@ from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import (
+    AbortedTransaction,
     EpochEndOffset,
     FetchableTopicResponse,
     FetchPartition,
@@ -268,8 +270,9 @@ class FetchCall:
         log = replica.log
         if partition.fetch_offset > log.end and isinstance(replica, Leader):
             self._doubt(replica)
-        end = self.eyes.end(replica)
-        data.high_watermark = data.last_stable_offset = replica.high
+        data.high_watermark = replica.high
+        data.last_stable_offset = log.stable(replica.high)
+        end = data.last_stable_offset if self.body.isolation_level == READ_COMMITTED else self.eyes.end(replica)
         data.log_start_offset = log.start
         self.replicas[replica.partition] = (replica, key, wanted)
         data.preferred_read_replica = self.eyes.elsewhere(replica, partition.fetch_offset)
@@ -304,6 +307,12 @@ class FetchCall:
         if found.size == 0:
             return 0
         data.records = found.slices
+        if self.body.isolation_level == READ_COMMITTED:
+            # By first offset: not every client sorts them.
+            aborted = sorted(replica.log.producers.txns.aborted(found.first, found.next), key=attrgetter("first"))
+            data.aborted_transactions = tuple(
+                [AbortedTransaction(producer_id=one.producer_id, first_offset=one.first) for one in aborted]
+            )
         self.available[replica.partition] = found.size
         return found.size
 
@@ -407,8 +416,10 @@ class FetchCall:
             return
         if replica is not None and replica.failure is None and wanted is not None:
             budget = max(0, wanted.partition.partition_max_bytes)
+            isolated = self.body.isolation_level == READ_COMMITTED
+            end = replica.log.stable(replica.high) if isolated else self.eyes.end(replica)
             try:
-                found = replica.log.read(wanted.partition.fetch_offset, budget, self.eyes.end(replica), True)
+                found = replica.log.read(wanted.partition.fetch_offset, budget, end, True)
             except Refused:
                 found = None
             if isinstance(found, Slice):

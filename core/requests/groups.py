@@ -13,9 +13,9 @@ from odradek.core.broker import Broker
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.groups.answers import join_error, sync_error
 from odradek.core.coordinator.groups.member import Client
-from odradek.core.coordinator.groups.out import ShardOut
 from odradek.core.coordinator.groups.shard import Shard
 from odradek.core.coordinator.host import ShardAsker
+from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
 from odradek.core.security.acl import ResourceType

@@ -8,11 +8,13 @@ from functools import partial
 
 from odradek.core.broker import Broker, Topic
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.groups.routing import shard_of
-from odradek.core.errors import ErrorCode
+from odradek.core.coordinator.groups.routing import shard_of, txn_shard_of
+from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
+from odradek.core.quorum import level
 from odradek.core.quorum.image import NO_LEADER
-from odradek.core.quorum.names import OFFSETS_TOPIC, why_invalid
+from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, why_invalid
+from odradek.core.quorum.topics import default_shape
 from odradek.core.requests.topics import create_missing
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.security.quota import MUTATION_RATE
@@ -39,9 +41,15 @@ TOO_FEW_MS = 3_000
 """How long clients wait for more brokers to start, before they are told that there are too few for consumer groups."""
 
 TOO_FEW = (
-    "consumer groups cannot be used: offsets.topic.replication.factor is larger than the number of brokers: start more"
-    " brokers, or set a smaller factor and restart"
+    "{} cannot be used: {}.replication.factor is larger than the number of brokers: start more brokers, or set a"
+    " smaller factor and restart"
 )
+
+COORDINATED = {
+    GROUP_KEY: (OFFSETS_TOPIC, shard_of, "consumer groups", "offsets.topic"),
+    TRANSACTION_KEY: (TRANSACTIONS_TOPIC, txn_shard_of, "transactions", "transaction.state.log"),
+}
+"""By key type: the topic, the partition of a key, the name of the feature, and the prefix of the topic's settings."""
 
 NOT_ASKED = -(2**31)
 """The authorized operations, if the client did not ask for them."""
@@ -269,10 +277,11 @@ def _described(broker: Broker, call: Call, topic: Topic, shown: range) -> Descri
 
 
 def find_coordinator(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a FindCoordinator request (key 10); the first one creates `__consumer_offsets`."""
+    """Answer a FindCoordinator request (key 10); the first one of its key type creates the topic."""
     body: FindCoordinatorRequest = call.body
-    if body.key_type == GROUP_KEY and OFFSETS_TOPIC not in broker.topics:
-        create_missing(broker, call, [OFFSETS_TOPIC], _found, now, out)
+    usable = body.key_type != TRANSACTION_KEY or level.reached(broker.metadata.image, level.TRANSACTIONS)
+    if usable and body.key_type in COORDINATED and (name := COORDINATED[body.key_type][0]) not in broker.topics:
+        create_missing(broker, call, [name], _found, now, out)
     else:
         _found(broker, call, {}, out)
 
@@ -281,8 +290,8 @@ def _found(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -
     body: FindCoordinatorRequest = call.body
     keys = body.coordinator_keys if call.version >= 4 else (body.key,)
     found = tuple(_coordinator(broker, call, key, body.key_type) for key in keys)
-    if body.key_type == GROUP_KEY:
-        _explain(broker, call, found, errors.get(OFFSETS_TOPIC), out)
+    if body.key_type in COORDINATED:
+        _explain(broker, call, found, errors, out)
     if call.version >= 4:
         broker.reply(call, FindCoordinatorResponse(coordinators=found), out)
         return
@@ -297,42 +306,47 @@ def _found(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -
     broker.reply(call, response, out)
 
 
-def _explain(broker: Broker, call: Call, found: tuple[Coordinator, ...], error: ErrorCode | None, out: Out) -> None:
-    """Tell why there are no coordinators, if there are fewer brokers than `__consumer_offsets` needs for its replicas.
+def _explain(
+    broker: Broker, call: Call, found: tuple[Coordinator, ...], errors: dict[str, ErrorCode], out: Out
+) -> None:
+    """Tell why there are no coordinators, if there are fewer brokers than their topic needs for its replicas.
 
     More brokers may be about to start, so at first clients are told to retry.  After `TOO_FEW_MS` they get an error
     that every client takes as final.  Kafka lets them retry without end.
     """
-    if error != ErrorCode.INVALID_REPLICATION_FACTOR:
-        if broker.groupless_told and OFFSETS_TOPIC in broker.topics:
-            out.note("consumer groups can be used now", level="warning")
-            broker.groupless, broker.groupless_told = None, False
+    name, _, feature, prefix = COORDINATED[call.body.key_type]
+    told, why = broker.uncreated_told, TOO_FEW.format(feature, prefix)
+    if errors.get(name) != ErrorCode.INVALID_REPLICATION_FACTOR:
+        if name in told and name in broker.topics:
+            out.note(f"{feature} can be used now", level="warning")
+            del told[name]
         return
-    factor, brokers = broker.config.offsets_topic_replication_factor, len(broker.metadata.image.brokers)
-    if broker.groupless is None:
-        broker.groupless = call.received
-    if not broker.groupless_told and call.received - broker.groupless >= TOO_FEW_MS * MS:
-        broker.groupless_told = True
-        out.note(TOO_FEW, level="error", factor=factor, brokers=brokers)
+    factor, brokers = default_shape(name, broker.config)[1], len(broker.metadata.image.brokers)
+    if name not in told and call.received - broker.uncreated.setdefault(name, call.received) >= TOO_FEW_MS * MS:
+        told[name] = None
+        out.note(why, level="error", factor=factor, brokers=brokers)
     for one in found:
-        one.error_message = f"{TOO_FEW} (replicas: {factor}, brokers: {brokers})"
-        if broker.groupless_told:
+        one.error_message = f"{why} (replicas: {factor}, brokers: {brokers})"
+        if name in told:
             one.error_code = ErrorCode.INVALID_REQUEST
 
 
 def _coordinator(broker: Broker, call: Call, key: str, key_type: int) -> Coordinator:
     refusal = Coordinator(key=key, node_id=-1, host="", port=-1, error_message=None)
-    if key_type == TRANSACTION_KEY:
+    try:
+        if key_type == TRANSACTION_KEY:
+            level.require(broker.metadata.image, level.TRANSACTIONS, "A transactional producer")
+    except Refused as refused:
         # The only error that is final for every client; librdkafka also shows the message.
-        refusal.error_code = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-        refusal.error_message = "transactions are not supported: use a producer without a transactional id"
+        refusal.error_code, refusal.error_message = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, refused.message
         return refusal
-    if key_type != GROUP_KEY:
+    if key_type not in COORDINATED:
         refusal.error_code = ErrorCode.INVALID_REQUEST
-        refusal.error_message = f"key type {key_type} is not supported, only consumer groups (0) are"
+        refusal.error_message = f"key type {key_type} is not supported, only groups (0) and transactions (1) are"
         return refusal
-    topic = broker.metadata.image.topics.get(OFFSETS_TOPIC)
-    leader = NO_LEADER if topic is None else topic.partitions[shard_of(key, len(topic.partitions))].leader
+    name, partition_of, _, _ = COORDINATED[key_type]
+    topic = broker.metadata.image.topics.get(name)
+    leader = NO_LEADER if topic is None else topic.partitions[partition_of(key, len(topic.partitions))].leader
     for node, host, port, _ in broker.reachable(call.session):
         if node == leader:
             return Coordinator(key=key, node_id=node, host=host, port=port, error_message=None)

@@ -2,7 +2,7 @@
 
 Knows: the special timestamps and their answers.  Does not know: how a log is searched (`log.lookup`).
 Invariant: no offset above the high watermark is returned, and no end below one that an earlier leader returned
-(KIP-207).
+(KIP-207).  With read_committed the end is the last stable offset, for timestamps too (KAFKA-5522).
 """
 
 from odradek.core.broker import Broker
@@ -15,6 +15,7 @@ from odradek.core.machine import Out
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import check
 from odradek.core.requests.committing import COMMIT_WAIT_MS, when_committed
+from odradek.core.requests.fetch import READ_COMMITTED
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP, Now
 from odradek.core.wire.offsets import (
     EpochEndOffset,
@@ -51,13 +52,14 @@ TIMEOUT_SINCE = 10
 class ListOffsetsCall:
     """A ListOffsets request that has to read files to answer."""
 
-    __slots__ = ("broker", "call", "lookups", "reading", "response")
+    __slots__ = ("behind", "broker", "call", "lookups", "reading", "response")
 
     def __init__(self, broker: Broker, call: Call) -> None:
         self.broker = broker
         self.call = call
         self.response = ListOffsetsResponse()
         self.lookups: list[tuple[Leader, TimeLookup, ListOffsetsPartitionResponse]] = []
+        self.behind: dict[Leader, None] = {}
         self.reading: tuple[int, Probe] | None = None
 
     def go_on(self, out: Out) -> None:
@@ -76,7 +78,7 @@ class ListOffsetsCall:
                 return
             if found is not None:
                 _tell(result, found.offset, found.timestamp, found.leader_epoch, self.call.version)
-            elif lookup.upto < leader.begun_at:
+            elif leader in self.behind:
                 # The leader was still catching up when the lookup began, even if it is not any more.
                 result.error_code = not_available(self.call.version)
             elif self.call.version == 0:
@@ -177,16 +179,22 @@ def _look(
     if timestamp < EARLIEST_PENDING_UPLOAD or call.version < SINCE.get(timestamp, 0):
         raise Refused(ErrorCode.UNSUPPORTED_VERSION)
     log = leader.log
+    isolated = call.body.isolation_level == READ_COMMITTED
+    if isolated and log.rebuild is not None:
+        raise Refused(not_available(call.version))
+    end = log.stable(leader.high) if isolated else leader.high
+    if leader.catching_up:
+        looking.behind[leader] = None
     if timestamp == LATEST:
         if leader.catching_up:
             raise Refused(not_available(call.version))
-        _end(result, leader.high, leader, asked, call.version)
+        _end(result, end, leader, asked, call.version)
     elif timestamp in STARTS:
         _end(result, log.start, leader, asked, call.version)
     elif timestamp == MAX_TIMESTAMP:
-        looking.lookups.append((leader, log.by_max_time(leader.high), result))
+        looking.lookups.append((leader, log.by_max_time(end), result))
     elif timestamp >= 0:
-        looking.lookups.append((leader, log.by_time(timestamp, leader.high), result))
+        looking.lookups.append((leader, log.by_time(timestamp, end), result))
 
 
 def not_available(version: int) -> ErrorCode:

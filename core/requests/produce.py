@@ -6,16 +6,17 @@ Invariant: a success is sent only for records that have reached what `acks` and 
 many requests wait already, nothing is appended.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from odradek.core.broker import Broker, Topic
 from odradek.core.connections.session import NO_ANSWER, Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Duplicate
 from odradek.core.machine import Out
-from odradek.core.records.batch import TRANSACTIONAL_BIT
+from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
 from odradek.core.records.validate import InvalidRecords, accept
-from odradek.core.replica.leader import Wait
+from odradek.core.replica.leader import Leader, Wait
+from odradek.core.requests.lazy import lazily
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.types import MS, NO_OFFSET, NO_TIMESTAMP, Now, made
 from odradek.core.wire.produce import (
@@ -50,6 +51,10 @@ EXPECTED = (
 )
 """Errors that Kafka does not count as failed produce requests: these show what is wrong with a broker."""
 
+TxnGuard = Callable[[Leader, Header], None]
+"""Refuses a transactional batch that may not be appended now."""
+
+_serve_transactional = lazily("txn_produce", "serve")
 _response = maker(ProduceResponse)
 _topic_response = maker(TopicProduceResponse)
 _partition_response = maker(PartitionProduceResponse)
@@ -127,9 +132,12 @@ class ProduceCall:
         self.outstanding.clear()
 
 
-def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a Produce request (key 0)."""
+def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None = None) -> None:
+    """Answer a Produce request (key 0).  One with a transactional id comes here a second time, with its `guard`."""
     body: ProduceRequest = call.body
+    if body.transactional_id is not None and guard is None:
+        _serve_transactional(broker, call, now, out)
+        return
     acks = body.acks
     pending = ProduceCall(broker, call, acks)
     crowded = acks != 0 and broker.crowded
@@ -146,7 +154,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
                     raise Refused(
                         ErrorCode.REQUEST_TIMED_OUT, "too many requests are waiting, nothing was appended; try again"
                     )
-                _append(broker, topic, partition, result, pending, now, out)
+                _append(broker, topic, partition, result, pending, guard, now, out)
             except Refused as refused:
                 _refuse(result, refused)
                 _count_refusal(topic, partition, refused.code)
@@ -175,6 +183,7 @@ def _append(
     data: PartitionProduceData,
     result: PartitionProduceResponse,
     pending: ProduceCall,
+    guard: TxnGuard | None,
     now: Now,
     out: Out,
 ) -> None:
@@ -196,7 +205,9 @@ def _append(
     assert not isinstance(records, tuple), "decoded records are one slice of their frame"
     header, buffer = accept(records if records is not None else b"", rules, now.wall)
     if header.attributes & TRANSACTIONAL_BIT:
-        raise Refused(ErrorCode.INVALID_TXN_STATE, "transactions are not supported")
+        if guard is None:
+            raise Refused(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "the request has no transactional id")
+        guard(leader, header)
 
     log = leader.log
     info = log.append(buffer, header, leader.epoch, now, out)

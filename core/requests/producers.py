@@ -8,6 +8,7 @@ from odradek.core.broker import Broker
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
+from odradek.core.requests.lazy import lazily
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_PRODUCER, Now
 from odradek.core.wire.producers import (
     DescribeProducersRequest,
@@ -18,6 +19,8 @@ from odradek.core.wire.producers import (
     ProducerState,
     TopicResponse,
 )
+
+_init_transactional = lazily("txns", "init")
 
 
 class InitProducerIdCall:
@@ -46,13 +49,11 @@ class InitProducerIdCall:
 def init_producer_id(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer an InitProducerId request (key 22).
 
-    An idempotent producer gets a new id with each request.  Transactional ids are refused as in FindCoordinator, which
-    their producers call first.
+    An idempotent producer gets a new id with each request.
     """
     body: InitProducerIdRequest = call.body
     if body.transactional_id is not None:
-        out.note("transactional producer refused")
-        broker.reply(call, _refused(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED), out)
+        _init_transactional(broker, call, now, out)
         return
     broker.producer_ids.want(InitProducerIdCall(broker, call), now, out)
 

@@ -4,17 +4,6 @@ import pytest
 from harness import ClientFailed
 
 
-def test_a_transactional_producer_is_told_that_there_are_no_transactions(client, worker):
-    producer = worker(client)
-    reason = "transactions are not supported" if client.name == "librdkafka" else "(?i)authorization|coordinator"
-
-    with pytest.raises(ClientFailed, match=reason):
-        producer.begin_transaction()
-
-
-test_a_transactional_producer_is_told_that_there_are_no_transactions.needs_verbs = ("begin_transaction",)
-
-
 def test_a_member_of_the_new_group_protocol_is_told_that_it_is_not_supported(helper):
     helper.create_topic(topic="t", partitions=1, configs={})
 

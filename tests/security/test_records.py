@@ -195,11 +195,11 @@ def test_a_control_batch_of_a_client_is_refused(victim, options, codec):
     assert victim.end() == 0
 
 
-def test_a_transactional_batch_is_refused_while_transactions_are_not_served(victim):
+def test_a_transactional_batch_is_refused_without_a_transactional_id(victim):
     """CVE-2018-17196: what a batch holds counts, not what the request says of it."""
     options = {"transactional": True, "producer_id": 7, "producer_epoch": 0, "base_sequence": 0}
 
-    assert victim.produce(batch(**options)).error_code == ErrorCode.INVALID_TXN_STATE
+    assert victim.produce(batch(**options)).error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
     assert victim.produce(batch(transactional=True)).error_code == ErrorCode.INVALID_RECORD
     assert victim.end() == 0
 

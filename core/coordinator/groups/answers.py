@@ -83,8 +83,7 @@ def synced(group: Group, member: GroupMember) -> SyncGroupResponse:
 
 
 def coordinator_error(code: ErrorCode) -> ErrorCode:
-    """The error code that a group's client gets when the group's log answered `code`; the same translation as in
-    Kafka."""
+    """The error code that a client gets when its coordinator's log answered `code`, as in Kafka."""
     if code in UNAVAILABLE:
         return ErrorCode.COORDINATOR_NOT_AVAILABLE
     if code in MOVED:

@@ -1,22 +1,21 @@
-"""The rules of OffsetCommit, OffsetFetch and OffsetDelete.
+"""The rules of OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete.
 
 Knows: which commits are accepted, what is committed, what may be deleted.  Does not know: topics; their names were
 resolved before.
 Invariant: a commit by a member of a past generation, or by a fenced member, is rejected.
 
-A consumer without group management commits to a group without members, with generation -1.  There are no transactional
-offsets here: every offset that `fetch` finds is stable, with and without `require_stable` (KIP-447).
+A consumer without group management commits to a group without members, with generation -1.
 """
 
 from odradek.core.coordinator.groups.group import Group, empty_weight
 from odradek.core.coordinator.groups.joining import check_member
 from odradek.core.coordinator.groups.ledger import GroupLedger, TopicAndPartition, weight_of
-from odradek.core.coordinator.groups.out import Ticket
 from odradek.core.coordinator.groups.rebalance import rearm
 from odradek.core.coordinator.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
 from odradek.core.coordinator.groups.states import GroupState
 from odradek.core.coordinator.groups.subscription import CONSUMER
 from odradek.core.coordinator.groups.turn import Turn
+from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP
 from odradek.core.wire.commits import (
@@ -49,11 +48,13 @@ GROUP_ERROR_SINCE = 2
 
 class Growth:
     """What one commit adds to a group.  `fresh`: partitions that had no committed offset.  `bytes`: memory; it begins
-    with the size of the group itself (`first`) if this commit creates the group."""
+    with the size of the group itself (`first`) if this commit creates the group.  `replaces`: its offsets take the
+    place of the committed ones at once, which those of a transaction do not."""
 
-    __slots__ = ("bytes", "fresh")
+    __slots__ = ("bytes", "fresh", "replaces")
 
-    def __init__(self, first: int) -> None:
+    def __init__(self, first: int, replaces: bool) -> None:
+        self.replaces = replaces
         self.bytes = first
         self.fresh: dict[TopicAndPartition, None] = {}
 
@@ -75,12 +76,29 @@ def check_commit(t: Turn, group: Group, request: OffsetCommitRequest) -> None:
         rearm(t, group, member)
 
 
-def commit(t: Turn, group: Group, request: OffsetCommitRequest, ticket: Ticket) -> None:
-    """Commit offsets.  Each partition gets its own error code; the accepted ones are one batch.  Raises `Refused`."""
-    check_commit(t, group, request)
+def check_txn_commit(group: Group, request: OffsetCommitRequest) -> None:
+    """Reject the offsets of a producer whose consumer has lost its partitions (KIP-447).  Old clients name none."""
+    generation = request.generation_id_or_member_epoch
+    named = request.member_id or request.group_instance_id is not None
+    if generation < 0 and (group.state is GroupState.EMPTY or not named):
+        return
+    check_member(group, request.member_id, request.group_instance_id)
+    if generation != group.generation:
+        raise Refused(ErrorCode.ILLEGAL_GENERATION)
+
+
+def commit(
+    t: Turn, group: Group, request: OffsetCommitRequest, ticket: Ticket, producer: tuple[int, int] | None = None
+) -> None:
+    """Commit offsets, or write them in the transaction of a `producer`.  Each partition gets its own error code; the
+    accepted ones are one batch.  Raises `Refused`."""
+    if producer is None:
+        check_commit(t, group, request)
+    else:
+        check_txn_commit(group, request)
 
     changes: list[LedgerChange] = []
-    growth = Growth(0 if group.weight else empty_weight(group.id))
+    growth = Growth(0 if group.weight else empty_weight(group.id), producer is None)
     topics = []
     for topic in request.topics:
         parts = []
@@ -92,8 +110,12 @@ def commit(t: Turn, group: Group, request: OffsetCommitRequest, ticket: Ticket) 
     if not changes:
         t.out.reply(ticket, body)
     elif t.fits(changes):
-        t.label(group.id, "CommitOffset", request.member_id, request.generation_id_or_member_epoch, changes)
-        t.write(changes, [(ticket, body)])
+        witnesses = (request.member_id, request.generation_id_or_member_epoch, changes)
+        if producer is None:
+            t.label(group.id, "CommitOffset", *witnesses)
+        else:
+            t.label(group.id, "TxnCommit", *witnesses, producer[0])
+        t.write(changes, [(ticket, body)], producer)
     else:
         t.tell(group, "offset commit too large", partitions=len(changes))
         raise Refused(ErrorCode.INVALID_COMMIT_OFFSET_SIZE)
@@ -127,7 +149,7 @@ def _commit_one(
         expire_timestamp=expires,
     )
     key = OffsetKey(request.group_id, *where)
-    more = weight_of(key, value) - weight_of(key, held.get(where))
+    more = weight_of(key, value) - weight_of(key, held.get(where) if growth.replaces else None)
     if more > 0:
         # A partition that is named twice counts twice here: the sum may be too high, never too low.
         if t.ledger.weights.get(request.group_id, 0) + growth.bytes + more > t.limits.group_bytes_max:
@@ -165,16 +187,18 @@ def commit_refused(request: OffsetCommitRequest, code: ErrorCode) -> OffsetCommi
 # Reading -------------------------------------------------------------------------------------------------------------
 
 
-def fetch(ledger: GroupLedger, request: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup:
+def fetch(ledger: GroupLedger, request: OffsetFetchRequestGroup, stable: bool = False) -> OffsetFetchResponseGroup:
     """The committed offsets of the requested partitions, or of all partitions if the request names none.
 
-    A partition without a committed offset, and every partition of an unknown group, has offset -1 and no error.
+    A partition without a committed offset, and every partition of an unknown group, has offset -1 and no error.  With
+    `stable`, a partition for which an open transaction has an offset gets UNSTABLE_OFFSET_COMMIT (KIP-447).
     """
     held = ledger.offsets_of(request.group_id)
+    unstable = ledger.pending_of(request.group_id) if stable else {}
     topics = []
     if request.topics is None:
         found: dict[str, list[int]] = {}
-        for topic, partition in sorted(held):
+        for topic, partition in sorted({*held, *unstable}):
             found.setdefault(topic, []).append(partition)
         for topic, partitions in found.items():
             parts = tuple([_fetched(held.get((topic, partition)), partition) for partition in partitions])
@@ -183,6 +207,11 @@ def fetch(ledger: GroupLedger, request: OffsetFetchRequestGroup) -> OffsetFetchR
         for asked in request.topics:
             parts = tuple([_fetched(held.get((asked.name, index)), index) for index in asked.partition_indexes])
             topics.append(OffsetFetchResponseTopics(name=asked.name, topic_id=asked.topic_id, partitions=parts))
+    for told in topics if unstable else ():
+        for part in told.partitions:
+            if (told.name, part.partition_index) in unstable:
+                part.committed_offset, part.committed_leader_epoch, part.metadata = NO_OFFSET, NO_EPOCH, ""
+                part.error_code = ErrorCode.UNSTABLE_OFFSET_COMMIT
     return OffsetFetchResponseGroup(group_id=request.group_id, topics=tuple(topics))
 
 
@@ -265,7 +294,7 @@ def delete(t: Turn, group: Group, request: OffsetDeleteRequest, ticket: Ticket) 
         raise Refused(ErrorCode.NON_EMPTY_GROUP)
 
     subscribed = group.topics()
-    held = t.ledger.offsets_of(group.id)
+    held = t.ledger.partitions_of(group.id)
     changes: list[LedgerChange] = []
     topics = []
     for topic in request.topics:

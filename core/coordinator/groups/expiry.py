@@ -2,7 +2,7 @@
 
 Knows: the rules of KIP-211.  Does not know: when it is called.
 Invariant: an offset does not expire while a member subscribes to its topic, nor while the subscriptions of its group
-cannot be read.
+cannot be read, nor while an open transaction may replace it.
 
 Ages are measured in wall time, as in the records: they must stay valid after a restart.
 """
@@ -19,11 +19,12 @@ def expired(t: Turn, group: Group) -> list[LedgerChange]:
     """Tombstones for the expired offsets of this group; also for the group itself if no offset, no member and no
     pending member id is left."""
     held = t.ledger.offsets_of(group.id)
+    pending = t.ledger.pending_of(group.id)
     changes = []
     for topic, partition in _candidates(t, group):
-        if _is_over(t, group, held[topic, partition]):
+        if (topic, partition) not in pending and _is_over(t, group, held[topic, partition]):
             changes.append(offset_change(OffsetKey(group.id, topic, partition), None))
-    if len(changes) == len(held) and group.state is GroupState.EMPTY and not group.pending:
+    if len(changes) == len(held) and group.state is GroupState.EMPTY and not group.pending and not pending:
         return t.ledger.tombstones(group.id)
     return changes
 
@@ -55,5 +56,5 @@ def _is_over(t: Turn, group: Group, value: OffsetCommitValue) -> bool:
 
 def of_topic(t: Turn, group: str, topic: str) -> list[LedgerChange]:
     """Tombstones for a group's offsets of a deleted topic."""
-    held = t.ledger.offsets_of(group)
+    held = t.ledger.partitions_of(group)
     return [offset_change(OffsetKey(group, name, partition), None) for name, partition in held if name == topic]

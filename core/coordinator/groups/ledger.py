@@ -1,13 +1,12 @@
-"""What a shard stores: generations and committed offsets, exactly as its log says.
+"""What a shard stores: generations, committed offsets and those of open transactions, exactly as its log says.
 
 Knows: records, and the state they add up to.  Does not know: waiting members, sessions, time, requests.
-Invariant: only `put` changes the ledger, for a record of the log.  So replaying the log, or a snapshot of it, gives a
+Invariant: the ledger changes only for a record of the log.  So replaying the log, or a snapshot of it, gives a
 ledger equal to the one that the records were appended to.
 """
 
-from typing import Final
+from typing import Final, NamedTuple
 
-from odradek.core.coordinator.groups.out import Record
 from odradek.core.coordinator.groups.room import GENERATION_OVERHEAD, OFFSET_OVERHEAD, Room
 from odradek.core.coordinator.groups.schema import (
     ForeignKey,
@@ -24,12 +23,26 @@ from odradek.core.coordinator.groups.schema import (
     read_key,
     read_offset,
 )
+from odradek.core.coordinator.out import Record
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.types import NO_PRODUCER
 
 TopicAndPartition = tuple[str, int]
 
 NO_OFFSETS: Final[dict[TopicAndPartition, OffsetCommitValue]] = {}
 """The offsets of a group that has none.  Never changed."""
+
+Offers = tuple[tuple[int, OffsetCommitValue], ...]
+"""The offsets that open transactions have written for one partition, each with its producer id, the oldest first."""
+
+NO_OFFERS: Final[dict[TopicAndPartition, Offers]] = {}
+
+
+class OffersKey(NamedTuple):
+    """Identifies the `Offers` of one offset."""
+
+    group: str
+    name: OffsetKey
 
 
 class GroupLedger:
@@ -38,21 +51,25 @@ class GroupLedger:
     `metadata`: the last stored generation of each group.  `offsets`: the committed offsets of each group that has any.
     `foreign`: records of kinds that this code does not know, by key, at most `foreign_max`.  They are kept and restated
     unchanged, so that records of a newer broker are not lost.
+    `pending`: the offsets of open transactions, by group.  The record that is last in the log wins, as in compaction:
+    an offset that takes effect removes those written before it.  `by_producer` finds them for a marker.
     `weights`: about how many bytes each group takes here; their sum is taken from `room`.
     """
 
-    __slots__ = ("foreign", "foreign_max", "metadata", "offsets", "room", "weights")
+    __slots__ = ("by_producer", "foreign", "foreign_max", "metadata", "offsets", "pending", "room", "weights")
 
     def __init__(self, foreign_max: int, room: Room) -> None:
         self.metadata: dict[str, GroupMetadataValue] = {}
         self.offsets: dict[str, dict[TopicAndPartition, OffsetCommitValue]] = {}
+        self.pending: dict[str, dict[TopicAndPartition, Offers]] = {}
+        self.by_producer: dict[int, dict[OffsetKey, None]] = {}
         self.foreign: dict[bytes, bytes] = {}
         self.foreign_max = foreign_max
         self.room = room
         self.weights: dict[str, int] = {}
 
-    def apply(self, key: bytes, value: bytes | None) -> None:
-        """Apply one record of the log.
+    def apply(self, key: bytes, value: bytes | None, producer_id: int = NO_PRODUCER) -> None:
+        """Apply one record of the log, which has a `producer_id` if it belongs to a transaction.
 
         Raises `Refused(CORRUPT_MESSAGE)` for a record of a known kind that cannot be read, and
         `Refused(POLICY_VIOLATION)` for too many records of unknown kinds.  In both cases the shard cannot be served
@@ -63,6 +80,8 @@ class GroupLedger:
             self._put_foreign(name, value)
         elif value is None:
             self.put(name, None)
+        elif producer_id != NO_PRODUCER and isinstance(name, OffsetKey):
+            self.offer(name, read_offset(value), producer_id)
         else:
             self.put(name, read_offset(value) if isinstance(name, OffsetKey) else read_group(value))
 
@@ -72,11 +91,49 @@ class GroupLedger:
         if isinstance(name, OffsetKey):
             assert value is None or isinstance(value, OffsetCommitValue)
             self._put_offset(name, value)
+            if name.group in self.pending:
+                self.set_offers(name, ())
         elif value is None:
             self.metadata.pop(name.group, None)
         else:
             assert isinstance(value, GroupMetadataValue)
             self.metadata[name.group] = value
+
+    def offer(self, name: OffsetKey, value: OffsetCommitValue, producer_id: int) -> None:
+        """Apply an offset that was written in a transaction."""
+        others = [offer for offer in self.offers(name) if offer[0] != producer_id]
+        self.set_offers(name, (*others, (producer_id, value)))
+
+    def end_txn(self, producer_id: int, commit: bool) -> list[OffsetKey]:
+        """Apply a marker.  Returns the offsets that it concerns."""
+        names = list(self.by_producer.get(producer_id, ()))
+        for name in names:
+            offers = self.offers(name)
+            at = [one for one, _ in offers].index(producer_id)
+            if commit:
+                self.put(name, offers[at][1])
+            self.set_offers(name, offers[at + 1 :] if commit else offers[:at] + offers[at + 1 :])
+        return names
+
+    def offers(self, name: OffsetKey) -> Offers:
+        """What open transactions have written for one offset."""
+        return self.pending_of(name.group).get((name.topic, name.partition), ())
+
+    def set_offers(self, name: OffsetKey, offers: Offers) -> None:
+        """Replace them."""
+        held = self.pending.setdefault(name.group, {})
+        for producer_id, value in held.pop((name.topic, name.partition), ()):
+            self._weigh(name.group, -weight_of(name, value))
+            del self.by_producer[producer_id][name]
+            if not self.by_producer[producer_id]:
+                del self.by_producer[producer_id]
+        for producer_id, value in offers:
+            self._weigh(name.group, weight_of(name, value))
+            self.by_producer.setdefault(producer_id, {})[name] = None
+        if offers:
+            held[name.topic, name.partition] = offers
+        elif not held:
+            del self.pending[name.group]
 
     def _weigh(self, group: str, more: int) -> None:
         weight = self.weights.get(group, 0) + more
@@ -118,9 +175,17 @@ class GroupLedger:
         """The group's committed offsets, read-only."""
         return self.offsets.get(group, NO_OFFSETS)
 
+    def pending_of(self, group: str) -> dict[TopicAndPartition, Offers]:
+        """The group's offsets in open transactions, read-only."""
+        return self.pending.get(group, NO_OFFERS)
+
+    def partitions_of(self, group: str) -> dict[TopicAndPartition, None]:
+        """The partitions for which the group has an offset, committed or in an open transaction."""
+        return dict.fromkeys([*self.offsets_of(group), *self.pending_of(group)])
+
     def knows(self, group: str) -> bool:
-        """Whether the group has a stored generation or a committed offset."""
-        return group in self.metadata or group in self.offsets
+        """Whether the group has a stored generation or an offset."""
+        return group in self.metadata or group in self.offsets or group in self.pending
 
     def held(self, name: OffsetKey | GroupKey) -> OffsetCommitValue | GroupMetadataValue | None:
         """The current value of `name`."""
@@ -129,17 +194,18 @@ class GroupLedger:
         return self.metadata.get(name.group)
 
     def snapshot(self) -> list[Record]:
-        """Every live record, once."""
+        """Every live record, once, except offsets that an open transaction may replace: restated, they would win."""
         records = [group_record(group, value) for group, value in self.metadata.items()]
         for group, held in self.offsets.items():
             for (topic, partition), value in held.items():
-                records.append(offset_record(OffsetKey(group, topic, partition), value))
+                if (topic, partition) not in self.pending_of(group):
+                    records.append(offset_record(OffsetKey(group, topic, partition), value))
         records.extend(self.foreign.items())
         return records
 
     def tombstones(self, group: str) -> list[LedgerChange]:
         """The changes that delete everything stored of this group."""
-        changes = [offset_change(OffsetKey(group, *where), None) for where in self.offsets_of(group)]
+        changes = [offset_change(OffsetKey(group, *where), None) for where in self.partitions_of(group)]
         if group in self.metadata:
             changes.append(group_change(GroupKey(group), None))
         return changes

@@ -6,9 +6,9 @@ Invariant: at most one JoinGroup and one SyncGroup of a member wait at any time.
 
 from typing import NamedTuple
 
-from odradek.core.coordinator.groups.out import Ticket
 from odradek.core.coordinator.groups.room import MEMBER_OVERHEAD
 from odradek.core.coordinator.groups.schema import MemberMetadata
+from odradek.core.coordinator.out import Ticket
 from odradek.core.wire.membership import JoinGroupRequest
 
 Protocols = dict[str, bytes]

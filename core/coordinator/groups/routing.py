@@ -1,4 +1,4 @@
-"""Maps a group to its shard.
+"""Maps a group, or a transactional id, to its shard.
 
 Knows: the hash that every Kafka tool computes.  Does not know: which node leads the shard.
 Invariant: equal to Kafka's `toPositive(groupId.hashCode()) % n`, so that lag monitors find the group in the same
@@ -22,3 +22,10 @@ def shard_of(group_id: str, shards: int) -> int:
     """
     assert shards >= 1
     return (java_hash(group_id) & 0x7FFFFFFF) % shards
+
+
+def txn_shard_of(txn_id: str, shards: int) -> int:
+    """The partition of `__transaction_state` that contains this id: by the absolute value of the hash, with 0 for the
+    one value that has none (Kafka's `Utils.abs`)."""
+    value = java_hash(txn_id)
+    return (min(value, (1 << 32) - value) & 0x7FFFFFFF) % shards

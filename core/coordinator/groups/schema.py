@@ -9,7 +9,7 @@ version that lag monitors such as Burrow read.
 
 from typing import NamedTuple, TypeVar
 
-from odradek.core.coordinator.groups.out import Record
+from odradek.core.coordinator.out import Record
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import NO_TIMESTAMP
 from odradek.core.wire.primitives import WireError

@@ -9,21 +9,26 @@ partition.
 """
 
 from random import Random
+from typing import Any
 
 from odradek.core.coordinator.groups import answers, commits, expiry, joining, rebalance, syncing, viewing
 from odradek.core.coordinator.groups.config import GroupConfig
 from odradek.core.coordinator.groups.group import Group, GroupEvent, empty_weight
-from odradek.core.coordinator.groups.ledger import GroupLedger
+from odradek.core.coordinator.groups.ledger import GroupLedger, OffersKey
 from odradek.core.coordinator.groups.member import Client, PendingAnswer, protocols_of
-from odradek.core.coordinator.groups.out import GroupAction, GroupAppend, Record, ShardOut, Ticket
+from odradek.core.coordinator.groups.out import GroupAction, refuse
 from odradek.core.coordinator.groups.room import Room
-from odradek.core.coordinator.groups.schema import GroupKey, LedgerChange
+from odradek.core.coordinator.groups.schema import GroupKey, LedgerChange, OffsetKey, offset_record
 from odradek.core.coordinator.groups.states import GroupState
 from odradek.core.coordinator.groups.turn import EXPIRY, PENDING, REJOIN, SESSION, Timer, Turn
+from odradek.core.coordinator.out import Record, ShardAppend, ShardOut, Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
+from odradek.core.log.producer_txns import read_marker
+from odradek.core.records.batch import Header
+from odradek.core.records.read import records
 from odradek.core.timers import Timers
-from odradek.core.types import Instant, Now
+from odradek.core.types import NO_PRODUCER, Instant, Now, Offset
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetDeleteRequest,
@@ -65,6 +70,7 @@ class Shard:
         "room",
         "serving",
         "timers",
+        "unstated",
     )
 
     failed = staticmethod(answers.failed)
@@ -84,6 +90,8 @@ class Shard:
         checker."""
         self.expiring: list[str] = []
         """Groups that the current round of expiry has not looked at yet."""
+        self.unstated: list[OffsetKey] = []
+        """Offsets that the current restatement lacks, because open transactions may replace them."""
 
     # Membership --------------------------------------------------------------------------------------------------
     def join(
@@ -105,7 +113,7 @@ class Shard:
                 group = self._new_group(request.group_id, now)
             joining.join(t, group, ask)
         except Refused as refused:
-            out.refuse(ticket, answers.join_error(refused.code, version, request.member_id), refused.code)
+            refuse(out, ticket, answers.join_error(refused.code, version, request.member_id), refused.code)
         else:
             self._enter(group)
             self._drop_if_void(t, group)
@@ -116,7 +124,7 @@ class Shard:
             group = self._group_of_member(request.group_id)
             syncing.sync(self._turn(now, out), group, request, PendingAnswer(ticket, version))
         except Refused as refused:
-            out.refuse(ticket, answers.sync_error(refused.code), refused.code)
+            refuse(out, ticket, answers.sync_error(refused.code), refused.code)
 
     def heartbeat(self, request: HeartbeatRequest, ticket: Ticket, now: Now, out: ShardOut) -> None:
         """Heartbeat, versions 0 to 4.  As in Kafka, a coordinator that was replaced may still accept a heartbeat: the
@@ -125,7 +133,7 @@ class Shard:
             group = self._group_of_member(request.group_id)
             body = syncing.heartbeat(self._turn(now, out), group, request)
         except Refused as refused:
-            out.refuse(ticket, HeartbeatResponse(error_code=refused.code), refused.code)
+            refuse(out, ticket, HeartbeatResponse(error_code=refused.code), refused.code)
         else:
             out.reply(ticket, body)
 
@@ -135,23 +143,31 @@ class Shard:
         try:
             group = self._group_of_member(request.group_id)
         except Refused as refused:
-            out.refuse(ticket, LeaveGroupResponse(error_code=refused.code), refused.code)
+            refuse(out, ticket, LeaveGroupResponse(error_code=refused.code), refused.code)
             return
         out.reply(ticket, syncing.leave(t, group, request, version))
         self._drop_if_void(t, group)
 
     # Offsets -----------------------------------------------------------------------------------------------------
-    def commit(self, request: OffsetCommitRequest, version: int, ticket: Ticket, now: Now, out: ShardOut) -> None:
-        """OffsetCommit, versions 2 to 10.  Every topic has its name: the node has resolved the topic ids of version
-        10."""
+    def commit(
+        self,
+        request: OffsetCommitRequest,
+        version: int,
+        ticket: Ticket,
+        now: Now,
+        out: ShardOut,
+        producer: tuple[int, int] | None = None,
+    ) -> None:
+        """OffsetCommit, versions 2 to 10; with a `producer` (id and epoch), TxnOffsetCommit.  Every topic has its name:
+        the node has resolved the topic ids of version 10."""
         try:
             self._check_serving()
             group = self.groups.get(request.group_id)
             if group is None:
                 group = self._group_to_commit_to(request, version, now)
-            commits.commit(self._turn(now, out), group, request, ticket)
+            commits.commit(self._turn(now, out), group, request, ticket, producer)
         except Refused as refused:
-            out.refuse(ticket, commits.commit_refused(request, refused.code), refused.code)
+            refuse(out, ticket, commits.commit_refused(request, refused.code), refused.code)
             return
         if self.ledger.knows(group.id):
             self._enter(group)
@@ -165,14 +181,21 @@ class Shard:
             raise Refused(ErrorCode.GROUP_ID_NOT_FOUND)
         raise Refused(ErrorCode.ILLEGAL_GENERATION)
 
-    def fetch(self, request: OffsetFetchRequestGroup, ticket: Ticket, out: ShardOut) -> None:
+    def end_txn(self, producer_id: int, commit: bool, now: Now, out: ShardOut) -> None:
+        """A marker was appended to the log.  No answer shows its effect before it is committed."""
+        t = self._turn(now, out)
+        t.label("", "Marker", producer_id, commit)
+        for group_id in dict.fromkeys([name.group for name in self.ledger.end_txn(producer_id, commit)]):
+            self._drop_if_void(t, self.groups[group_id])
+
+    def fetch(self, request: OffsetFetchRequestGroup, ticket: Ticket, out: ShardOut, stable: bool = False) -> None:
         """One group of an OffsetFetch, answered with an `OffsetFetchResponseGroup` (see `commits.asked_groups`)."""
         try:
             self._check_serving()
         except Refused as refused:
             out.reply(ticket, OffsetFetchResponseGroup(group_id=request.group_id, error_code=refused.code))
             return
-        out.reply(ticket, commits.fetch(self.ledger, request), after_commit=True, current=True)
+        out.reply(ticket, commits.fetch(self.ledger, request, stable), after_commit=True, current=True)
 
     def delete_offsets(self, request: OffsetDeleteRequest, ticket: Ticket, now: Now, out: ShardOut) -> None:
         """OffsetDelete, version 0.  The node has removed unknown topics from the request."""
@@ -184,7 +207,7 @@ class Shard:
             group = self._existing(request.group_id)
             commits.delete(t, group, request, ticket)
         except Refused as refused:
-            out.refuse(ticket, OffsetDeleteResponse(error_code=refused.code), refused.code)
+            refuse(out, ticket, OffsetDeleteResponse(error_code=refused.code), refused.code)
         else:
             self._drop_if_void(t, group)
 
@@ -193,7 +216,7 @@ class Shard:
         offsets."""
         t = self._turn(now, out)
         changes: list[LedgerChange] = []
-        for group_id in self.ledger.offsets:
+        for group_id in dict.fromkeys([*self.ledger.offsets, *self.ledger.pending]):
             t.label(group_id, "TopicDeleted")
             changes.extend(expiry.of_topic(t, group_id, topic))
         self._erase(t, changes)
@@ -227,7 +250,7 @@ class Shard:
             if group.state is not GroupState.EMPTY:
                 raise Refused(ErrorCode.NON_EMPTY_GROUP)
         except Refused as refused:
-            out.refuse(ticket, DeletableGroupResult(group_id=group_id, error_code=refused.code), refused.code)
+            refuse(out, ticket, DeletableGroupResult(group_id=group_id, error_code=refused.code), refused.code)
             return
         for member_id in list(group.pending):
             rebalance.forget_pending(t, group, member_id)
@@ -289,10 +312,21 @@ class Shard:
                 t.out.note("group removed", group=group_id)
 
     # Loading and giving up ---------------------------------------------------------------------------------------
-    def load(self, key: bytes, value: bytes | None) -> None:
+    def replayed(self, batch: memoryview, header: Header, first: Offset) -> None:
+        """Replay one batch of the partition, from offset `first` on."""
+        if header.is_control:
+            outcome = read_marker(batch)
+            self.ledger.end_txn(header.producer_id, outcome is not None and outcome.commit)
+            return
+        for record in records(batch):
+            if record.offset >= first:
+                assert record.key is not None, "a record of __consumer_offsets has a key"
+                self.load(record.key, record.value, header.producer_id)
+
+    def load(self, key: bytes, value: bytes | None, producer_id: int = NO_PRODUCER) -> None:
         """Replay one record of the partition, in order.  Raises `Refused`: see `GroupLedger.apply`."""
         assert not self.serving
-        self.ledger.apply(key, value)
+        self.ledger.apply(key, value, producer_id)
 
     def loaded(self, now: Now, out: ShardOut) -> None:
         """The log is replayed: serve requests.  Members of loaded groups begin new sessions; groups with too many
@@ -300,7 +334,7 @@ class Shard:
         assert not self.serving
         self.serving = True
         t = self._turn(now, out)
-        for group_id in dict.fromkeys([*self.ledger.metadata, *self.ledger.offsets]):
+        for group_id in dict.fromkeys([*self.ledger.metadata, *self.ledger.offsets, *self.ledger.pending]):
             self._revive(t, group_id)
         t.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms)
 
@@ -317,8 +351,24 @@ class Shard:
             rebalance.prepare(t, group, "loaded with too many members")
 
     def snapshot(self) -> list[Record]:
-        """Every live record, once.  Loading only these gives an equal ledger."""
+        """Every live record, once.  Loading only these gives an equal ledger, if no transaction is open."""
         return self.ledger.snapshot()
+
+    def restate(self, first: bool) -> tuple[list[Record], bool]:
+        """At first the snapshot; later the offsets that it lacks, as their transactions end."""
+        ledger = self.ledger
+        if first:
+            self.unstated = [OffsetKey(group, *where) for group, held in ledger.pending.items() for where in held]
+            return self.snapshot(), not self.unstated
+        live = []
+        while self.unstated and not ledger.offers(self.unstated[-1]):
+            name = self.unstated.pop()
+            live.append(offset_record(name, ledger.offsets_of(name.group).get((name.topic, name.partition))))
+        return live, not self.unstated
+
+    def committed(self, steps: list[Any], now: Now, out: ShardOut) -> None:
+        """Only replies of groups wait for a commit."""
+        assert not steps
 
     def resign(self, now: Now, out: ShardOut) -> None:
         """This node no longer leads the partition: parked requests are answered with NOT_COORDINATOR.  The shard is not
@@ -335,7 +385,7 @@ class Shard:
         self.groups.clear()
         self.timers = Timers()
 
-    def refused(self, appended: GroupAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
+    def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
         """The log refused a batch: restore the values that it replaced, and answer its requests with the error that
         follows from `code`.
 
@@ -344,7 +394,10 @@ class Shard:
         """
         t = self._turn(now, out)
         for name, value in reversed(appended.undo):
-            self.ledger.put(name, value)
+            if isinstance(name, OffersKey):
+                self.ledger.set_offers(name.name, value)
+            else:
+                self.ledger.put(name, value)
         for ticket, body in appended.replies:
             out.reply(ticket, answers.failed(body, code))
         out.note("records refused", partition=self.partition, code=code.name, records=len(appended.records))

@@ -8,7 +8,6 @@ from odradek.core.coordinator.groups.answers import synced
 from odradek.core.coordinator.groups.group import Group
 from odradek.core.coordinator.groups.joining import check_member
 from odradek.core.coordinator.groups.member import GroupMember, PendingAnswer
-from odradek.core.coordinator.groups.out import Ticket
 from odradek.core.coordinator.groups.rebalance import (
     answer_sync,
     expel,
@@ -21,6 +20,7 @@ from odradek.core.coordinator.groups.rebalance import (
 from odradek.core.coordinator.groups.schema import GroupKey, group_change
 from odradek.core.coordinator.groups.states import GroupState
 from odradek.core.coordinator.groups.turn import SYNC, Timer, Turn
+from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.wire.membership import (
     HeartbeatRequest,

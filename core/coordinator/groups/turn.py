@@ -9,9 +9,10 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.coordinator.groups.config import GroupConfig
 from odradek.core.coordinator.groups.group import Group, GroupEvent
-from odradek.core.coordinator.groups.ledger import GroupLedger
-from odradek.core.coordinator.groups.out import GroupAction, Record, ShardOut, Ticket
-from odradek.core.coordinator.groups.schema import LedgerChange, OffsetKey
+from odradek.core.coordinator.groups.ledger import GroupLedger, OffersKey
+from odradek.core.coordinator.groups.out import GroupAction
+from odradek.core.coordinator.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey
+from odradek.core.coordinator.out import Record, ShardOut, Ticket
 from odradek.core.limits import Limits
 from odradek.core.timers import Timers
 from odradek.core.types import MS, Now
@@ -94,16 +95,28 @@ class Turn:
         """Whether the changes fit in one batch."""
         return BATCH_OVERHEAD + sum([record_bytes(change.record) for change in changes]) <= self.config.batch_bytes_max
 
-    def write(self, changes: list[LedgerChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
-        """Apply the changes and append them as one batch; the replies wait until it is committed."""
+    def write(
+        self,
+        changes: list[LedgerChange],
+        replies: list[tuple[Ticket, Any]] | None = None,
+        producer: tuple[int, int] | None = None,
+    ) -> None:
+        """Apply the changes and append them as one batch; the replies wait until it is committed.  With a `producer`
+        (id and epoch) they are offsets in its transaction."""
         assert self.fits(changes)
         ledger = self.ledger
-        undo = []
+        undo: list[tuple[Any, Any]] = []
         for name, value, _ in changes:
+            if (producer is not None or name.group in ledger.pending) and isinstance(name, OffsetKey):
+                undo.append((OffersKey(name.group, name), ledger.offers(name)))
+                if producer is not None:
+                    assert isinstance(value, OffsetCommitValue)
+                    ledger.offer(name, value, producer[0])
+                    continue
             undo.append((name, ledger.held(name)))
             ledger.put(name, value)
         records = tuple([change.record for change in changes])
-        self.out.append(records, self.now.wall, tuple(replies or ()), tuple(undo))
+        self.out.append(records, self.now.wall, tuple(replies or ()), tuple(undo), producer)
 
     def write_split(self, changes: list[LedgerChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
         """Apply changes that need not be in one batch, all of them tombstones; the replies wait until the last batch is

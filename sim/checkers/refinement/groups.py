@@ -204,18 +204,18 @@ class ShardWalk:
         self.count = count
         self.groups: dict[str, GroupWalk] = {}
         self.left_alone: dict[str, None] = {}
-        self.host: ShardHost | None = None
+        self.host: ShardHost[Shard] | None = None
         self.shard: Shard | None = None
         self.serving = False
         self.end = 0
         self.high = -1
 
-    def same(self, host: ShardHost) -> bool:
+    def same(self, host: ShardHost[Shard]) -> bool:
         """Whether nothing has happened since the last step."""
         shard, leader = host.shard, host.leader
         return shard is self.shard and not shard.labels and leader.high == self.high and leader.log.end == self.end
 
-    def stepped(self, host: ShardHost) -> None:
+    def stepped(self, host: ShardHost[Shard]) -> None:
         """The node took a step."""
         shard = host.shard
         self.high = host.leader.high
@@ -242,7 +242,7 @@ class ShardWalk:
         self.end = host.leader.log.end
         shard.labels.clear()
 
-    def _labelled(self, shard: Shard, host: ShardHost) -> None:
+    def _labelled(self, shard: Shard, host: ShardHost[Shard]) -> None:
         assert shard.labels is not None
         taken: dict[str, list[Label]] = {}
         ends: dict[str, list[int]] = {}

@@ -79,7 +79,7 @@ def test_a_commit_that_is_not_durable_in_time_is_refused_and_the_next_one_is_ans
     assert client.answers() == 0
     lab.sleep(1)
     assert client.take().topics[0].partitions[0].error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
-    assert lab.noted("group records not committed in time")
+    assert lab.noted("shard records not committed in time")
 
     client.send(committing("g", "t", 6), 9)
     lab.hold = lambda effect: False
@@ -137,7 +137,7 @@ def test_the_log_of_a_shard_stays_bounded(small: None) -> None:
     lab, client = bench()
     for number in range(200):
         commit(client, "g", "t", number)
-    assert lab.noted("group log restated")
+    assert lab.noted("shard log restated")
     assert host(lab).leader.log.start > 0
     assert host(lab).leader.log.size < 6000
 
@@ -160,7 +160,7 @@ def test_a_kill_in_the_middle_of_a_restatement_loses_nothing(small: None) -> Non
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     for number in range(10, 20):
         client.send(committing("g", "t", number), 9)
-    assert lab.noted("group log restated")
+    assert lab.noted("shard log restated")
     again = restart(lab, False).connect()
     for number in range(10):
         acked[number] = committed(again, f"g{number}", "t").committed_offset
@@ -173,7 +173,7 @@ def test_a_restatement_that_finds_no_room_changes_nothing(small: None) -> None:
         commit(client, f"g{number}", "t", number)
     before = ledger(lab)
     lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) else None
-    while not lab.noted("group log restated"):
+    while not lab.noted("shard log restated"):
         if commit(client, "g", "t", 1):
             lab.fail = lambda effect: None
             break

@@ -86,6 +86,7 @@ PLAIN: dict[int, Any] = {
     21: DeleteRecordsRequest(),
     22: InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1),
     23: OffsetForLeaderEpochRequest(),
+    **{key: APIS[key].request() for key in (24, 25, 26, 27, 28, 65, 66)},
     32: DescribeConfigsRequest(),
     33: AlterConfigsRequest(),
     34: AlterReplicaLogDirsRequest(),
@@ -135,7 +136,7 @@ def test_a_version_that_is_not_served_closes_the_connection(key: int, version: i
     assert lab.noted("request not served, connection closed")
 
 
-@pytest.mark.parametrize("key", [4, 7, 17, 24, 26, 28, 69, 71, 999, -1])
+@pytest.mark.parametrize("key", [4, 7, 17, 69, 71, 999, -1])
 def test_an_api_that_is_not_served_closes_the_connection(key: int) -> None:
     _, client = booted()
     client.raw(header(key, 0) + bytes(50))

@@ -1,6 +1,6 @@
 """The hard requirements of the protocol, by their numbers.  Each is known from a bug in the field.
 
-What needs a feature that is not served yet (SASL mechanisms, transactional ids) is pinned as refused.
+What needs a feature that is not served yet (SASL mechanisms) is pinned as refused.
 """
 
 import struct
@@ -102,9 +102,9 @@ def test_the_versions_that_features_of_librdkafka_hang_on_are_advertised() -> No
 
 
 def test_what_is_not_served_is_not_advertised() -> None:
-    """4: without mechanisms to list there is no SaslHandshake; nor transactions, nor telemetry."""
+    """4: without mechanisms to list there is no SaslHandshake; nor telemetry."""
     _, client = booted()
-    assert advertised(client).keys().isdisjoint({17, 24, 25, 26, 27, 28, 36, 71, 72})
+    assert advertised(client).keys().isdisjoint({17, 36, 71, 72})
 
 
 @pytest.mark.parametrize("version", range(4, 19))

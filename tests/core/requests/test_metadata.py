@@ -9,7 +9,8 @@ from talk import ask_metadata, batch, booted, coordinating, create, creation, fe
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
-from odradek.core.requests.metadata import TOO_FEW, TOO_FEW_MS
+from odradek.core.limits import Limits
+from odradek.core.requests.metadata import COORDINATED, TOO_FEW, TOO_FEW_MS
 from odradek.core.types import NO_TOPIC_ID, ConnId
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.membership import FindCoordinatorRequest
@@ -311,12 +312,12 @@ def test_several_coordinators_are_found_at_once() -> None:
 
 
 @pytest.mark.parametrize("version", range(1, 7))
-def test_coordinators_of_transactions_are_refused_for_good(version: int) -> None:
-    _, client = booted()
+def test_coordinators_of_transactions_are_refused_for_good_before_the_upgrade(version: int) -> None:
+    _, client = booted(limits=Limits(level_max=1))
     answer = client.ask(coordinating("x", version, 1), version)
     found = answer.coordinators[0] if version >= 4 else answer
     assert found.error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    assert "transactions are not supported" in found.error_message
+    assert "odradek cluster upgrade" in found.error_message
 
 
 def test_coordinators_of_other_kinds_are_an_invalid_request() -> None:
@@ -324,13 +325,15 @@ def test_coordinators_of_other_kinds_are_an_invalid_request() -> None:
     assert client.ask(coordinating("x", 6, 2), 6).coordinators[0].error_code == ErrorCode.INVALID_REQUEST
 
 
-def test_too_few_brokers_for_the_offsets_topic_are_told_of_once_it_lasts() -> None:
+@pytest.mark.parametrize("kind", COORDINATED)
+def test_too_few_brokers_for_a_coordinator_are_told_of_once_it_lasts(kind: int) -> None:
+    why = TOO_FEW.format(*COORDINATED[kind][2:])
     lab, client = booted(config={"offsets.topic.replication.factor": "3"})
 
     def answer() -> tuple[int, int]:
-        (found,) = client.ask(FindCoordinatorRequest(coordinator_keys=("g",))).coordinators
-        assert found.error_message.startswith(TOO_FEW)
-        return found.error_code, len([note for note in lab.notes if note.text == TOO_FEW])
+        (found,) = client.ask(coordinating("g", 6, kind)).coordinators
+        assert found.error_message.startswith(why)
+        return found.error_code, len([note for note in lab.notes if note.text == why])
 
     assert answer() == (ErrorCode.COORDINATOR_NOT_AVAILABLE, 0)
     lab.sleep(TOO_FEW_MS - 1)
@@ -347,7 +350,7 @@ def test_when_there_are_brokers_enough_that_is_told_too() -> None:
     create(client, "__consumer_offsets")
     find(client, "g")
     told = [note.text for note in lab.notes if note.fields.get("level") in ("warning", "error")]
-    assert told == [TOO_FEW, "consumer groups can be used now"]
+    assert told == [TOO_FEW.format("consumer groups", "offsets.topic"), "consumer groups can be used now"]
 
 
 def test_finding_a_coordinator_creates_the_offsets_topic() -> None:

@@ -293,10 +293,10 @@ def test_zstd_needs_version_7() -> None:
     assert codes == [ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, 0]
 
 
-def test_transactional_batches_are_refused() -> None:
+def test_transactional_batches_need_a_transactional_id() -> None:
     _, client = bench()
     data = batch(b"a", transactional=True, producer_id=1, producer_epoch=0, base_sequence=0)
-    assert produce(client, "t", data).error_code == ErrorCode.INVALID_TXN_STATE
+    assert produce(client, "t", data).error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
 
 
 def test_clients_do_not_write_the_offsets_topic() -> None:

@@ -9,6 +9,7 @@ from town import Town
 
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
+from odradek.core.limits import Limits
 from odradek.core.wire.producers import DescribeProducersRequest, InitProducerIdRequest, TopicRequest
 
 
@@ -26,8 +27,8 @@ def test_a_producer_gets_an_id_and_epoch_0_in_every_version(version: int) -> Non
 
 
 @pytest.mark.parametrize("version", range(6))
-def test_a_transactional_producer_is_refused_for_good_in_every_version(version: int) -> None:
-    _, client = booted()
+def test_a_transactional_producer_is_refused_for_good_before_the_upgrade(version: int) -> None:
+    _, client = booted(limits=Limits(level_max=1))
     answer = client.ask(InitProducerIdRequest(transactional_id="x", transaction_timeout_ms=1000), version)
     refused = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
     assert (answer.error_code, answer.producer_id, answer.producer_epoch) == (refused, -1, -1)

@@ -12,9 +12,9 @@ import pytest
 
 from odradek.core.coordinator.groups.config import GroupConfig
 from odradek.core.coordinator.groups.member import Client
-from odradek.core.coordinator.groups.out import GroupAppend, ShardOut
 from odradek.core.coordinator.groups.room import Room
 from odradek.core.coordinator.groups.shard import Shard
+from odradek.core.coordinator.out import ShardAppend, ShardOut
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.types import MS, Now
@@ -82,9 +82,9 @@ class Lab:
 
     def take(self, out: ShardOut) -> None:
         self.notes.extend(note.text for note in out.notes)
-        batches = [act for act in out.acts if isinstance(act, GroupAppend)]
+        batches = [act for act in out.acts if isinstance(act, ShardAppend)]
         if batches and self.refusing is not None:
-            out.acts = [act for act in out.acts if not isinstance(act, GroupAppend)]
+            out.acts = [act for act in out.acts if not isinstance(act, ShardAppend)]
             again = ShardOut()
             for batch in reversed(batches):
                 self.shard.refused(batch, self.refusing, self.now, again)
@@ -93,7 +93,7 @@ class Lab:
             self.take(again)
             return
         for act in out.acts:
-            if isinstance(act, GroupAppend):
+            if isinstance(act, ShardAppend):
                 self.log.extend(act.records)
                 for ticket, body in act.replies:
                     self.answer(ticket, body, wait=True)

@@ -1,6 +1,6 @@
 from typing import Any
 
-from odradek.core.coordinator.groups.out import ShardOut
+from odradek.core.coordinator.out import ShardOut
 from odradek.core.limits import Limits
 
 MINUTE = 60_000

@@ -4,9 +4,9 @@ from typing import Any
 import pytest
 
 from odradek.core.coordinator.groups.config import GroupConfig
-from odradek.core.coordinator.groups.out import ShardOut
 from odradek.core.coordinator.groups.room import Room
 from odradek.core.coordinator.groups.shard import Shard
+from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.types import MS, Now

@@ -4,10 +4,10 @@ import pytest
 
 from odradek.core.coordinator.groups.config import GroupConfig
 from odradek.core.coordinator.groups.ledger import GroupLedger
-from odradek.core.coordinator.groups.out import GroupAppend, Reply, ShardOut
 from odradek.core.coordinator.groups.room import Room
 from odradek.core.coordinator.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
 from odradek.core.coordinator.groups.turn import BATCH_OVERHEAD, SESSION, Timer, Turn, record_bytes
+from odradek.core.coordinator.out import Reply, ShardAppend, ShardOut
 from odradek.core.limits import Limits
 from odradek.core.records.build import Record, build
 from odradek.core.timers import Timers
@@ -29,7 +29,7 @@ def test_what_is_written_is_true_at_once_and_appended_with_its_replies() -> None
     t.write([change(0), change(1)], [("ticket", "body")])
     assert sorted(t.ledger.offsets_of("g")) == [("t", 0), ("t", 1)]
     (act,) = t.out.acts
-    assert isinstance(act, GroupAppend)
+    assert isinstance(act, ShardAppend)
     assert (act.records, act.timestamp) == ((change(0).record, change(1).record), 1_000)
     assert act.replies == (("ticket", "body"),)
 
@@ -40,7 +40,7 @@ def test_undoing_newest_first_gives_back_what_was() -> None:
     before = t.ledger.snapshot()
     t.write([change(0, 2), change(0, 3), change(1, 4)])
     act = t.out.acts[-1]
-    assert isinstance(act, GroupAppend)
+    assert isinstance(act, ShardAppend)
     for name, value in reversed(act.undo):
         t.ledger.put(name, value)
     assert t.ledger.snapshot() == before
@@ -50,7 +50,7 @@ def test_what_does_not_fit_one_batch_is_split_and_the_last_one_carries_the_repli
     size = record_bytes(change(0).record)
     t = turn(batch_bytes_max=BATCH_OVERHEAD + 2 * size)
     t.write_split([change(partition) for partition in range(5)], [("ticket", "body")])
-    acts = [act for act in t.out.acts if isinstance(act, GroupAppend)]
+    acts = [act for act in t.out.acts if isinstance(act, ShardAppend)]
     assert [len(act.records) for act in acts] == [2, 2, 1]
     assert [len(act.replies) for act in acts] == [0, 0, 1]
 

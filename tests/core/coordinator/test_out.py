@@ -1,6 +1,6 @@
 import pytest
 
-from odradek.core.coordinator.groups.out import GroupAppend, Reply, ShardOut
+from odradek.core.coordinator.out import Reply, ShardAppend, ShardOut
 
 
 def test_replies_and_batches_keep_the_order_in_which_they_were_decided() -> None:
@@ -10,7 +10,7 @@ def test_replies_and_batches_keep_the_order_in_which_they_were_decided() -> None
     out.reply(3, "c", after_commit=True)
     assert out.acts == [
         Reply(1, "a", False),
-        GroupAppend(((b"k", None),), 5, ((2, "b"),), ()),
+        ShardAppend(((b"k", None),), 5, ((2, "b"),), ()),
         Reply(3, "c", True),
     ]
 

@@ -1,0 +1,64 @@
+"""The shards of one kind on this node: one for each partition of their internal topic that the node leads.
+
+Knows: which partition a key belongs to.  Does not know: what a shard does, or how it is hosted (`host`).
+Invariant: a shard belongs to one leader epoch of its partition.
+"""
+
+from __future__ import annotations
+
+from random import Random
+from typing import TYPE_CHECKING, Generic
+
+from odradek.core.coordinator.groups.room import Room
+from odradek.core.coordinator.host import S, ShardHost, ShardKind
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.machine import Out
+from odradek.core.replica.leader import Leader
+from odradek.core.types import Now
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+
+class ShardHosts(Generic[S]):
+    """`hosts` are by partition number.  `room` bounds the memory of all their shards."""
+
+    __slots__ = ("_broker", "_rng", "hosts", "kind", "room")
+
+    def __init__(self, broker: Broker, kind: ShardKind[S], rng: Random, room: Room) -> None:
+        self._broker = broker
+        self._rng = rng
+        self.kind = kind
+        self.room = room
+        self.hosts: dict[int, ShardHost[S]] = {}
+
+    def led(self, leader: Leader, now: Now, out: Out) -> None:
+        """This node now leads a partition of the topic, or leads it in a new epoch: load its shard."""
+        index = leader.partition.partition
+        self.unled(index, now, out)
+        host = self.hosts[index] = ShardHost(self._broker, leader, self.kind, Random(self._rng.getrandbits(64)))
+        host.load(now, out)
+
+    def unled(self, index: int, now: Now, out: Out) -> None:
+        """This node no longer leads the partition, or the partition was deleted."""
+        host = self.hosts.pop(index, None)
+        if host is not None:
+            host.close(ErrorCode.NOT_COORDINATOR, now, out)
+
+    def host_of(self, key: str) -> ShardHost[S]:
+        """The shard of a group or a transactional id.  While it is loading, the shard itself answers with an error.
+        Raises `Refused`: COORDINATOR_NOT_AVAILABLE (no topic yet, or its log has failed) or NOT_COORDINATOR."""
+        topic = self._broker.topics.get(self.kind.topic)
+        if topic is None:
+            raise Refused(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        host = self.hosts.get(self.kind.shard_of(key, len(topic.leaders)))
+        if host is None:
+            raise Refused(ErrorCode.NOT_COORDINATOR)
+        if host.leader.failure is not None:
+            raise Refused(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        return host
+
+    def host_at(self, leader: Leader) -> ShardHost[S] | None:
+        """The shard of a partition; None for a partition of another topic, or if its shard is not open yet."""
+        host = self.hosts.get(leader.partition.partition)
+        return host if host is not None and host.leader is leader else None

@@ -1,0 +1,204 @@
+"""Lets a transaction write to a partition only if its coordinator knows of that partition (KIP-890).
+
+Knows: the calls that wait for a coordinator's answer.  Does not know: what they write.
+Invariant: the answer holds at the append: a marker or a change of leader in between makes it void (KAFKA-14884).  So
+every open transaction gets a marker.  The calls of a connection are served in their order.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict, deque
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.connections.session import Call
+from odradek.core.coordinator.groups.routing import txn_shard_of
+from odradek.core.coordinator.txns.batching import Batcher
+from odradek.core.coordinator.txns.newest import sender_of
+from odradek.core.coordinator.txns.rules import AddAsk, TxnAnswer
+from odradek.core.coordinator.txns.schema import TxnPartition, by_topic
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.facts import Returned
+from odradek.core.log.producer_txns import TxnMarker
+from odradek.core.machine import Out
+from odradek.core.quorum.names import TRANSACTIONS_TOPIC
+from odradek.core.replica.leader import Leader
+from odradek.core.types import NO_OFFSET, ConnId, Now
+from odradek.core.wire.transactions import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse,
+    AddPartitionsToTxnTopic,
+    AddPartitionsToTxnTransaction,
+)
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+LANE: Final = "transactions"
+
+FINAL: Final[dict[int, tuple[ErrorCode, str]]] = {
+    ErrorCode.PRODUCER_FENCED: (ErrorCode.INVALID_PRODUCER_EPOCH, "the producer was replaced, or it timed out"),
+    ErrorCode.TRANSACTION_ABORTABLE: (ErrorCode.TRANSACTION_ABORTABLE, "the partition is not in an open transaction"),
+    ErrorCode.INVALID_PRODUCER_ID_MAPPING: (
+        ErrorCode.INVALID_PRODUCER_ID_MAPPING,
+        "the transactional id does not have this producer id",
+    ),
+    ErrorCode.INVALID_REQUEST: (ErrorCode.INVALID_REQUEST, "the transactional id is empty"),
+    ErrorCode.POLICY_VIOLATION: (ErrorCode.POLICY_VIOLATION, "the coordinator has no memory for more transactions"),
+}
+"""What a producer is told for these answers of a coordinator.  After any other it must try again."""
+
+
+class Admission:
+    """One call that writes in a transaction.  `adds`: its partitions are added, not only verified (version 2).
+    `then` serves it."""
+
+    __slots__ = ("adds", "asked", "broker", "call", "codes", "epoch", "producer_id", "queued", "then", "txn_id")
+
+    def __init__(
+        self,
+        broker: Broker,
+        call: Call,
+        producer: tuple[int, int],
+        adds: bool,
+        then: Callable[[Admission, Now, Out], None],
+    ) -> None:
+        self.broker = broker
+        self.call = call
+        self.txn_id: str = call.body.transactional_id
+        self.producer_id, self.epoch = producer
+        self.adds = adds
+        self.then = then
+        self.codes: dict[Leader, int] = {}
+        self.asked: dict[TxnPartition, Leader] = {}
+        """The partitions for which the coordinator has not answered yet."""
+        self.queued = False
+
+    def check(self, leader: Leader, again: ErrorCode, abortable: bool) -> None:
+        """Raise `Refused` unless the call may append to this leader now.  `again` is the code after which the client
+        tries again; `abortable`: whether it knows TRANSACTION_ABORTABLE."""
+        code = self.codes.get(leader, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        if not code:
+            return
+        told, why = FINAL.get(code, (again, f"the transaction cannot be checked now (error {code:d}); try again"))
+        unknown = told is ErrorCode.TRANSACTION_ABORTABLE and not abortable
+        raise Refused(ErrorCode.INVALID_TXN_STATE if unknown else told, why)
+
+    def told(self, body: TxnAnswer, out: Out) -> None:
+        """A shard of this node answered."""
+        self.settle({partition: body.code_of(partition) for partition in self.asked}, out)
+
+    def settle(self, codes: dict[TxnPartition, int], out: Out) -> None:
+        """Take the coordinator's answer.  A partition that it lacks must be tried again."""
+        for partition, leader in self.asked.items():
+            self.codes[leader] = self.codes[leader] or codes.get(partition, ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        self.asked.clear()
+        if self.queued:
+            self.broker.transactions.admissions.settled(self.call.session.conn, out)
+
+
+class Admissions:
+    """All of one node.  The bounds on requests in flight bound them too."""
+
+    __slots__ = ("_batcher", "_broker", "_by_conn", "_by_producer", "_settled", "turned_away")
+
+    def __init__(self, broker: Broker) -> None:
+        self._broker = broker
+        self._batcher = Batcher(broker, LANE, self)
+        self._by_conn: dict[ConnId, deque[Admission]] = {}
+        self._by_producer: dict[int, dict[Admission, None]] = {}
+        self._settled: dict[ConnId, None] = {}
+        self.turned_away: OrderedDict[tuple[str, int, int], int] = OrderedDict()
+        """By log, producer id and epoch: the sequence of a first batch that was not admitted."""
+
+    def begin(self, admission: Admission, leaders: list[Leader], now: Now, out: Out) -> None:
+        """Ask the coordinator about the partitions in which the transaction is not open yet, then serve the call."""
+        for leader in leaders:
+            known = leader.log.producers.get(admission.producer_id)
+            admission.codes[leader] = ErrorCode.NONE
+            if known is None or known.txn_first == NO_OFFSET or known.epoch != admission.epoch:
+                admission.asked[leader.name, leader.partition.partition] = leader
+        if admission.asked:
+            self._ask(admission, now, out)
+        conn = admission.call.session.conn
+        if admission.asked or conn in self._by_conn:
+            admission.queued = True
+            self._by_conn.setdefault(conn, deque()).append(admission)
+            self._by_producer.setdefault(admission.producer_id, {})[admission] = None
+        else:
+            self._serve(admission, now, out)
+
+    def _ask(self, admission: Admission, now: Now, out: Out) -> None:
+        broker = self._broker
+        topic = broker.metadata.image.topics.get(TRANSACTIONS_TOPIC)
+        if topic is None:
+            # Only in a cluster can a coordinator exist that this node has not heard of.
+            unknown = admission.asked if broker.config.alone else ()
+            admission.settle(dict.fromkeys(unknown, ErrorCode.INVALID_PRODUCER_ID_MAPPING), out)
+            return
+        node = topic.partitions[txn_shard_of(admission.txn_id, len(topic.partitions))].leader
+        if node == broker.config.node_id:
+            ask = AddAsk(admission.producer_id, admission.epoch, tuple(admission.asked), not admission.adds)
+            broker.transactions.ask(admission.txn_id, ask, admission, now, out)
+        else:
+            self._batcher.add(node, admission)
+            self._batcher.flush(now, out)
+
+    def marked(self, leader: Leader, marker: TxnMarker) -> None:
+        """A marker was appended: the answers that are on their way may be about the transaction that it ended.  After
+        a marker with a raised epoch, the log itself refuses the batches of that transaction."""
+        for one in () if marker.bumped else self._by_producer.get(marker.producer_id, ()):
+            if leader in one.codes:
+                one.codes[leader] = ErrorCode.CONCURRENT_TRANSACTIONS if one.adds else ErrorCode.TRANSACTION_ABORTABLE
+
+    def settled(self, conn: ConnId, out: Out) -> None:
+        """A call of this connection has its answer."""
+        if not self._settled:
+            out.tell(Returned(self, None))
+        self._settled[conn] = None
+
+    def answered(self, body: None, now: Now, out: Out) -> None:
+        """Serve the calls that need not wait any longer (see `facts.Returned`)."""
+        settled, self._settled = self._settled, {}
+        for conn in settled:
+            queue = self._by_conn.get(conn)
+            while queue and not queue[0].asked:
+                admission = queue.popleft()
+                others = self._by_producer[admission.producer_id]
+                del others[admission]
+                if not others:
+                    del self._by_producer[admission.producer_id]
+                self._serve(admission, now, out)
+            if not queue:
+                self._by_conn.pop(conn, None)
+
+    def _serve(self, admission: Admission, now: Now, out: Out) -> None:
+        call, newest = admission.call, self._broker.transactions.newest
+        sender = sender_of(admission.txn_id, admission.producer_id, admission.epoch)
+        if not call.session.closing and (admission.adds or newest.admits(call, sender, out)):
+            admission.then(admission, now, out)
+
+    def request_for(self, items: list[Admission]) -> AddPartitionsToTxnRequest:
+        """See `BatchOwner`."""
+        return AddPartitionsToTxnRequest(transactions=tuple([_transaction(admission) for admission in items]))
+
+    def ended(self, items: list[Admission], response: AddPartitionsToTxnResponse | None, now: Now, out: Out) -> None:
+        """See `BatchOwner`.  The results are in the order of the transactions."""
+        results = () if response is None else response.results_by_transaction
+        for index, admission in enumerate(items):
+            codes = {
+                (topic.name, one.partition_index): one.partition_error_code
+                for topic in (results[index].topic_results if len(results) == len(items) else ())
+                for one in topic.results_by_partition
+            }
+            admission.settle(codes, out)
+
+
+def _transaction(admission: Admission) -> AddPartitionsToTxnTransaction:
+    return AddPartitionsToTxnTransaction(
+        transactional_id=admission.txn_id,
+        producer_id=admission.producer_id,
+        producer_epoch=admission.epoch,
+        verify_only=not admission.adds,
+        topics=tuple([AddPartitionsToTxnTopic(name=name, partitions=some) for name, some in by_topic(admission.asked)]),
+    )

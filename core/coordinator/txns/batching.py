@@ -1,0 +1,84 @@
+"""Sends items of many transactions to other brokers, several in one request when they are busy.
+
+Knows: what waits for each broker.  Does not know: what an item is.
+Invariant: every item ends once, and never inside `add`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
+
+from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.neighbours import Neighbour
+from odradek.core.machine import Out
+from odradek.core.types import NodeId, Now
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+T = TypeVar("T")
+
+IN_FLIGHT_MAX: Final = 4
+ITEMS_MAX: Final = 500
+ANSWER_MS: Final = 8_000
+
+
+class BatchOwner(Protocol[T]):
+    """Makes the requests, and takes their results."""
+
+    def request_for(self, items: list[T]) -> Any:
+        """The request that carries these items."""
+
+    def ended(self, items: list[T], response: Any | None, now: Now, out: Out) -> None:
+        """The response to that request; None if there is none."""
+
+
+class Batcher(Generic[T]):
+    """One lane to every broker.  Each item belongs to a call or a transaction, whose bounds also bound the queues."""
+
+    __slots__ = ("_broker", "_in_flight", "_lane", "_owner", "_queues")
+
+    def __init__(self, broker: Broker, lane: str, owner: BatchOwner[T]) -> None:
+        self._broker = broker
+        self._lane = lane
+        self._owner = owner
+        self._queues: dict[NodeId, list[T]] = {}
+        self._in_flight: dict[NodeId, int] = {}
+
+    def add(self, node: NodeId, item: T) -> None:
+        """Queue an item for a broker.  Call `flush` in the same step."""
+        self._queues.setdefault(node, []).append(item)
+
+    def flush(self, now: Now, out: Out) -> None:
+        """Send what is queued, as far as the bound on requests in flight allows."""
+        for node, queue in self._queues.items():
+            while queue and self._in_flight.setdefault(node, 0) < IN_FLIGHT_MAX:
+                sent = SentBatch(self, node, queue[:ITEMS_MAX])
+                del queue[:ITEMS_MAX]
+                self._in_flight[node] += 1
+                request = self._owner.request_for(sent.items)
+                Neighbour(self._broker, node, self._lane).ask(request, ANSWER_MS, sent, now, out)
+
+    def ended(self, sent: SentBatch[T], response: Any | None, now: Now, out: Out) -> None:
+        """A request ended.  If it failed, the items behind it fail too: another broker may be the right one by now."""
+        self._in_flight[sent.node] -= 1
+        behind = self._queues.pop(sent.node, []) if response is None else []
+        self._owner.ended(sent.items + behind, response, now, out)
+        self.flush(now, out)
+
+
+class SentBatch(Generic[T]):
+    """One request in flight (see `links.Asker`)."""
+
+    __slots__ = ("batcher", "items", "node")
+
+    def __init__(self, batcher: Batcher[T], node: NodeId, items: list[T]) -> None:
+        self.batcher = batcher
+        self.node = node
+        self.items = items
+
+    def answered(self, body: Any, now: Now, out: Out) -> None:
+        self.batcher.ended(self, body, now, out)
+
+    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+        self.batcher.ended(self, None, now, out)

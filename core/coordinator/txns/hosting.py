@@ -1,0 +1,70 @@
+"""Everything that one node has for transactions.  It is made when the node first meets one.
+
+Knows: its parts, and how a request reaches its shard.  Does not know: any rule.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.coordinator.groups.room import Room
+from odradek.core.coordinator.groups.routing import txn_shard_of
+from odradek.core.coordinator.host import ShardAsker, ShardHost, ShardKind
+from odradek.core.coordinator.hosts import ShardHosts
+from odradek.core.coordinator.out import ShardOut
+from odradek.core.coordinator.txns.admission import Admissions
+from odradek.core.coordinator.txns.newest import NewestConnections
+from odradek.core.coordinator.txns.rules import TxnAnswer, TxnAsk
+from odradek.core.coordinator.txns.sending import MarkerSender
+from odradek.core.coordinator.txns.shard import TxnContext, TxnShard
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.machine import Out
+from odradek.core.quorum.names import TRANSACTIONS_TOPIC
+from odradek.core.replica.leader import Leader
+from odradek.core.types import MS, Now
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+PATIENCE_MS: Final = 3_000
+"""How long a request waits for the markers of the last transaction.  After CONCURRENT_TRANSACTIONS clients pause for
+20 ms to 1 s, and kafkajs gives up (KAFKA-5477)."""
+
+
+class Transactions:
+    """`shards` coordinate transactions; `admissions` guard the partitions that this node leads."""
+
+    __slots__ = ("admissions", "context", "newest", "shards")
+
+    def __init__(self, broker: Broker) -> None:
+        limits, expiration_ms = broker.limits, broker.config.transactional_id_expiration_ms
+        room = Room(limits.txn_bytes_total)
+        self.context = TxnContext(limits, expiration_ms, room, MarkerSender(broker), Counter())
+        kind = ShardKind(TRANSACTIONS_TOPIC, txn_shard_of, self._shard)
+        self.shards = ShardHosts(broker, kind, Random(0), room)
+        self.admissions = Admissions(broker)
+        self.newest = NewestConnections(limits.txn_senders_max)
+
+    def _shard(self, leader: Leader, rng: Random) -> TxnShard:
+        return TxnShard(leader.partition.partition, leader.epoch, self.context)
+
+    def host_of(self, txn_id: str) -> ShardHost[TxnShard]:
+        """Refuses as `ShardHosts.host_of` does, and an empty id with INVALID_REQUEST."""
+        if not txn_id:
+            raise Refused(ErrorCode.INVALID_REQUEST)
+        return self.shards.host_of(txn_id)
+
+    def ask(
+        self, txn_id: str, ask: TxnAsk, ticket: ShardAsker, now: Now, out: Out, patience_ms: int = PATIENCE_MS
+    ) -> None:
+        """Pass a request to its shard.  The ticket is told one `TxnAnswer`, at once or later."""
+        try:
+            host = self.host_of(txn_id)
+        except Refused as refused:
+            ticket.told(TxnAnswer(refused.code), out)
+            return
+        step = ShardOut()
+        host.shard.ask(txn_id, ask, ticket, now.mono + patience_ms * MS, now, step)
+        host.perform(step, now, out)

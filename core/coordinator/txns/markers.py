@@ -1,0 +1,73 @@
+"""Writes the marker of a transaction into a partition that this node leads.
+
+Knows: what a marker ends on this node, and when it is safe.  Does not know: who decided it.
+Invariant: a marker is acknowledged when it is committed, and the offsets of its transaction are visible by then
+(KAFKA-17507).  If no other replica has it, it is also synced, whatever the topic's durability: the coordinator forgets
+the transaction, so a lost marker would leave it open for ever.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from odradek.core.coordinator.out import ShardOut
+from odradek.core.coordinator.txns.schema import TxnPartition
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.log.producer_txns import TxnMarker, marker_batch
+from odradek.core.log.producers import check_marker
+from odradek.core.machine import Out
+from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.records.batch import parse
+from odradek.core.replica.leader import Leader, Wait, Waiter
+from odradek.core.types import Now
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+
+def write_marker(
+    broker: Broker, partition: TxnPartition, marker: TxnMarker, waiter: Waiter, number: int, now: Now, out: Out
+) -> None:
+    """Append the marker.  `waiter` is told the result under `number`; a refusal at once."""
+    try:
+        leader = broker.leader_of(*partition)
+        groups = broker.coordinator.host_at(leader)
+        if leader.name == TRANSACTIONS_TOPIC:
+            raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION)
+        if leader.name == OFFSETS_TOPIC and (groups is None or groups.loading):
+            raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        if leader.short:
+            raise Refused(ErrorCode.NOT_ENOUGH_REPLICAS)
+        check_marker(marker, leader.log.producers.get(marker.producer_id))
+        batch = marker_batch(marker, now.wall)
+        upto = leader.log.append(memoryview(batch), parse(batch), leader.epoch, now, out).last + 1
+    except Refused as refused:
+        waiter.lost(number, refused.code, out)
+        return
+
+    broker.transactions.admissions.marked(leader, marker)
+    if groups is not None:
+        step = ShardOut()
+        groups.shard.end_txn(marker.producer_id, marker.commit, now, step)
+        groups.perform(step, now, out)
+
+    leader.wait(-1, Wait(upto, MarkerCommit(broker, leader, Wait(upto, waiter, number)), number), out)
+
+
+class MarkerCommit(NamedTuple):
+    """Waits for the commit of a marker, and passes the result on to `then` (see `Waiter`)."""
+
+    broker: Broker
+    leader: Leader
+    then: Wait
+
+    def reached(self, index: int, out: Out) -> None:
+        log = self.leader.log
+        if log.durable >= self.then.upto or len(self.leader.isr) > 1:
+            self.then.waiter.reached(index, out)
+        else:
+            self.leader.for_durable.append(self.then)
+            self.broker.store.committer.dirty[log.name] = log
+
+    def lost(self, index: int, code: ErrorCode, out: Out) -> None:
+        self.then.waiter.lost(index, code, out)

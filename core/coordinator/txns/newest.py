@@ -1,0 +1,50 @@
+"""Recognises requests that their sender has given up: it has used a newer connection since.
+
+Knows: the newest connection of each sender.  Does not know: what is sent.
+Invariant: bounded; a sender that was forgotten is served on any connection.
+
+In version 1 of the protocol all transactions of a producer have one epoch, so a delayed request of one transaction
+looks like a request of the next (KAFKA-17754).  A sender opens a new connection when it gives up waiting on the old
+one.  If it does use both, closing the old one only makes it connect and send again.
+"""
+
+from collections import OrderedDict
+from collections.abc import Hashable
+
+from odradek.core.connections.session import Call
+from odradek.core.machine import Out
+from odradek.core.types import ConnId
+
+ID_CHARS_MAX = 255
+
+
+def sender_of(txn_id: str, producer_id: int, epoch: int) -> Hashable:
+    """A producer as a sender.  With the id in it, a client cannot close the connections of ids that it may not use."""
+    return txn_id[:ID_CHARS_MAX], producer_id, epoch
+
+
+class NewestConnections:
+    """Remembers the `senders_max` senders that were seen last.  Connections are numbered as they are accepted."""
+
+    __slots__ = ("_conns", "_senders_max")
+
+    def __init__(self, senders_max: int) -> None:
+        self._senders_max = senders_max
+        self._conns: OrderedDict[Hashable, ConnId] = OrderedDict()
+
+    def saw(self, sender: Hashable, conn: ConnId) -> bool:
+        """The sender used this connection.  Returns whether it is its newest."""
+        conns = self._conns
+        newest = conns[sender] = max(conn, conns.pop(sender, conn))
+        if len(conns) > self._senders_max:
+            conns.popitem(last=False)
+        return conn == newest
+
+    def admits(self, call: Call, sender: Hashable, out: Out) -> bool:
+        """Whether to serve the call.  If not, its connection is closed.  Each API counts by itself: clients have
+        different connections for different APIs."""
+        if self.saw((call.api_key, sender), call.session.conn):
+            return True
+        out.note("delayed request of a transaction dropped", conn=call.session.conn, key=call.api_key)
+        call.session.close(out)
+        return False

@@ -1,0 +1,154 @@
+"""Brings the markers of prepared transactions to the leaders of their partitions, until each is acknowledged.
+
+Knows: who leads a partition, and what the result of a marker means.  Does not know: why a transaction ends.
+Invariant: a marker is on its way to a partition at most once at a time, and only for a shard that serves.  Results
+belong to one `Marking`, never to the next transaction of the same id (KAFKA-16352).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.coordinator.out import ShardOut
+from odradek.core.coordinator.txns.batching import Batcher
+from odradek.core.coordinator.txns.markers import write_marker
+from odradek.core.coordinator.txns.schema import BUMPING, TxnPartition, by_topic
+from odradek.core.coordinator.txns.shard import Marking
+from odradek.core.errors import ErrorCode
+from odradek.core.facts import Returned
+from odradek.core.machine import Out
+from odradek.core.types import MS, NodeId, Now
+from odradek.core.wire.transactions import (
+    WritableTxnMarker,
+    WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
+    WriteTxnMarkersResponse,
+)
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+LANE: Final = "markers"
+RETRY_MS_FIRST, RETRY_MS_MAX = 10, 500
+
+DONE: Final = (ErrorCode.NONE, ErrorCode.INVALID_PRODUCER_EPOCH)
+"""A partition that knows a later epoch of the producer has nothing open that this marker could end."""
+
+
+class MarkerDelivery:
+    """One attempt to bring a marker to those of its partitions that one node leads."""
+
+    __slots__ = ("awaited", "marking", "partitions", "pause_ms", "sender")
+
+    def __init__(self, sender: MarkerSender, marking: Marking, partitions: list[TxnPartition], pause_ms: int) -> None:
+        self.sender = sender
+        self.marking = marking
+        self.partitions = partitions
+        self.pause_ms = pause_ms
+        self.awaited = len(partitions)
+
+    def reached(self, index: int, out: Out) -> None:
+        """A partition of this node has the marker (see `Waiter`)."""
+        self.lost(index, ErrorCode.NONE, out)
+
+    def lost(self, index: int, code: ErrorCode, out: Out) -> None:
+        """The result of a partition of this node (see `Waiter`)."""
+        if code in DONE:
+            del self.marking.left[self.partitions[index]]
+        self.awaited -= 1
+        if not self.awaited:
+            self.sender.over(self, out)
+
+    @property
+    def failed(self) -> list[TxnPartition]:
+        return [one for one in self.partitions if one in self.marking.left]
+
+    def expire(self, now: Now, out: Out) -> None:
+        """The pause after a failure is over."""
+        self.sender.send(self.marking, self.failed, min(2 * self.pause_ms, RETRY_MS_MAX), now, out)
+        self.sender.batcher.flush(now, out)
+
+
+class MarkerSender:
+    """One for all shards of a node."""
+
+    __slots__ = ("_broker", "_over", "batcher")
+
+    def __init__(self, broker: Broker) -> None:
+        self._broker = broker
+        self._over: list[MarkerDelivery] = []
+        self.batcher = Batcher(broker, LANE, self)
+
+    def answered(self, begun: list[Marking], now: Now, out: Out) -> None:
+        """Send the markers of these transactions, and continue the attempts that are over (see `facts.Returned`)."""
+        for marking in begun:
+            self.send(marking, list(marking.left), RETRY_MS_FIRST, now, out)
+        self.batcher.flush(now, out)
+        over, self._over = self._over, []
+        for delivery in over:
+            if delivery.marking.left and delivery.failed:
+                self._broker.timers.set(delivery, now.mono + delivery.pause_ms * MS)
+            else:
+                self._finish(delivery.marking, now, out)
+
+    def send(self, marking: Marking, partitions: list[TxnPartition], pause_ms: int, now: Now, out: Out) -> None:
+        """Begin an attempt for each leader.  A partition that was deleted needs no marker."""
+        if not marking.shard.serving:
+            return
+        broker = self._broker
+        led: dict[NodeId, list[TxnPartition]] = {}
+        for name, index in partitions:
+            topic = broker.metadata.image.topics.get(name)
+            if topic is None or index >= len(topic.partitions):
+                del marking.left[name, index]
+            else:
+                led.setdefault(topic.partitions[index].leader, []).append((name, index))
+        self._finish(marking, now, out)
+        for node, some in led.items():
+            delivery = MarkerDelivery(self, marking, some, pause_ms)
+            if node == broker.config.node_id:
+                for number, partition in enumerate(some):
+                    write_marker(broker, partition, marking.marker, delivery, number, now, out)
+            else:
+                self.batcher.add(node, delivery)
+
+    def over(self, delivery: MarkerDelivery, out: Out) -> None:
+        """Every partition of an attempt has its result."""
+        if not self._over:
+            out.tell(Returned(self, []))
+        self._over.append(delivery)
+
+    def _finish(self, marking: Marking, now: Now, out: Out) -> None:
+        shard = marking.shard
+        if shard.serving and not marking.left:
+            step = ShardOut()
+            shard.marked(marking, now, step)
+            self._broker.transactions.shards.hosts[shard.partition].perform(step, now, out)
+
+    def request_for(self, items: list[MarkerDelivery]) -> WriteTxnMarkersRequest:
+        """See `BatchOwner`."""
+        return WriteTxnMarkersRequest(markers=tuple([_writable(delivery) for delivery in items]))
+
+    def ended(self, items: list[MarkerDelivery], response: WriteTxnMarkersResponse | None, now: Now, out: Out) -> None:
+        """See `BatchOwner`.  The results are in the order of the markers."""
+        if response is not None and len(response.markers) == len(items):
+            for delivery, result in zip(items, response.markers, strict=True):
+                for topic in result.topics:
+                    for one in topic.partitions:
+                        if one.error_code in DONE:
+                            delivery.marking.left.pop((topic.name, one.partition_index), None)
+        for delivery in items:
+            self.over(delivery, out)
+
+
+def _writable(delivery: MarkerDelivery) -> WritableTxnMarker:
+    marker = delivery.marking.marker
+    topics = [WritableTxnMarkerTopic(name=name, partition_indexes=some) for name, some in by_topic(delivery.partitions)]
+    return WritableTxnMarker(
+        producer_id=marker.producer_id,
+        producer_epoch=marker.epoch,
+        transaction_result=marker.commit,
+        topics=tuple(topics),
+        coordinator_epoch=marker.coordinator_epoch,
+        transaction_version=BUMPING if marker.bumped else 0,
+    )

@@ -1,0 +1,99 @@
+"""Transactions: those that this node coordinates, and those that are open in its partitions.
+
+Knows: which attribute each figure is.  Does not know: how figures are shown.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from odradek.core.config.node import BROKER_ROLE
+from odradek.core.figures.figure import Figure, Kind, Source, Table
+from odradek.core.figures.replicas import KEY, PARTITION, leaders
+from odradek.core.quorum.names import TRANSACTIONS_TOPIC
+from odradek.core.replica.leader import Leader
+
+if TYPE_CHECKING:
+    from odradek.core.coordinator.txns.hosting import Transactions
+    from odradek.core.coordinator.txns.schema import TxnEntry
+    from odradek.core.coordinator.txns.shard import Marking
+
+
+def coordinator(source: Source) -> Iterator[Transactions]:
+    """The transactions of this node, once it has met one."""
+    broker = source.node.broker
+    if TRANSACTIONS_TOPIC in broker.coordinators:
+        yield broker.transactions
+
+
+def entries(source: Source) -> Iterator[TxnEntry]:
+    """Every transactional id that this node coordinates."""
+    for one in coordinator(source):
+        for host in tuple(one.shards.hosts.values()):
+            yield from tuple(host.shard.entries.values())
+
+
+def markings(source: Source) -> Iterator[Marking]:
+    """The transactions whose markers are being written."""
+    for one in coordinator(source):
+        for host in tuple(one.shards.hosts.values()):
+            yield from tuple(host.shard.marking.values())
+
+
+def transacted(source: Source) -> Iterator[Leader | None]:
+    """The partitions that this node leads, and that have had transactions."""
+    for _ in coordinator(source):
+        for one in leaders(source):
+            yield one if one is not None and (one.log.producers.txns.open or one.log.producers.txns.ended) else None
+
+
+OUTCOMES = Table(
+    coordinator,
+    sums=(
+        Figure(
+            "odradek_transactions_committed_total",
+            "Transactions that this node committed as their coordinator.",
+            lambda one: one.context.outcomes[True],
+            Kind.COUNTER,
+        ),
+        Figure(
+            "odradek_transactions_aborted_total",
+            "Transactions that this node aborted as their coordinator.",
+            lambda one: one.context.outcomes[False],
+            Kind.COUNTER,
+        ),
+    ),
+    role=BROKER_ROLE,
+)
+
+IDS = Table(
+    entries,
+    sums=(
+        Figure("odradek_transactional_ids", "Transactional ids that this node coordinates.", lambda one: 1),
+        Figure("odradek_open_transactions", "Those in a transaction.", lambda one: 1 if one.partitions else 0),
+    ),
+    role=BROKER_ROLE,
+)
+
+MARKERS = Table(
+    markings,
+    sums=(Figure("odradek_unwritten_markers", "Markers that are not acknowledged yet.", lambda one: len(one.left)),),
+    role=BROKER_ROLE,
+)
+
+STABLE = Table(
+    transacted,
+    ("topic", "partition"),
+    KEY,
+    each=(
+        Figure(
+            f"{PARTITION}_laststableoffsetlag",
+            "Committed records that read_committed consumers cannot read yet.",
+            lambda one: one.high - one.log.stable(one.high),
+        ),
+    ),
+    role=BROKER_ROLE,
+)
+
+TABLES = (OUTCOMES, IDS, MARKERS, STABLE)

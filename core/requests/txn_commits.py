@@ -1,0 +1,91 @@
+"""TxnOffsetCommit: offsets of a group that count when their transaction commits.
+
+Knows: that it is an OffsetCommit by a producer.  Does not know: who may commit (`coordinator.groups.commits`).
+Invariant: offsets are written only into a partition that the transaction's coordinator knows of.
+"""
+
+from itertools import compress
+from typing import Final
+
+from odradek.core.broker import Broker
+from odradek.core.connections.session import Call
+from odradek.core.coordinator.groups.commits import commit_refused
+from odradek.core.coordinator.out import ShardOut
+from odradek.core.coordinator.txns.admission import Admission
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.machine import Out
+from odradek.core.requests.commits import PartitionOutcomes
+from odradek.core.types import Now
+from odradek.core.wire.commits import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
+from odradek.core.wire.transactions import (
+    TxnOffsetCommitRequest,
+    TxnOffsetCommitResponse,
+    TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+)
+
+LOADING_SINCE: Final = 2
+"""Clients of earlier versions do not retry COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296)."""
+
+ABORTABLE_SINCE, ADDS_SINCE = 4, 5
+
+
+def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer a TxnOffsetCommit request (key 28)."""
+    body: TxnOffsetCommitRequest = call.body
+    try:
+        if not body.group_id:
+            raise Refused(ErrorCode.INVALID_GROUP_ID)
+        host = broker.coordinator.host_of(body.group_id)
+    except Refused as refused:
+        ticket, request = _as_offset_commit(broker, call)
+        ticket.told(commit_refused(request, refused.code), out)
+        return
+    admission = Admission(broker, call, (body.producer_id, body.producer_epoch), call.version >= ADDS_SINCE, _admitted)
+    broker.transactions.admissions.begin(admission, [host.leader], now, out)
+
+
+def _admitted(admission: Admission, now: Now, out: Out) -> None:
+    broker, version = admission.broker, admission.call.version
+    ticket, request = _as_offset_commit(broker, admission.call)
+    again = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if version >= LOADING_SINCE else ErrorCode.COORDINATOR_NOT_AVAILABLE
+    try:
+        host = broker.coordinator.host_of(request.group_id)
+        if host.loading:
+            raise Refused(again)
+        admission.check(host.leader, again, version >= ABORTABLE_SINCE)
+    except Refused as refused:
+        ticket.told(commit_refused(request, refused.code), out)
+        return
+    step = ShardOut()
+    host.shard.commit(request, version, ticket, now, step, (admission.producer_id, admission.epoch))
+    host.perform(step, now, out)
+
+
+def _as_offset_commit(broker: Broker, call: Call) -> tuple[PartitionOutcomes, OffsetCommitRequest]:
+    """The ticket of the call, and its partitions that exist in the form that shards take."""
+    body: TxnOffsetCommitRequest = call.body
+    ticket = PartitionOutcomes(broker, call)
+    answers, topics = [], []
+    for asked in body.topics:
+        outcomes = [TxnOffsetCommitResponsePartition(partition_index=one.partition_index) for one in asked.partitions]
+        answers.append(TxnOffsetCommitResponseTopic(name=asked.name, partitions=tuple(outcomes)))
+        exist = ticket.existing(broker.topics.get(asked.name), outcomes, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        partitions = [
+            OffsetCommitRequestPartition(
+                partition_index=one.partition_index,
+                committed_offset=one.committed_offset,
+                committed_leader_epoch=one.committed_leader_epoch,
+                committed_metadata=one.committed_metadata,
+            )
+            for one in compress(asked.partitions, exist)
+        ]
+        topics.append(OffsetCommitRequestTopic(name=asked.name, partitions=tuple(partitions)))
+    ticket.response = TxnOffsetCommitResponse(topics=tuple(answers))
+    return ticket, OffsetCommitRequest(
+        group_id=body.group_id,
+        generation_id_or_member_epoch=body.generation_id,
+        member_id=body.member_id,
+        group_instance_id=body.group_instance_id,
+        topics=tuple(topics),
+    )

@@ -1,0 +1,110 @@
+"""WriteTxnMarkers: a coordinator ends transactions in partitions of this node, or an operator aborts one that hangs.
+
+Knows: which markers of a request have their result.  Does not know: how one is written (`coordinator.txns.markers`).
+Invariant: the results are in the order of the request.  A request that its coordinator has given up and sent again is
+not served: it could end the producer's next transaction.
+"""
+
+import re
+from typing import Final
+
+from odradek.core.broker import Broker
+from odradek.core.connections.session import Call
+from odradek.core.coordinator.txns.markers import write_marker
+from odradek.core.coordinator.txns.schema import BUMPING, TxnPartition, by_topic
+from odradek.core.errors import ErrorCode
+from odradek.core.log.producer_txns import TxnMarker
+from odradek.core.machine import Out
+from odradek.core.quorum import level
+from odradek.core.types import MS, Now
+from odradek.core.wire.transactions import (
+    WritableTxnMarker,
+    WritableTxnMarkerPartitionResult,
+    WritableTxnMarkerResult,
+    WritableTxnMarkerTopicResult,
+    WriteTxnMarkersResponse,
+)
+
+COMMIT_MS: Final = 5_000
+MARKERS_MAX: Final = 2_000
+"""Markers that one request appends.  The others get REQUEST_TIMED_OUT, and their coordinator sends them again."""
+
+OF_BROKER: Final = re.compile(r"node-[0-9]{1,10}")
+"""The client id of another broker."""
+
+
+class MarkersCall:
+    """`awaited` are the results that are not known yet, by their number.  Until then they say REQUEST_TIMED_OUT."""
+
+    __slots__ = ("awaited", "broker", "call", "count", "response")
+
+    def __init__(self, broker: Broker, call: Call) -> None:
+        self.broker = broker
+        self.call = call
+        self.awaited: dict[int, WritableTxnMarkerPartitionResult] = {}
+        self.count = 0
+        self.response: WriteTxnMarkersResponse | None = None
+
+    def write(self, asked: WritableTxnMarker, now: Now, out: Out) -> WritableTxnMarkerResult:
+        """Append one marker to each of its partitions."""
+        marker = TxnMarker(
+            producer_id=asked.producer_id,
+            epoch=asked.producer_epoch,
+            commit=asked.transaction_result,
+            coordinator_epoch=asked.coordinator_epoch,
+            bumped=asked.transaction_version >= BUMPING,
+        )
+        named = {(topic.name, index): None for topic in asked.topics for index in topic.partition_indexes}
+        topics = []
+        for name, indexes in by_topic(named):
+            results = [self._write_one((name, index), marker, now, out) for index in indexes]
+            topics.append(WritableTxnMarkerTopicResult(name=name, partitions=tuple(results)))
+        return WritableTxnMarkerResult(producer_id=asked.producer_id, topics=tuple(topics))
+
+    def _write_one(self, to: TxnPartition, marker: TxnMarker, now: Now, out: Out) -> WritableTxnMarkerPartitionResult:
+        result = WritableTxnMarkerPartitionResult(partition_index=to[1], error_code=ErrorCode.REQUEST_TIMED_OUT)
+        if not level.reached(self.broker.metadata.image, level.TRANSACTIONS):
+            result.error_code = ErrorCode.UNSUPPORTED_VERSION
+        elif marker.producer_id < 0 or marker.epoch < 0:
+            result.error_code = ErrorCode.INVALID_REQUEST
+        elif len(self.awaited) < MARKERS_MAX and not self.broker.crowded:
+            self.count += 1
+            self.awaited[self.count] = result
+            write_marker(self.broker, to, marker, self, self.count, now, out)
+        return result
+
+    def reached(self, index: int, out: Out) -> None:
+        """One marker is committed."""
+        self.lost(index, ErrorCode.NONE, out)
+
+    def lost(self, index: int, code: ErrorCode, out: Out) -> None:
+        """The result of one marker."""
+        if index in self.awaited:
+            self.awaited.pop(index).error_code = code
+            if self.response is not None and not self.awaited:
+                self.answer(out)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Some markers were not committed in time.  They may still be."""
+        self.answer(out)
+
+    def abandon(self, out: Out) -> None:
+        """The connection closed."""
+        self.awaited.clear()
+
+    def answer(self, out: Out) -> None:
+        """Send the response."""
+        self.awaited.clear()
+        self.broker.unpark(self.call)
+        self.broker.reply(self.call, self.response, out)
+
+
+def write(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer a WriteTxnMarkers request (key 27)."""
+    if OF_BROKER.fullmatch(call.client_id or "") and not broker.transactions.newest.admits(call, call.client_id, out):
+        return
+    writing = MarkersCall(broker, call)
+    results = [writing.write(asked, now, out) for asked in call.body.markers]
+    writing.response = WriteTxnMarkersResponse(markers=tuple(results))
+    if not writing.awaited or not broker.park(call, writing, now.mono + COMMIT_MS * MS):
+        writing.answer(out)

@@ -1,0 +1,73 @@
+"""Produce with a transactional id: its batches are appended when their coordinator knows their partitions.
+
+Knows: which partitions a request writes to, and as which producer.  Does not know: how records are appended
+(`produce`), how the coordinator is asked (`coordinator.txns.admission`).
+Invariant: a later batch never takes the place of a first batch that has to be sent again (KAFKA-14904).
+"""
+
+from functools import partial
+from typing import Final
+
+from odradek.core.broker import Broker
+from odradek.core.connections.session import Call
+from odradek.core.coordinator.txns.admission import Admission
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.machine import Out
+from odradek.core.records.batch import HEADER_BYTES, Header, parse
+from odradek.core.replica.leader import Leader
+from odradek.core.requests import produce
+from odradek.core.types import NO_EPOCH, NO_PRODUCER, Now
+from odradek.core.wire.produce import ProduceRequest
+
+ABORTABLE_SINCE, ADDS_SINCE = 11, 12
+
+AGAIN: Final = ErrorCode.NOT_ENOUGH_REPLICAS
+"""Every client retries this error of Produce; not all retry the errors of coordinators."""
+
+
+def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer a Produce request (key 0) that has a transactional id."""
+    body: ProduceRequest = call.body
+    leaders: list[Leader] = []
+    producer = (NO_PRODUCER, NO_EPOCH)
+    for data in body.topic_data:
+        topic = broker.topic_of(data.name, data.topic_id, call.version >= produce.TOPIC_IDS_SINCE)
+        if topic is None or topic.internal:
+            continue
+        for part in data.partition_data:
+            leader, batch = broker.led(topic.name, part.index), part.records
+            if leader is None or batch is None or isinstance(batch, tuple) or len(batch) < HEADER_BYTES:
+                continue
+            header = parse(batch)
+            if header.is_transactional:
+                producer = (header.producer_id, header.producer_epoch)
+                leaders.append(leader)
+    # A call without a transactional batch has no producer whose connections could be compared.
+    admission = Admission(broker, call, producer, call.version >= ADDS_SINCE or not leaders, _admitted)
+    broker.transactions.admissions.begin(admission, leaders, now, out)
+
+
+def _admitted(admission: Admission, now: Now, out: Out) -> None:
+    produce.serve(admission.broker, admission.call, now, out, partial(_guard, admission))
+
+
+def _guard(admission: Admission, leader: Leader, header: Header) -> None:
+    """Raise `Refused` unless this transactional batch may be appended now."""
+    producer = (header.producer_id, header.producer_epoch)
+    if leader in admission.codes and producer != (admission.producer_id, admission.epoch):
+        raise Refused(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "the batches of one request have different producers")
+    abortable = admission.call.version >= ABORTABLE_SINCE
+    if header.producer_id in leader.log.producers.table:
+        admission.check(leader, AGAIN, abortable)
+        return
+
+    # The log would take any sequence from a producer that it does not know.
+    turned_away, key = admission.broker.transactions.admissions.turned_away, (leader.log.name, *producer)
+    first = 0 if admission.adds else min(header.base_sequence, turned_away.get(key, header.base_sequence))
+    turned_away[key] = first
+    if len(turned_away) > admission.broker.limits.txn_senders_max:
+        turned_away.popitem(last=False)
+    admission.check(leader, AGAIN, abortable)
+    if header.base_sequence != first:
+        raise Refused(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, f"sequence {header.base_sequence}, expected {first}")
+    del turned_away[key]

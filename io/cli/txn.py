@@ -1,0 +1,190 @@
+"""The command `odradek txn`: list, describe, describe-producers, find-hanging, abort.
+
+Knows: its options, which include those of `kafka-transactions`.  Does not know: the protocol.
+Invariant: nothing but `abort` changes a transaction.
+"""
+
+import argparse
+import sys
+import time
+from collections.abc import Sequence
+
+from odradek.core.wire.schema import INT32_MAX, INT64_MAX
+from odradek.io import client_txns as txns
+from odradek.io.cli.group import output_option
+from odradek.io.cli.jsonlines import row_line
+from odradek.io.cli.tables import shown, table
+from odradek.io.cli.terminal import Parser, Usage, client, counted, put, reaching, run, verbs
+from odradek.io.client import Client, Place
+
+PROG = "odradek txn"
+PRODUCER_FIELDS = ("topic", "partition", *txns.PartitionProducer._fields[1:])
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek txn …`; returns the exit code."""
+    known = {
+        "list": (listing, "list the transactional ids"),
+        "describe": (describe, "show the state and the partitions of transactions"),
+        "describe-producers": (describe_producers, "show the producers that partitions know"),
+        "find-hanging": (find_hanging, "find open transactions that no coordinator will end"),
+        "abort": (abort, "abort an open or a hanging transaction"),
+    }
+    return run(lambda rest: verbs(PROG, "Transactions, and what they keep consumers waiting for.", known, rest), argv)
+
+
+def listing(argv: list[str]) -> int:
+    """`txn list`."""
+    parser = Parser(
+        f"{PROG} list",
+        "List the transactional ids of the cluster.",
+        f"examples:\n  {PROG} list\n  {PROG} list --state Ongoing --duration-filter 60000",
+    )
+    add = parser.add_argument
+    add("--state", action="append", default=[], choices=txns.STATES, help="only ids in this state; may be repeated")
+    add("--producer-id", action="append", default=[], type=counted(0, INT64_MAX), metavar="N", help="only this one")
+    add("--duration-filter", default=-1, type=counted(0, INT64_MAX), metavar="MS", help="only if begun before that")
+    add("--pattern", "--transactional-id-pattern", metavar="REGEX", help="only ids that match as a whole")
+    chosen = _parse(parser, argv)
+    with client(chosen) as connected:
+        found = txns.list_transactions(
+            connected,
+            states=chosen.state,
+            producer_ids=chosen.producer_id,
+            longer_than_ms=chosen.duration_filter,
+            pattern=chosen.pattern,
+        )
+    _show(chosen, txns.ListedTransaction._fields, found)
+    return 0
+
+
+def describe(argv: list[str]) -> int:
+    """`txn describe ID…`."""
+    parser = Parser(
+        f"{PROG} describe",
+        "Show the state of transactional ids, and the age and the partitions of their open transactions.",
+        f"examples:\n  {PROG} describe billing-1\n  {PROG} describe billing-1 billing-2 -o json",
+    )
+    _id_options(parser)
+    chosen = _parse(parser, argv)
+    if not _ids(chosen):
+        raise Usage(f"name a transactional id: `{PROG} list` shows them")
+    rows = []
+    with client(chosen) as connected:
+        for name in _ids(chosen):
+            one = txns.describe_transaction(connected, name)
+            age = max(0, _wall_ms() - one.started_ms) if one.partitions and one.started_ms is not None else None
+            places = [str(place) for place in one.partitions]
+            rows.append((*one[:-1], age, places if chosen.output == "json" else ",".join(places)))
+    _show(chosen, (*txns.Transaction._fields[:-1], "duration_ms", "partitions"), rows)
+    return 0
+
+
+def describe_producers(argv: list[str]) -> int:
+    """`txn describe-producers`."""
+    parser = Parser(
+        f"{PROG} describe-producers",
+        "Show the producers that partitions know.  START-OFFSET is where the open transaction of a producer begins.",
+        f"examples:\n  {PROG} describe-producers --topic orders --partition 0",
+    )
+    _place_options(parser)
+    chosen = _parse(parser, argv)
+    with client(chosen) as connected:
+        found = txns.describe_producers(connected, _places(connected, chosen))
+    _show(chosen, PRODUCER_FIELDS, [(*one.place, *one[1:]) for one in found])
+    return 0
+
+
+def find_hanging(argv: list[str]) -> int:
+    """`txn find-hanging`."""
+    parser = Parser(
+        f"{PROG} find-hanging",
+        "Find transactions that are open in a partition and unknown to their coordinator.  Consumers with "
+        "read_committed cannot pass them.",
+        f"examples:\n  {PROG} find-hanging\n  {PROG} find-hanging --topic orders --partition 0",
+    )
+    _place_options(parser)
+    add, number = parser.add_argument, counted(0, INT32_MAX)
+    add("--broker-id", type=number, metavar="N", help="only partitions with a replica on this broker")
+    add("--max-transaction-timeout", type=number, metavar="MINUTES", help="only if the last record is older than that")
+    chosen = _parse(parser, argv)
+    with client(chosen) as connected:
+        found = txns.find_hanging(connected, _places(connected, chosen, chosen.broker_id))
+    if chosen.max_transaction_timeout:
+        found = [one for one in found if _wall_ms() - one.last_timestamp_ms > chosen.max_transaction_timeout * 60_000]
+    if found:
+        _show(chosen, PRODUCER_FIELDS, [(*one.place, *one[1:]) for one in found])
+    else:
+        print("No transaction hangs.", file=sys.stderr)
+    return 0
+
+
+def abort(argv: list[str]) -> int:
+    """`txn abort ID…`, or `txn abort --topic T --partition N --start-offset N`."""
+    parser = Parser(
+        f"{PROG} abort",
+        "Abort the open transaction of an id and fence its producer; or abort a transaction that hangs in a partition.",
+        f"examples:\n  {PROG} abort billing-1\n  {PROG} abort --topic orders --partition 0 --start-offset 4711",
+    )
+    _id_options(parser)
+    _place_options(parser)
+    parser.add_argument("--start-offset", type=counted(0, INT64_MAX), metavar="N", help="as find-hanging shows it")
+    reaching(parser)
+    chosen = parser.parse_args(argv)
+    given = [one is not None for one in (chosen.topic, chosen.partition, chosen.start_offset)]
+    if any(given) if _ids(chosen) else not all(given):
+        raise Usage("name either a transactional id, or --topic, --partition and --start-offset")
+    with client(chosen) as connected:
+        for name in _ids(chosen):
+            txns.abort_transaction(connected, name)
+            print(f"Aborted the transaction of {shown(name)}, and fenced its producer.")
+        if all(given):
+            one = txns.abort_hanging(connected, _places(connected, chosen)[0], chosen.start_offset)
+            print(f"Aborted the transaction of producer {one.producer_id} at offset {one.start_offset} of {one.place}.")
+    return 0
+
+
+def _id_options(parser: Parser) -> None:
+    parser.add_argument("ids", nargs="*", metavar="ID")
+    parser.add_argument("--transactional-id", action="append", default=[], metavar="ID", help="the same as ID")
+
+
+def _ids(chosen: argparse.Namespace) -> list[str]:
+    return list(dict.fromkeys([*chosen.ids, *chosen.transactional_id]))
+
+
+def _place_options(parser: Parser) -> None:
+    parser.add_argument("-t", "--topic", help="the topic")
+    parser.add_argument("-p", "--partition", type=counted(0, INT32_MAX), metavar="N", help="one of its partitions")
+
+
+def _places(connected: Client, chosen: argparse.Namespace, broker: int | None = None) -> list[Place]:
+    """The chosen partitions; without a choice, all."""
+    if chosen.topic is None and chosen.partition is not None:
+        raise Usage("--partition needs --topic")
+    topics = connected.cluster(None).topics if chosen.topic is None else connected.topics([chosen.topic])
+    if chosen.partition is not None:
+        return [Place(chosen.topic, chosen.partition)]
+    return [
+        Place(name, one.number)
+        for name, topic in topics.items()
+        for one in topic.partitions
+        if broker is None or broker in one.replicas
+    ]
+
+
+def _parse(parser: Parser, argv: list[str]) -> argparse.Namespace:
+    output_option(parser)
+    reaching(parser)
+    return parser.parse_args(argv)
+
+
+def _show(chosen: argparse.Namespace, fields: Sequence[str], rows: Sequence[Sequence[object]]) -> None:
+    if chosen.output == "json":
+        put("".join([row_line(dict(zip(fields, row, strict=True))) for row in rows]))
+    else:
+        put(table([field.upper().replace("_", "-") for field in fields], rows))
+
+
+def _wall_ms() -> int:
+    return time.time_ns() // 1_000_000

@@ -1,0 +1,45 @@
+"""A leader asks a coordinator on another node before the first batch of a transaction."""
+
+import pytest
+from talk import produced
+from transacting import spread, visible
+
+from odradek.core.errors import ErrorCode as E
+
+
+@pytest.mark.parametrize("v2", [False, True])
+def test_batches_that_wait_for_the_coordinator_keep_their_order(v2: bool) -> None:
+    town, p = spread(v2)
+    leader, values = town.client(2), [b"%d" % n for n in range(9)]
+    assert v2 or p.add(0) == [0]
+    for value in values:
+        leader.send(*p.producing(value))
+    town.run(1_000)
+    assert [produced(leader.take()).base_offset for _ in values] == list(range(9))
+    assert (p.end(), visible(leader)) == (0, values)
+
+
+def test_a_marker_between_the_check_and_the_append_makes_the_check_void() -> None:
+    town, p = spread()
+    leader = town.client(2)
+    p.add(0)
+    leader.send(*p.producing(b"a"))
+    town.client(2).send(p.marking())
+    town.run(1_000)
+    assert produced(leader.take()).error_code == E.INVALID_TXN_STATE
+
+
+def test_without_a_coordinator_the_producer_is_told_to_try_again() -> None:
+    town, p = spread()
+    p.add(0)
+    town.kill(1)
+    assert p.produce(b"a", at=town.client(2)) == E.NOT_ENOUGH_REPLICAS
+
+
+def test_a_coordinator_that_cannot_prove_that_it_leads_confirms_nothing() -> None:
+    town, p = spread()
+    p.add(0)
+    town.cut |= {(1, 3), (3, 1)}
+    town.client(2).send(*p.producing(b"a"))
+    town.run(1_000)
+    assert town.labs[2].node.broker.leader_of("t", 0).log.end == 0

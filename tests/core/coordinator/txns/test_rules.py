@@ -1,0 +1,70 @@
+"""The tables of EndTxn and InitProducerId."""
+
+from random import Random
+
+import pytest
+
+from odradek.core.coordinator.txns.rules import AddAsk, EndAsk, InitAsk, TxnAsk, completed, decide, fenced
+from odradek.core.coordinator.txns.schema import PREPARED, TxnEntry, TxnState
+from odradek.core.errors import Refused
+
+WAITS = None
+ENDS = {  # Commit and abort: in version 1, in version 2, and as retries of version 2.
+    TxnState.EMPTY: (48, 48, 48, 0, 90, 90),
+    TxnState.ONGOING: (0, 0, 0, 0, 90, 90),
+    TxnState.PREPARE_COMMIT: (0, 48, WAITS, WAITS, 0, 48),
+    TxnState.PREPARE_ABORT: (48, 0, WAITS, WAITS, 90, 0),
+    TxnState.COMPLETE_COMMIT: (0, 48, 48, 0, 0, 48),
+    TxnState.COMPLETE_ABORT: (48, 0, 48, 0, 90, 0),
+}
+
+
+def code(entry: TxnEntry, ask: TxnAsk) -> int | None:
+    try:
+        answer = decide(entry, ask, 0, 100).answer
+    except Refused as refused:
+        return refused.code
+    return WAITS if answer is None else answer.code
+
+
+@pytest.mark.parametrize("state", TxnState)
+def test_the_answers_to_end_txn(state: TxnState) -> None:
+    entry = TxnEntry(7, 5, 1, state, last_epoch=-1 if state is TxnState.ONGOING else 4)
+    kinds = ((5, False), (5, True), (4, True))
+    asks = [EndAsk(7, epoch, commit, bumps) for epoch, bumps in kinds for commit in (True, False)]
+    assert tuple(code(entry, ask) for ask in asks) == ENDS[state]
+
+
+@pytest.mark.parametrize(("epoch", "given"), [(5, (7, 6)), (100, (8, 0))])
+def test_a_repeated_init_gets_the_same_answer_until_a_new_instance_begins(epoch: int, given: tuple[int, int]) -> None:
+    entry = TxnEntry(7, epoch, 1)
+    for fresh_id in (8, 9):
+        entry, answer = decide(entry, InitAsk(7, epoch, 1, fresh_id), 0, 100)
+        assert answer[1:3] == given
+    entry, _ = decide(entry, InitAsk(-1, -1, 1), 0, 100)
+    assert code(entry, InitAsk(7, epoch, 1)) == code(entry, InitAsk(*given, 1)) == 90
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_two_instances_never_get_the_same_epoch_and_none_overflows(seed: int) -> None:
+    rng, entry, owners = Random(seed), TxnEntry(1, 0, 1), {(1, 0): 0}
+    for step in range(2, 3_000):
+        if entry.state in PREPARED and rng.random() < 0.5:
+            entry = completed(entry, 0)
+        elif entry.state is TxnState.ONGOING and rng.random() < 0.2:
+            entry = fenced(entry, entry.epoch, 0)
+        pair = (-1, -1) if rng.random() < 0.1 else rng.choice(list(owners)[-3:])
+        ending = EndAsk(*pair, rng.random() < 0.5, rng.random() < 0.5, step)
+        try:
+            after, answer = decide(
+                entry, rng.choice((InitAsk(*pair, 1, step), AddAsk(*pair, (("t", 0),)), ending)), 0, 2
+            )
+        except Refused:
+            continue
+        assert after is None or entry.state not in PREPARED
+        entry = after or entry
+        assert entry.epoch <= 3
+        if answer is not None and answer.producer_id >= 0:
+            owner = owners.get(pair, step)
+            assert (owners.setdefault(answer[1:3], owner), answer.epoch <= 2) == (owner, True)
+    assert len(owners) > 100

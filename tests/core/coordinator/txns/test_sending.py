@@ -1,0 +1,36 @@
+"""Markers reach the leaders of other nodes, through fail-overs and reassignments."""
+
+import pytest
+from transacting import spread, visible
+
+from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
+
+
+@pytest.mark.parametrize("v2", [False, True])
+@pytest.mark.parametrize("dead", [1, 2])
+def test_a_commit_outlives_its_coordinator_and_its_leader(dead: int, v2: bool) -> None:
+    town, p = spread(v2)
+    p.write(b"aborted", at=town.client(2))
+    p.end(False)
+    p.write(b"kept", at=town.client(2))
+    p.client.send(*p.ending())
+    town.kill(dead)
+    town.run(20_000)
+    p.client = town.client(3 if dead == 1 else 1)
+    assert p.end() == 0
+    town.run(1_000)
+    assert [visible(town.client(node)) for node in town.labs] == [[b"kept"]] * 2
+
+
+def test_a_partition_moves_with_its_open_and_aborted_transactions() -> None:
+    town, p = spread()
+    p.write(b"aborted", at=town.client(2))
+    p.end(False)
+    p.write(b"open", at=town.client(2))
+    for node in (2, 3):
+        topic = ReassignableTopic(name="t", partitions=(ReassignablePartition(partition_index=0, replicas=(node,)),))
+        town.ask(1, AlterPartitionReassignmentsRequest(topics=(topic,)))
+        town.run(5_000)
+    assert town.labs[3].noted("replica removed")
+    assert town.labs[3].node.broker.leader_of("t", 0).replicas == (3,)
+    assert (visible(town.client(3)), p.end(), visible(town.client(3))) == ([], 0, [b"open"])

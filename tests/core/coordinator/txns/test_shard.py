@@ -1,0 +1,113 @@
+"""The coordinator of transactions in a node: commits, waiting, time, restarts, refusals."""
+
+import pytest
+from talk import deletion
+from transacting import STATE, TIMEOUT_MS, Transactor, added, begun, hold_appends, let_go, restarted, shard, visible
+
+from odradek.core.coordinator.txns.hosting import PATIENCE_MS
+from odradek.core.coordinator.txns.schema import TxnState
+from odradek.core.errors import ErrorCode as E
+from odradek.core.limits import Limits
+
+
+def test_an_outcome_that_is_committed_late_is_neither_told_nor_marked_before() -> None:
+    lab, p = begun()
+    p.write(b"a")
+    hold_appends(lab, STATE)
+    for _ in range(2):
+        p.client.send(*p.ending())
+        lab.sleep(5_000)
+        assert (p.client.take().error_code, visible(p.client)) == (E.COORDINATOR_NOT_AVAILABLE, [])
+    let_go(lab)
+    assert (visible(p.client), p.end()) == ([b"a"], 0)
+
+
+def test_the_next_transaction_waits_for_the_markers_for_a_while() -> None:
+    lab, p = begun()
+    p.write(b"a")
+    hold_appends(lab, "t")
+    p.end()
+    p.client.send(*p.adding(1))
+    lab.sleep(PATIENCE_MS)
+    assert added(p.client.take()) == [E.CONCURRENT_TRANSACTIONS]
+    p.client.send(*p.adding(1))
+    assert p.client.answers() == 0
+    let_go(lab)
+    assert (added(p.client.take()), shard(lab).entries["x"].partitions) == ([0], (("t", 1),))
+
+
+def test_a_transaction_after_another_takes_four_syncs() -> None:
+    lab, p = begun()
+    for _ in range(2):
+        lab.syncs.clear()
+        p.write(b"a")
+        p.end()
+    assert len(lab.syncs) == 4
+
+
+def test_the_next_coordinator_sends_the_markers() -> None:
+    lab, p = begun()
+    p.write(b"a")
+    hold_appends(lab, STATE)
+    p.client.send(*p.ending())
+    lab = restarted(lab, p)
+    lab.sleep(100)
+    assert (visible(p.client), shard(lab).entries["x"].state) == ([b"a"], TxnState.COMPLETE_COMMIT)
+
+
+@pytest.mark.parametrize("v2", [False, True])
+def test_a_transaction_times_out_from_its_start_and_its_producer_may_begin_again(v2: bool) -> None:
+    lab, p = begun(v2)
+    p.write(b"a")
+    lab = restarted(lab, p)
+    lab.sleep(TIMEOUT_MS - 1)
+    p.write(b"a", 1)
+    lab.sleep(1)
+    assert lab.noted("transaction timed out")
+    assert (p.produce(b"b"), p.end()) == (E.INVALID_PRODUCER_EPOCH, E.PRODUCER_FENCED)
+    assert (p.end(False) if v2 else p.init()) == 0
+    p.write(b"c")
+    p.end()
+    assert visible(p.client) == [b"c"]
+
+
+def test_an_idle_id_expires_and_returns_with_another_producer_id() -> None:
+    lab, p = begun(config={"transactional.id.expiration.ms": "1000"})
+    p.write(b"a")
+    lab.sleep(2_000)
+    assert p.end() == 0
+    lab.sleep(2_000)
+    assert shard(lab).context.room.used == 0
+    restarted(lab, p)
+    before = p.pair
+    assert p.add(0) == [E.INVALID_PRODUCER_ID_MAPPING]
+    assert p.init() == 0
+    assert p.pair[0] != before[0]
+
+
+def test_refused_records_change_nothing_and_the_id_goes_on() -> None:
+    lab, p = begun()
+    log = lab.node.broker.leader_of(STATE, 0).log
+    p.write(b"a")
+    for refused, then in ((p.end, p.end), (lambda: p.add(1)[0], lambda: lab.sleep(1_000))):
+        before = dict(shard(lab).entries)
+        log.cutting += 1
+        assert refused() == E.NOT_COORDINATOR
+        lab.sleep(1_000)
+        log.cutting -= 1
+        assert (shard(lab).entries, shard(lab).uncommitted) == (before, {})
+        then()
+    assert (visible(p.client), shard(lab).entries["x"].state) == ([b"a"], TxnState.COMPLETE_COMMIT)
+
+
+def test_a_deleted_topic_needs_no_marker() -> None:
+    _, p = begun()
+    p.write(b"a")
+    p.client.ask(deletion("t"))
+    assert (p.end(), p.described().transaction_state) == (0, "CompleteCommit")
+
+
+def test_ids_beyond_the_bound_are_refused_and_open_transactions_still_end() -> None:
+    _, p = begun(limits=Limits(txn_bytes_total=1_000))
+    p.write(b"a")
+    assert (Transactor(p.client, "y").init(), p.add(1), p.end()) == (E.POLICY_VIOLATION, [E.POLICY_VIOLATION], 0)

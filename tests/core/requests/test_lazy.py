@@ -1,0 +1,12 @@
+"""Handlers that are imported with their first request."""
+
+import subprocess
+import sys
+
+
+def test_a_node_is_imported_without_the_code_of_transactions() -> None:
+    code = "import sys, odradek.core.node, odradek.core.figures.tables; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-P", "-c", code], capture_output=True, text=True, check=True).stdout
+
+    assert "odradek.core.requests.lazy" in loaded
+    assert [name for name in loaded.split() if ".txn" in name or name.endswith("wire.transactions")] == []

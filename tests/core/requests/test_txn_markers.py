@@ -1,0 +1,52 @@
+"""WriteTxnMarkers."""
+
+from typing import Any
+
+import pytest
+from talk import fetch
+from transacting import STATE, begun, hold_appends, let_go, visible
+
+from odradek.core import effects as ef
+from odradek.core.errors import ErrorCode as E
+from odradek.core.requests.txn_markers import COMMIT_MS
+
+
+def code(response: Any) -> int:
+    return response.markers[0].topics[0].partitions[0].error_code
+
+
+def test_a_marker_may_be_repeated_but_not_by_an_earlier_coordinator() -> None:
+    _, p = begun(v2=True)
+    p.write(b"a")
+    p.pair = (p.pair[0], 1)
+    codes = [code(p.ask(p.marking(coordinator_epoch=epoch, transaction_version=2), 2)) for epoch in (5, 5, 4)]
+    assert codes == [0, 0, E.TRANSACTION_COORDINATOR_FENCED]
+    assert (visible(p.client), fetch(p.client, "t", 0).last_stable_offset) == ([], 3)
+
+
+def test_markers_that_make_no_sense_are_refused() -> None:
+    _, p = begun()
+    assert code(p.ask(p.marking("absent"), 1)) == E.UNKNOWN_TOPIC_OR_PARTITION
+    assert code(p.ask(p.marking(STATE), 1)) == E.INVALID_TOPIC_EXCEPTION
+    p.pair = (-1, 0)
+    assert code(p.ask(p.marking(), 1)) == E.INVALID_REQUEST
+
+
+@pytest.mark.parametrize("durability", ["sync", "replicated", "interval"])
+def test_the_only_replica_syncs_a_marker_before_it_acknowledges_it(durability: str) -> None:
+    lab, p = begun(config={"durability": durability})
+    p.write(b"a")
+    lab.hold = lambda effect: isinstance(effect, ef.Sync)
+    p.client.send(p.marking())
+    assert p.client.answers() == 0
+    let_go(lab)
+    assert code(p.client.take()) == 0
+
+
+def test_a_marker_that_is_not_committed_in_time_is_answered_once() -> None:
+    lab, p = begun()
+    hold_appends(lab, "t")
+    p.client.send(p.marking())
+    lab.sleep(COMMIT_MS)
+    let_go(lab)
+    assert (code(p.client.take()), p.client.answers()) == (E.REQUEST_TIMED_OUT, 0)
