@@ -41,7 +41,7 @@ class Acceptor:
             return
         limits = broker.limits
         session = Session(event.conn, event.peer, event.local, limits.requests_in_flight_per_conn, broker.backlog)
-        session.last_seen = now.mono
+        session.opened = session.last_seen = now.mono
         session.listener, among_nodes = broker.listener_at(event.local)
         session.handlers = self._for_nodes if among_nodes else self._for_clients
         broker.sessions[event.conn] = session

@@ -106,6 +106,7 @@ class Session:
         "listener",
         "local",
         "muted_until",
+        "opened",
         "paused",
         "peer",
         "principal",
@@ -130,6 +131,7 @@ class Session:
         """Not 0 while the connection is over a quota.  `account` has its allowances."""
         self.account: Account | None = None
         self.closing = False
+        self.opened: Instant = 0
         self.last_seen: Instant = 0
         """When the last request came.  `waited`: since the last check, a response was sent that had to wait."""
         self.waited = False

@@ -20,7 +20,7 @@ from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.progress import Clock, Progress
 from odradek.core.replica.throttle import Throttle
 from odradek.core.replica.view import ReadListener, check, divergence
-from odradek.core.types import NO_EPOCH, NO_PRODUCER, NodeId, Now, Offset, TopicPartition
+from odradek.core.types import NO_EPOCH, NO_PRODUCER, Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import FetchPartition
 
 UNDONE = (ErrorCode.INELIGIBLE_REPLICA, ErrorCode.OPERATION_NOT_ATTEMPTED)
@@ -84,6 +84,7 @@ class Leader:
         "partition_epoch",
         "replicas",
         "short",
+        "since",
         "tells",
         "throttle",
     )
@@ -113,6 +114,8 @@ class Leader:
         self.high: Offset = log.start
         self.begun_at: Offset = log.start
         """Where the log ended when this epoch began."""
+        self.since: Instant = 0
+        """When this node began to lead in this epoch."""
         self.tells = False
         """Whether to report each change of `high` as a fact: a machine keeps its state in this log."""
         self.throttle: Throttle | None = None
@@ -136,7 +139,7 @@ class Leader:
         """
         log = self.log
         self._begin_epoch()
-        self.begun_at = log.end
+        self.begun_at, self.since = log.end, now.mono
         alone = self.replicas == (self.member.id,)
         self.high = log.committed = max(log.start, log.acked_end if alone else min(high, log.acked_end))
         self._assigned(now, out)

@@ -99,9 +99,21 @@ class MarkersCall:
         self.broker.reply(self.call, self.response, out)
 
 
+def _is_current(broker: Broker, call: Call, out: Out) -> bool:
+    """Whether the coordinator cannot have sent these markers again; if not, the connection is closed.  It may have
+    sent them on a newer connection, or to a node that led a partition between two epochs of this one."""
+    topics = [topic for asked in call.body.markers if asked.transaction_version < BUMPING for topic in asked.topics]
+    for leader in [broker.led(topic.name, index) for topic in topics for index in topic.partition_indexes]:
+        if leader is not None and leader.epoch >= 2 and leader.since > call.session.opened:
+            out.note("markers on a connection from before an election dropped", conn=call.session.conn)
+            call.session.close(out)
+            return False
+    return broker.transactions.newest.admits(call, call.client_id, out)
+
+
 def write(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer a WriteTxnMarkers request (key 27)."""
-    if OF_BROKER.fullmatch(call.client_id or "") and not broker.transactions.newest.admits(call, call.client_id, out):
+    if OF_BROKER.fullmatch(call.client_id or "") and not _is_current(broker, call, out):
         return
     writing = MarkersCall(broker, call)
     results = [writing.write(asked, now, out) for asked in call.body.markers]

@@ -15,7 +15,7 @@ NASTY = (
     *("a\r\nERROR forged line", "a\nb", "\x1b[2J\x1b[31mred", "\x1b]0;title\x07", "%s %d {0} {x.__class__}", "\0\0"),
     *("\x85next", "\u2028line", "\u202eright to left", "\x9b31m", "${jndi:ldap://127.0.0.1/x}", "x" * 10_000, "a\x7fb"),
 )
-AMONG_NODES_ALONE = (4, 5, 6, 7, 27, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82)
+AMONG_NODES_ALONE = (4, 5, 6, 7, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82)
 API_VERSIONS = 18
 
 

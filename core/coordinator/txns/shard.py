@@ -7,7 +7,6 @@ its record is committed.
 """
 
 from collections import Counter
-from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
 from odradek.core.coordinator.groups.answers import coordinator_error
@@ -171,7 +170,7 @@ class TxnShard:
         prepared: list[str] = []
         for step in steps:
             if step is None:
-                prepared += self._open(now)
+                self._open(now, out)
             elif self.uncommitted.get(step.txn_id, step) is step.entry:
                 del self.uncommitted[step.txn_id]
                 if step.entry is not None and step.entry.state in PREPARED:
@@ -222,8 +221,10 @@ class TxnShard:
 
     def _due(self, txn_id: str, now: Now, out: ShardOut) -> None:
         entry = self.entries[txn_id]
-        if entry.state in PREPARED:
+        if txn_id in self.marking:
             self._complete(txn_id, now, out)
+        elif entry.state in PREPARED:
+            self._write(txn_id, entry._replace(updated=now.wall), now, out)  # The log refused it in `_open`.
         elif entry.state is TxnState.ONGOING:
             out.note("transaction timed out", level="warning", id=txn_id[:300], timeout_ms=entry.timeout_ms)
             self._write(txn_id, rules.fenced(entry, entry.epoch, now.wall), now, out)
@@ -271,6 +272,7 @@ class TxnShard:
         out.note("records refused", partition=self.partition, code=code.name, records=len(appended.records))
         self.rests_until = now.mono + RETRY_MS * MS
         for txn_id, (entry, uncommitted) in reversed(appended.undo):
+            undone = self.entries.get(txn_id)
             self._put(txn_id, entry)
             self._arm(txn_id, entry, now)
             if uncommitted:
@@ -278,8 +280,9 @@ class TxnShard:
             else:
                 del self.uncommitted[txn_id]
             if entry is not None and entry.state in PREPARED:
-                self.marking[txn_id] = Marking(self, txn_id, entry._replace(partitions=()))
                 self.timers.set(txn_id, now.mono)
+                if undone is not None and undone.state not in PREPARED:
+                    self.marking[txn_id] = Marking(self, txn_id, entry._replace(partitions=()))
 
     def replayed(self, batch: memoryview, header: Header, first: Offset) -> None:
         """Take one batch of the log.  Raises `Refused(CORRUPT_MESSAGE)`."""
@@ -291,13 +294,14 @@ class TxnShard:
         """The log is replayed.  The shard serves when all of it is committed."""
         out.steps.append(None)
 
-    def _open(self, now: Now) -> Iterator[str]:
-        """Begin to serve; yields the ids whose markers the last coordinator may not have sent."""
+    def _open(self, now: Now, out: ShardOut) -> None:
+        """Begin to serve.  A prepared transaction is written again before its markers are sent: until a record of this
+        epoch is committed, a replica that holds its completion could take over and let the next one begin."""
         self.serving = True
         for txn_id, entry in self.entries.items():
             self._arm(txn_id, entry, now)
             if entry.state in PREPARED:
-                yield txn_id
+                self._write(txn_id, entry._replace(updated=now.wall), now, out)
 
     def restate(self, first: bool) -> tuple[list[Record], bool]:
         """Every live record, once."""

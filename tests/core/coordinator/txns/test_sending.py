@@ -1,6 +1,7 @@
 """Markers reach the leaders of other nodes, through fail-overs and reassignments."""
 
 import pytest
+from town import Town
 from transacting import spread, visible
 
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
@@ -22,15 +23,28 @@ def test_a_commit_outlives_its_coordinator_and_its_leader(dead: int, v2: bool) -
     assert [visible(town.client(node)) for node in town.labs] == [[b"kept"]] * 2
 
 
+def move(town: Town, *nodes: int) -> None:
+    for node in nodes:
+        topic = ReassignableTopic(name="t", partitions=(ReassignablePartition(partition_index=0, replicas=(node,)),))
+        town.ask(1, AlterPartitionReassignmentsRequest(topics=(topic,)))
+        town.run(5_000)
+
+
+def test_a_marker_for_an_earlier_leadership_of_the_same_node_ends_nothing() -> None:
+    town, p = spread()
+    old = town.client(2)
+    move(town, 3, 2)
+    p.write(b"a", at=town.client(2))
+    old.send(p.marking(), client_id="node-1")
+    assert (p.end(), visible(town.client(2))) == (0, [b"a"])
+
+
 def test_a_partition_moves_with_its_open_and_aborted_transactions() -> None:
     town, p = spread()
     p.write(b"aborted", at=town.client(2))
     p.end(False)
     p.write(b"open", at=town.client(2))
-    for node in (2, 3):
-        topic = ReassignableTopic(name="t", partitions=(ReassignablePartition(partition_index=0, replicas=(node,)),))
-        town.ask(1, AlterPartitionReassignmentsRequest(topics=(topic,)))
-        town.run(5_000)
+    move(town, 2, 3)
     assert town.labs[3].noted("replica removed")
     assert town.labs[3].node.broker.leader_of("t", 0).replicas == (3,)
     assert (visible(town.client(3)), p.end(), visible(town.client(3))) == ([], 0, [b"open"])

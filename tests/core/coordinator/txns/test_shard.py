@@ -55,6 +55,20 @@ def test_the_next_coordinator_sends_the_markers() -> None:
     assert (visible(p.client), shard(lab).entries["x"].state) == ([b"a"], TxnState.COMPLETE_COMMIT)
 
 
+def test_the_next_coordinator_sends_no_marker_before_it_has_committed_a_record() -> None:
+    lab, p = begun()
+    p.write(b"a")
+    p.end()
+    host, data = lab.node.broker.transactions.shards.hosts[0], lab.node.broker.leader_of("t", 0).log
+    host.leader.log.cutting += 1
+    lab.act(host.load)
+    lab.sleep(1_000)
+    assert data.end == 2
+    host.leader.log.cutting -= 1
+    lab.sleep(1_000)
+    assert (data.end, shard(lab).entries["x"].state) == (3, TxnState.COMPLETE_COMMIT)
+
+
 @pytest.mark.parametrize("v2", [False, True])
 def test_a_transaction_times_out_from_its_start_and_its_producer_may_begin_again(v2: bool) -> None:
     lab, p = begun(v2)
