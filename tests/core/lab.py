@@ -5,6 +5,7 @@ Knows: the contract of effects, performed at once and in order.  Does not know: 
 
 from collections import deque
 from collections.abc import Callable
+from functools import cache
 from random import Random
 from typing import Any, NamedTuple
 
@@ -12,6 +13,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.configs import parse_broker
 from odradek.core.limits import Limits
+from odradek.core.log.fullness import RESERVE
 from odradek.core.machine import Out
 from odradek.core.node import Node
 from odradek.core.quorum.identity import Identity
@@ -22,6 +24,9 @@ from odradek.core.wire.registry import APIS, NAMES
 START_WALL_MS = 1_700_000_000_000
 ADDRESS = ("127.0.0.1", 9092)
 IDENTITY = Identity("lab", b"directory of lab")
+
+zeroes = cache(bytes)
+"""All nodes share the content of their reserve files: a thousand nodes would take gigabytes."""
 
 
 class Act(NamedTuple):
@@ -129,6 +134,10 @@ class Lab:
     def _act(self, effect: ef.Effect) -> Any:
         files = self.files
         match effect:
+            case ef.Append(file, chunks) if file == RESERVE:
+                files[file] = zeroes(sum(map(len, chunks)))
+            case ef.Truncate(file, 0) if file == RESERVE:
+                files.pop(file, None)
             case ef.Append(file, chunks):
                 target = files.setdefault(file, bytearray())
                 for chunk in chunks:
