@@ -174,7 +174,7 @@ class Broker:
         """For parked calls, and for everything with a method `expire`."""
         self.access = AccessRules()
         """The committed ACLs and quotas: this object is a part of the metadata image."""
-        self.authorizer: Authorizer
+        self.authorizer = Authorizer(config, limits, self.access)
         self.throttler = Throttler(config, limits, self.access, self.timers, self.sessions)
         self.clocked: list[Clocked] = [store, self.links]
         """Machines that are so often busy that they have a deadline of their own."""

@@ -35,7 +35,6 @@ from odradek.core.quorum.identity import Identity
 from odradek.core.replica.leader import Leader
 from odradek.core.requests.dispatch import for_clients, for_nodes, receive, serve
 from odradek.core.scrub import SCRUB_FILE
-from odradek.core.security.authorizer import Authorizer
 from odradek.core.types import Instant, Now
 
 FACTS_PER_LOG = 8
@@ -64,7 +63,7 @@ class Node:
         self.broker.served = for_clients(config), for_nodes(config)
         self._door = Acceptor(self.broker, *self.broker.served)
         self.life = life = Life(self.broker, identity, rng)
-        self.broker.authorizer = Authorizer(config, limits, self.broker.access, life.is_current)
+        self.broker.authorizer.is_current = life.is_current
         self._events: dict[type, Callable[[Any, Now, Out], None]] = {
             ev.Received: self._received,
             ev.Done: self._done,

@@ -23,12 +23,13 @@ class ServedApi:
     `left` counts down to the next call that is timed.  Nothing else is done for an ordinary request.
     """
 
-    __slots__ = ("_counted", "_stride", "_timed_at", "beside", "handler", "key", "left", "version")
+    __slots__ = ("_counted", "_stride", "_timed_at", "beside", "handler", "key", "left", "original", "version")
 
     def __init__(self, key: int, version: int, handler: Any, beside: frozenset[int] | None) -> None:
         self.key = key
         self.version = version
-        self.handler = handler
+        self.handler = self.original = handler
+        """A driver may replace `handler` before the first request; then every request goes through it."""
         self.beside = beside
         self.left = 1
         self._counted = 1

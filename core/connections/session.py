@@ -7,13 +7,16 @@ in which they become ready.
 
 from collections import deque
 from collections.abc import Callable, Mapping
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from odradek.core.connections.served import ServedApi
 from odradek.core.effects import Chunks, Close, Pause, Resume, Send
 from odradek.core.machine import Out
 from odradek.core.security.throttling import Account
 from odradek.core.types import ConnId, Instant, made
+
+if TYPE_CHECKING:
+    from odradek.core.requests.repeated import ExpectedProduce
 
 NO_ANSWER: Chunks = ()
 """The answer to a request without a response (Produce with acks=0): nothing is sent."""
@@ -99,6 +102,7 @@ class Session:
         "calls",
         "closing",
         "conn",
+        "expected",
         "handlers",
         "held",
         "in_flight_max",
@@ -112,6 +116,7 @@ class Session:
         "principal",
         "software",
         "timed",
+        "unlike",
         "waited",
     )
 
@@ -139,6 +144,9 @@ class Session:
         """The name of the listener that accepted the connection."""
         self.handlers: Handlers = {}
         """The APIs that are served on that listener."""
+        self.expected: ExpectedProduce | None = None
+        """The form of the client's produce requests.  `unlike` counts those that took the general way."""
+        self.unlike = 0
         self.timed: TimedCall | None = None
         """The call that is timed now; at most one at a time."""
         self.software = ("", "")
@@ -158,6 +166,12 @@ class Session:
             if backlog.full:
                 backlog.starved[self.conn] = self
             out.do(Pause(self.conn))
+
+    def time(self, served: ServedApi, call: Call, name: str) -> None:
+        """Measure the time of this call, unless another call of the connection is measured."""
+        served.time_next(call.received)
+        if self.timed is None:
+            self.timed = TimedCall(call, name)
 
     def mute(self, until: Instant, out: Out) -> None:
         """Stop reading from the connection, until `muted_until` is set to 0."""

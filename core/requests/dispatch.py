@@ -8,7 +8,7 @@ Invariant: for any bytes, either one request is served or the connection is clos
 from odradek.core.broker import Broker, Handler
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.served import ServedApi
-from odradek.core.connections.session import Call, Handlers, HeldCall, Session, TimedCall
+from odradek.core.connections.session import Call, Handlers, HeldCall, Session
 from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
 from odradek.core.requests import (
@@ -27,6 +27,7 @@ from odradek.core.requests import (
     produce,
     producers,
     quorum,
+    repeated,
     replication,
     topics,
     unsupported,
@@ -177,6 +178,8 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: Out) -> None:
     """Serve one frame, or close its connection."""
+    if session.expected is not None and session.expected.serve(session, frame, now, out):
+        return
     try:
         key, version, correlation_id, client_id, body, size = decode_request(frame, broker.limits)
     except UnsupportedApi as asked:
@@ -196,7 +199,9 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
         broker.throttler.charge(call, len(frame), out)
     served.left -= 1
     if not served.left:
-        _time(served, call, now)
+        session.time(served, call, replication.BY_CLIENTS if key == FETCH else APIS[key].name)
+    if key == PRODUCE:
+        repeated.learn(broker, call, served, len(frame))
     calls = session.calls
     if calls[0] is not call and (calls[-2].api_key != key or session.held or key not in BESIDE):
         # If the previous call of the same API did not have to wait, this one need not wait either.
@@ -205,14 +210,6 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
             session.held[call] = HeldCall(served.handler, beside)
             return
     served.handler(broker, call, now, out)
-
-
-def _time(served: ServedApi, call: Call, now: Now) -> None:
-    """Measure the time of this call, unless another call of its connection is measured."""
-    served.time_next(now.mono)
-    if call.session.timed is None:
-        name = replication.BY_CLIENTS if served.key == FETCH else APIS[served.key].name
-        call.session.timed = TimedCall(call, name)
 
 
 def _unserved(

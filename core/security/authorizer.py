@@ -53,7 +53,6 @@ class Authorizer:
         "_decided",
         "_decided_max",
         "_default",
-        "_is_current",
         "_loaded",
         "_rules",
         "_seen",
@@ -62,17 +61,16 @@ class Authorizer:
         "_told_until",
         "denials",
         "enabled",
+        "is_current",
     )
 
-    def __init__(
-        self, config: BrokerConfig, limits: Limits, rules: AccessRules, is_current: Callable[[], bool]
-    ) -> None:
+    def __init__(self, config: BrokerConfig, limits: Limits, rules: AccessRules) -> None:
         self.enabled = bool(config.authorizer_class_name)
         self.denials = 0
         self._super_users = frozenset(one.strip() for one in config.super_users.split(";"))
         self._default = EVERYTHING if config.allow_everyone_if_no_acl_found else 0
         self._rules = rules
-        self._is_current = is_current
+        self.is_current: Callable[[], bool] = lambda: False
         self._loaded = False
         self._decided: dict[tuple[str, str, int, str | None], int] = {}
         """Operations by principal, host and resource, as of the change `_seen` of the rules."""
@@ -119,7 +117,7 @@ class Authorizer:
             self._decided.clear()
             self._seen = self._rules.changes
         principal, host, resource_type, name = key
-        self._loaded = self._loaded or self._is_current()
+        self._loaded = self._loaded or self.is_current()
         if principal in self._super_users:
             operations = EVERYTHING
         elif not self._loaded:

@@ -82,8 +82,8 @@ class Counting:
 class Bench:
     """A hub in this thread, with clients that take their turns."""
 
-    def __init__(self, directory: str, clients: int) -> None:
-        config = parse_broker({"durability": "replicated"})
+    def __init__(self, directory: str, clients: int, **settings: str) -> None:
+        config = parse_broker({"durability": "replicated", **settings})
         node = Node(config, Limits(), Random(1), new_identity(Random(2)))
         self.hub = Hub(node, directory, Limits(), tell=lambda *_, **__: None, on_ready=lambda: None)
         listener = bind("127.0.0.1", 0)

@@ -22,7 +22,8 @@ def having(*acls, open_by_default=False, current=lambda: True, rules=None):
     for number, one in enumerate(acls):
         rules.apply(acl_record(one, number.to_bytes(16)))
     config = parse_broker(SETTINGS | {"allow.everyone.if.no.acl.found": str(open_by_default)})
-    authorizer = Authorizer(config, Limits(access_decisions=40), rules, current)
+    authorizer = Authorizer(config, Limits(access_decisions=40), rules)
+    authorizer.is_current = current
 
     def may(operation, name, user="app", host="127.0.0.1"):
         session = SimpleNamespace(principal=f"User:{user}", peer=(host, 1))

@@ -1,0 +1,86 @@
+"""The bytes that the Produce requests of a client for one topic have in common, and those of their responses.
+
+Knows: where the correlation id, the partition and the records are.  Does not know: any other field; the fixed bytes are
+made by the general encoder.
+Invariant: a frame that fits the form decodes to the request that the form was made from, except for these three.
+"""
+
+from struct import Struct
+from typing import Final
+
+from odradek.core.wire.frames import encode_request, encode_response, payload
+from odradek.core.wire.produce import (
+    PartitionProduceData,
+    PartitionProduceResponse,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceData,
+    TopicProduceResponse,
+)
+from odradek.core.wire.registry import APIS
+
+PRODUCE: Final = 0
+FORM_SINCE: Final = 7
+"""Older versions have other rules for batches, and other fields in the response."""
+
+_NO_TAGS: Final = bytes(3)
+"""The end of a flexible request: partition, topic and request have no tagged fields."""
+
+_RESULT: Final = Struct(">ihqqq")
+"""Partition, error, base offset, append time, log start."""
+
+
+class ProduceForm:
+    """For requests with one partition, and their successful responses."""
+
+    __slots__ = ("_after", "_api", "_before", "_fixed", "_flexible", "_pack", "_records_at", "_size", "_unpack")
+
+    def __init__(self, request: ProduceRequest, version: int, client_id: str | None) -> None:
+        assert version >= FORM_SINCE
+        assert request.transactional_id is None
+        name, topic_id = request.topic_data[0].name, request.topic_data[0].topic_id
+        topic = TopicProduceData(name=name, topic_id=topic_id, partition_data=(PartitionProduceData(records=b""),))
+        empty = ProduceRequest(acks=request.acks, timeout_ms=request.timeout_ms, topic_data=(topic,))
+        asked = payload(encode_request(PRODUCE, version, 0, client_id, empty))
+        # In all versions its last 8 bytes vary: the partition, then a length of 4 bytes, or one of 1 and the tags.
+        self._api, self._fixed = asked[:4], asked[8:-8]
+        self._flexible = APIS[PRODUCE].is_flexible(version)
+        self._unpack = Struct(f">4si{len(self._fixed)}si{'4s' if self._flexible else 'i'}").unpack_from
+        self._records_at = len(asked)
+
+        result = PartitionProduceResponse(index=1, base_offset=2, log_append_time_ms=3, log_start_offset=4)
+        results = (TopicProduceResponse(name=name, topic_id=topic_id, partition_responses=(result,)),)
+        told = payload(encode_response(PRODUCE, version, 0, ProduceResponse(responses=results)))
+        self._size = len(told)
+        self._before, _, self._after = told[4:].rpartition(_RESULT.pack(1, 0, 2, 3, 4))
+        self._pack = Struct(f">ii{len(self._before)}s{_RESULT.format[1:]}{len(self._after)}s").pack
+
+    def read(self, frame: memoryview) -> tuple[int, int, memoryview] | None:
+        """Correlation id, partition and records of a frame; None if it does not fit.  In a flexible version, records of
+        2 MiB or more do not."""
+        at, end = self._records_at, len(frame)
+        if end < at:
+            return None
+        api, correlation_id, fixed, partition, length = self._unpack(frame)
+        if fixed != self._fixed or api != self._api:
+            return None
+        if self._flexible:
+            low, middle, high, _ = length  # A varint of the length plus one.
+            if low < 0x80:
+                at, length = at - 3, low - 1
+            elif middle < 0x80:
+                at, length = at - 2, low - 0x81 + (middle << 7)
+            elif high < 0x80:
+                at, length = at - 1, low - 0x81 + (middle - 0x80 << 7) + (high << 14)
+            else:
+                return None
+            end -= 3
+            if length < 0 or frame[end:] != _NO_TAGS:
+                return None
+        return (correlation_id, partition, frame[at:end]) if at + length == end else None
+
+    def success(self, correlation_id: int, partition: int, base_offset: int, log_start: int) -> bytes:
+        """A whole response frame, without an append time."""
+        return self._pack(
+            self._size, correlation_id, self._before, partition, 0, base_offset, -1, log_start, self._after
+        )
