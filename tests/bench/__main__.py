@@ -20,6 +20,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from tests.bench import (
+    access,
     against,
     atsize,
     cluster,
@@ -44,6 +45,7 @@ MEASURES = (
     "produce",
     "consume",
     "small",
+    "access",
     "latency",
     "startup",
     "retained",
@@ -161,6 +163,7 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
     measures: dict[str, Callable[[], None]] = {
         "throughput": lambda: throughput.measure(made, tally, *both),
         "small": lambda: small.measure(made, tally),
+        "access": lambda: access.measure(made, tally),
         "latency": lambda: synchronous.measure(made, tally),
         "startup": lambda: startup.measure(made, tally),
         "retained": lambda: atsize.retained(made, tally),
