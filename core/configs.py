@@ -119,6 +119,16 @@ class BrokerConfig(NamedTuple):
     compression_zstd_level: int
     durability: str
     durability_interval_ms: int
+    log_cleaner_backoff_ms: int
+    log_cleaner_dedupe_buffer_size: int
+    log_cleaner_delete_retention_ms: int
+    log_cleaner_enable: bool
+    log_cleaner_io_buffer_load_factor: float
+    log_cleaner_io_buffer_size: int
+    log_cleaner_io_max_bytes_per_second: float
+    log_cleaner_max_compaction_lag_ms: int
+    log_cleaner_min_cleanable_ratio: float
+    log_cleaner_min_compaction_lag_ms: int
     log_cleanup_policy: tuple[str, ...]
     log_flush_interval_messages: int
     log_flush_interval_ms: int
@@ -172,6 +182,7 @@ class TopicConfig(NamedTuple):
     compression_lz4_level: int
     compression_type: str
     compression_zstd_level: int
+    delete_retention_ms: int
     durability: str
     file_delete_delay_ms: int
     flush_messages: int
@@ -179,10 +190,13 @@ class TopicConfig(NamedTuple):
     follower_replication_throttled_replicas: tuple[str, ...]
     index_interval_bytes: int
     leader_replication_throttled_replicas: tuple[str, ...]
+    max_compaction_lag_ms: int
     max_message_bytes: int
     message_timestamp_after_max_ms: int
     message_timestamp_before_max_ms: int
     message_timestamp_type: str
+    min_cleanable_dirty_ratio: float
+    min_compaction_lag_ms: int
     min_insync_replicas: int
     preallocate: bool
     retention_bytes: int
@@ -258,21 +272,13 @@ def _check_replicas(name: str, named: tuple[str, ...]) -> None:
 
 
 def check_topic_settings(overrides: Mapping[str, str], broker: BrokerConfig, internal: bool) -> TopicConfig:
-    """The result of `topic_config`, if a client may request it; `internal` topics may be compacted.  Raises
+    """The result of `topic_config`, if a client may request it; the rules are the same for `internal` topics.  Raises
     `ConfigError`."""
-    policy = overrides.get("cleanup.policy", "")
-    compacted = ConfigError(
-        "cleanup.policy",
-        f"Invalid value {shown(policy)} for configuration cleanup.policy: compaction is not supported yet for topics "
-        "of users; use 'delete', with retention.ms=-1 to keep everything",
-    )
-    wrong = [compacted] if not internal and "compact" in map(str.strip, policy.split(",")) else []
-    try:
-        config = topic_config(overrides, broker)
-    except ConfigError as error:
-        raise all_of([*wrong, error]) from None
-    if wrong:
-        raise all_of(wrong)
+    config = topic_config(overrides, broker)
+    least, most = config.min_compaction_lag_ms, config.max_compaction_lag_ms
+    if least > most:
+        name = "min.compaction.lag.ms"
+        raise ConfigError(name, f"{name} ({least}) is more than max.compaction.lag.ms ({most})")
     return config
 
 

@@ -99,6 +99,22 @@ class List(NamedTuple):
     then: Any
 
 
+class Clean(NamedTuple):
+    """Run `compaction.copying.clean(job, files)` beside the node; `Done.value` is its result.
+
+    Asked only of a driver that sets `Started.cleans`, one at a time.  Its inputs may be removed meanwhile.  After the
+    completion, or the end of the node's process, nothing more is written for it.  `Failed` says nothing about the data
+    directory, and some finished files may remain.
+    """
+
+    job: Any
+    then: Any
+
+
+class StopCleaning(NamedTuple):
+    """End the `Clean` in flight soon.  It completes as usual, or fails."""
+
+
 class Send(NamedTuple):
     """One whole frame, with its length bytes first: a response, or a request on a connection that the node opened.
 
@@ -159,7 +175,8 @@ class Halt(NamedTuple):
     why: str
 
 
-Effect = Append | Sync | Read | Truncate | Replace | Remove | List | Dial | Send | Close | Pause | Resume | Note | Halt
+_OnFiles = Append | Sync | Read | Truncate | Replace | Remove | List | Clean | StopCleaning
+Effect = _OnFiles | Dial | Send | Close | Pause | Resume | Note | Halt
 
 
 def note(text: str, **fields: Any) -> Note:

@@ -16,6 +16,8 @@ class Started(NamedTuple):
     """
 
     boot_id: str = ""
+    cleans: bool = False
+    """Whether the driver performs `Clean`.  If not, compacted topics keep all their records."""
 
 
 class Opened(NamedTuple):
@@ -45,7 +47,7 @@ class Closed(NamedTuple):
 
 
 class Done(NamedTuple):
-    """An effect that carried `then` is complete.  `value` is the result of a `Read` or `List`, else None."""
+    """An effect that carried `then` is complete.  `value` is the result of `Read`, `List` or `Clean`."""
 
     then: Any
     value: Any = None

@@ -9,6 +9,7 @@ Invariant: clients are served from the note `ready` until other brokers lead wha
 
 from enum import Enum
 from random import Random
+from typing import TYPE_CHECKING
 
 from odradek.core import events as ev
 from odradek.core.broker import Broker
@@ -27,6 +28,9 @@ from odradek.core.replica.member import NO_BROKER_EPOCH
 from odradek.core.retention import Retention
 from odradek.core.scrub import Scrub
 from odradek.core.types import NodeId, Now
+
+if TYPE_CHECKING:
+    from odradek.core.compaction.cleaner import Cleaner
 
 
 class Stage(Enum):
@@ -49,12 +53,14 @@ class Life:
     __slots__ = (
         "_broker",
         "_catalog",
+        "_cleans",
         "_enrolment",
         "_identity",
         "_membership",
         "_rng",
         "_unopened",
         "clean",
+        "cleaner",
         "halted",
         "scrub",
         "stage",
@@ -76,6 +82,9 @@ class Life:
         self._enrolment: ControllerRegistration | None = None
         """The registration of a node that is only a controller."""
         self.scrub = Scrub(broker)
+        self._cleans = False
+        self.cleaner: Cleaner | None = None
+        """None until a topic is compacted."""
         self.stage = Stage.NEW
         self.halted = False
 
@@ -97,6 +106,7 @@ class Life:
         """The process has started."""
         assert self.stage is Stage.NEW, self.stage
         self.stage = Stage.OPENING
+        self._cleans = event.cleans and self._broker.config.log_cleaner_enable
         self._broker.store.begin(now, out, event.boot_id)
 
     def directory_opened(self, fact: log_facts.DirectoryOpened, now: Now, out: Out) -> None:
@@ -189,6 +199,16 @@ class Life:
             Retention(broker).begin(now)
             self._ready(out)
         self.scrub.configure(now)
+        self._poke_cleaner(now)
+
+    def _poke_cleaner(self, now: Now) -> None:
+        topics = self._broker.topics.values()
+        if self.cleaner is None and self._cleans and any(topic.rules.keys_required for topic in topics):
+            from odradek.core.compaction.cleaner import Cleaner  # noqa: PLC0415 (other nodes must not pay for it)
+
+            self.cleaner = Cleaner(self._broker)
+        if self.cleaner is not None:
+            self.cleaner.poke(now)
 
     def _ready(self, out: Out) -> None:
         broker = self._broker
@@ -202,6 +222,7 @@ class Life:
         if broker.ready and self._membership is not None:
             self._catalog.publish(records, now, out)
             self.scrub.configure(now)
+            self._poke_cleaner(now)
             own = broker.metadata.image.brokers.get(NodeId(broker.config.node_id))
             if own is None or own.fenced:
                 self._membership.poke(now, out)  # The cluster has fenced this broker, or removed its registration.
@@ -211,6 +232,7 @@ class Life:
         if self._broker.ready:
             self._catalog.open_all(now, out)
             self.scrub.configure(now)
+            self._poke_cleaner(now)
 
     # The end -----------------------------------------------------------------------------------------------------
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from odradek.core.configs import BrokerConfig, TopicConfig
 from odradek.core.coordinator.groups.config import GroupConfig
-from odradek.core.log.config import Durability, LogConfig
+from odradek.core.log.config import CompactionConfig, Durability, LogConfig
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import RaftConfig
@@ -102,10 +102,20 @@ def log_config(topic: TopicConfig, broker: BrokerConfig, name: str) -> LogConfig
         retention_bytes=topic.retention_bytes,
         retention_check_ms=broker.log_retention_check_interval_ms,
         deletes="delete" in topic.cleanup_policy,
+        compaction=_compaction_config(topic) if "compact" in topic.cleanup_policy else None,
         file_delete_delay_ms=topic.file_delete_delay_ms,
         producer_expiration_ms=broker.producer_id_expiration_ms,
         log_append_time=topic.message_timestamp_type == "LogAppendTime",
         system=name in INTERNAL_TOPICS,
+    )
+
+
+def _compaction_config(topic: TopicConfig) -> CompactionConfig:
+    return CompactionConfig(
+        dirty_ratio=topic.min_cleanable_dirty_ratio,
+        lag_ms_min=topic.min_compaction_lag_ms,
+        lag_ms_max=topic.max_compaction_lag_ms,
+        delete_retention_ms=topic.delete_retention_ms,
     )
 
 

@@ -28,6 +28,7 @@ from odradek.core.life import Life, Stage
 from odradek.core.limits import Limits, bounded_by
 from odradek.core.log import facts as log_facts
 from odradek.core.log.store import Store
+from odradek.core.log.tokens import Copied
 from odradek.core.machine import Out
 from odradek.core.machine_settings import group_config
 from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_metadata
@@ -188,6 +189,9 @@ class Node:
             reader = self.broker.reader_of(token.ticket)
             if reader is not None:
                 reader.read_done(token.ticket, value, now, out)
+        elif type(token) is Copied:
+            assert self.life.cleaner is not None
+            self.life.cleaner.done(value, now, out)
         elif type(token) in TOKENS:
             self.broker.metadata.done(token, now, out)
         else:
@@ -199,6 +203,9 @@ class Node:
             reader = self.broker.reader_of(token.ticket)
             if reader is not None:
                 reader.read_failed(token.ticket, event.why, now, out)
+        elif type(token) is Copied:
+            assert self.life.cleaner is not None
+            self.life.cleaner.failed(event.why, now, out)
         elif type(token) in TOKENS and event.why == "ENOSPC":
             self.broker.metadata.failed(token, now, out)
         else:

@@ -6,6 +6,8 @@ Invariant: nothing above the high watermark is removed (KAFKA-5634).
 
 from odradek.core.broker import Broker
 from odradek.core.machine import Out
+from odradek.core.replica.follower import Follower
+from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Now
 
 
@@ -24,9 +26,14 @@ class Retention:
     def expire(self, now: Now, out: Out) -> None:
         """Let every replica's log remove what it can."""
         for replica in list(self._broker.replicas.by_partition.values()):
-            if replica.failure is None:
-                start = replica.log.start
-                replica.log.retain(now, replica.high, out)
-                if replica.log.start != start:
-                    replica.poke(out)
+            retain(replica, now, out)
         self.begin(now)
+
+
+def retain(replica: Leader | Follower, now: Now, out: Out) -> None:
+    """Let one log remove what it can, and tell its readers."""
+    if replica.failure is None:
+        start = replica.log.start
+        replica.log.retain(now, replica.high, out)
+        if replica.log.start != start:
+            replica.poke(out)

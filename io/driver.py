@@ -10,11 +10,11 @@ import socket
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
 
-from odradek.core.effects import Effect, Halt, Note
+from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning
 from odradek.core.events import Event, Received, SpaceMeasured, Started, Stopping, Woke
 from odradek.core.limits import Limits
 from odradek.core.security.throttling import MEASURE
@@ -25,6 +25,9 @@ from odradek.io.disk import Disk
 from odradek.io.net import BROKEN, READ, WRITE, Connection, Network
 from odradek.io.request_time import RequestTime
 from odradek.io.system import system
+
+if TYPE_CHECKING:
+    from odradek.io.cleaning import Cleaning
 
 ROUNDS_PER_TURN = 8
 """Rounds between two checkpoints, at which other tasks can run."""
@@ -89,9 +92,12 @@ class Hub:
         self.measure_from: Instant = 0
         self.timer = trio.CancelScope()
         self.armed: Instant | None = None
+        self.cleaning: Cleaning | None = None
         self.acts: dict[type, Callable[[Any], None]] = {
             **self.disk.acts,
             **self.net.acts,
+            Clean: self._clean,
+            StopCleaning: self._stop_cleaning,
             Note: self._note,
             Halt: self._halt,
         }
@@ -104,7 +110,7 @@ class Hub:
     async def run(self) -> str:
         """Run until the node halts; returns the reason, '' after a clean stop.  The hub cannot be used again."""
         try:
-            self._round([], Started(system.boot_id()))
+            self._round([], Started(system.boot_id(), cleans=True))
             while self.why is None:
                 with trio.CancelScope() as self.timer:
                     self.armed = None
@@ -112,6 +118,8 @@ class Hub:
             self.net.flush(self.now.mono)
             return self.why
         finally:
+            if self.cleaning is not None:
+                self.cleaning.close()
             self.net.close()
             self.disk.close()
             self.bell.close()
@@ -168,6 +176,8 @@ class Hub:
             elif fd == self.bell.fd:
                 self.bell.hear()
                 self.disk.collect()
+                while self.cleaning is not None and self.cleaning.events:
+                    self.disk.events.append(self.cleaning.events.popleft())
                 self.net.dialler.collect(mono)
             elif fd in self.net.listeners.open:
                 self.net.accept(self.net.listeners.open[fd], mono)
@@ -272,6 +282,17 @@ class Hub:
             os.sched_yield()
             ready = poll(0)
         return ready
+
+    def _clean(self, effect: Clean) -> None:
+        if self.cleaning is None:
+            from odradek.io.cleaning import Cleaning  # noqa: PLC0415 (start-up must not pay for it)
+
+            self.cleaning = Cleaning(self.disk.root, self.ring)
+        self.cleaning.begin(effect)
+
+    def _stop_cleaning(self, effect: StopCleaning) -> None:
+        assert self.cleaning is not None
+        self.cleaning.stop()
 
     def _note(self, note: Note) -> None:
         try:

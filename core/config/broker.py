@@ -6,6 +6,7 @@ Invariant: every row is implemented; settings that Kafka has and this broker doe
 """
 
 from odradek.core.config.access import ACCESS
+from odradek.core.config.cleaner import CLEANER
 from odradek.core.config.operating import OPERATING
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
 from odradek.core.config.topic import COMPRESSIONS, DURABILITIES, SEGMENT_BYTES_MIN, TIMESTAMP_TYPES
@@ -282,12 +283,13 @@ _TOPICS = (
 )
 
 _LOG = (
+    *CLEANER,
     Setting(
         "log.cleanup.policy",
         _LIST,
         "delete",
-        "Default of the topic setting cleanup.policy. Compaction as a default is not supported yet.",
-        choices=("delete",),
+        "Default of the topic setting cleanup.policy.",
+        choices=("delete", "compact"),
         dynamic=True,
     ),
     _long("log.flush.interval.messages", LONG_MAX, "Default of the topic setting flush.messages.", 1, True),

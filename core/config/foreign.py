@@ -36,15 +36,13 @@ CHANGEABLE: dict[str, Setting] = {
             ConfigType.INT,
             """
             group.consumer.assignment.interval.ms group.share.assignment.interval.ms
-            group.streams.assignment.interval.ms log.cleaner.io.buffer.size
+            group.streams.assignment.interval.ms
             """,
             0,
         ),
         *_changeable(
             ConfigType.LONG,
             """
-            log.cleaner.backoff.ms log.cleaner.dedupe.buffer.size log.cleaner.delete.retention.ms
-            log.cleaner.max.compaction.lag.ms log.cleaner.min.compaction.lag.ms
             remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
             remote.log.manager.copy.max.bytes.per.second remote.log.manager.fetch.max.bytes.per.second
             replica.alter.log.dirs.io.max.bytes.per.second
@@ -52,11 +50,6 @@ CHANGEABLE: dict[str, Setting] = {
             0,
         ),
         *_changeable(ConfigType.LONG, "log.local.retention.bytes log.local.retention.ms", -2),
-        *_changeable(
-            ConfigType.DOUBLE,
-            "log.cleaner.io.buffer.load.factor log.cleaner.io.max.bytes.per.second log.cleaner.min.cleanable.ratio",
-            0,
-        ),
         *_changeable(
             ConfigType.BOOLEAN,
             """
@@ -78,7 +71,7 @@ WITHOUT_EFFECT = frozenset(  # one text: a literal of 150 lines would hide the r
     delegation.token.max.lifetime.ms delete.records.purgatory.purge.interval.requests early.start.listeners
     fetch.purgatory.purge.interval.requests follower.fetch.last.tiered.offset.enable
     initial.broker.registration.timeout.ms inter.broker.protocol.version leader.imbalance.per.broker.percentage
-    log.cleaner.enable log.dir.failure.timeout.ms log.flush.offset.checkpoint.interval.ms
+    log.dir.failure.timeout.ms log.flush.offset.checkpoint.interval.ms
     log.flush.start.offset.checkpoint.interval.ms log.initial.task.delay.ms log.message.downconversion.enable
     log.message.format.version message.max.array.length metric.reporters num.replica.alter.log.dirs.threads
     offsets.load.buffer.size offsets.topic.compression.codec producer.id.expiration.check.interval.ms

@@ -44,8 +44,8 @@ ROWS = (
     _topic(
         "cleanup.policy",
         _LIST,
-        "What happens to old segments: 'delete' removes them by age and size; with an empty value they are kept. "
-        "'compact', which keeps the last record of each key, is only supported for the broker's own internal topics.",
+        "What happens to old segments: 'delete' removes them by age and size, 'compact' keeps the newest record of "
+        "each key, 'compact,delete' does both; with an empty value they are kept.",
         "log.cleanup.policy",
         choices=("delete", "compact"),
     ),
@@ -80,6 +80,13 @@ ROWS = (
         "compression.zstd.level",
         minimum=-131_072,
         maximum=22,
+    ),
+    _topic(
+        "delete.retention.ms",
+        _LONG,
+        "Milliseconds that a tombstone or a transaction marker stays after compaction has removed its records.",
+        "log.cleaner.delete.retention.ms",
+        minimum=0,
     ),
     _topic(
         "durability",
@@ -121,6 +128,13 @@ ROWS = (
     ),
     _replicas("leader.replication.throttled.replicas", "leaders"),
     _topic(
+        "max.compaction.lag.ms",
+        _LONG,
+        "Age in milliseconds at which a record is compacted, however little else has changed.",
+        "log.cleaner.max.compaction.lag.ms",
+        minimum=1,
+    ),
+    _topic(
         "max.message.bytes",
         _INT,
         "Largest record batch, in bytes as sent (after compression), that a producer may append.",
@@ -148,6 +162,21 @@ ROWS = (
         "('LogAppendTime').",
         "log.message.timestamp.type",
         choices=TIMESTAMP_TYPES,
+    ),
+    _topic(
+        "min.cleanable.dirty.ratio",
+        ConfigType.DOUBLE,
+        "A log is compacted when more than this share of its closed segments is new.",
+        "log.cleaner.min.cleanable.ratio",
+        minimum=0,
+        maximum=1,
+    ),
+    _topic(
+        "min.compaction.lag.ms",
+        _LONG,
+        "Age in milliseconds below which a record is not compacted.",
+        "log.cleaner.min.compaction.lag.ms",
+        minimum=0,
     ),
     _topic(
         "min.insync.replicas",
@@ -220,7 +249,9 @@ ROWS = (
 
 TOPIC: dict[str, Setting] = {row.name: row for row in ROWS}
 
-_COMPACTED = "Only for compacted topics, which are not supported yet: it has no effect."
+COMPACTION = ("delete.retention.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms")
+"""The first release does not know these settings."""
+
 _TIERED = "Only for topics in tiered storage, which is not supported: it has no effect."
 
 
@@ -231,12 +262,8 @@ def _idle(name: str, kind: ConfigType, text: str, documentation: str, minimum: i
 IDLE: dict[str, Setting] = {
     row.name: row
     for row in (
-        _idle("delete.retention.ms", _LONG, "86400000", _COMPACTED, 0),
         _idle("local.retention.bytes", _LONG, "-2", _TIERED, -2),
         _idle("local.retention.ms", _LONG, "-2", _TIERED, -2),
-        _idle("max.compaction.lag.ms", _LONG, str(LONG_MAX), _COMPACTED, 1),
-        _idle("min.cleanable.dirty.ratio", ConfigType.DOUBLE, "0.5", _COMPACTED, 0)._replace(maximum=1),
-        _idle("min.compaction.lag.ms", _LONG, "0", _COMPACTED, 0),
         _idle("remote.copy.lag.bytes", _LONG, "0", _TIERED, -1),
         _idle("remote.copy.lag.ms", _LONG, "0", _TIERED, -1),
         _idle("remote.log.copy.disable", _BOOLEAN, "false", _TIERED),

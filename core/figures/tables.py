@@ -1,5 +1,5 @@
 """Every table of figures that a node has."""
 
-from odradek.core.figures import clients, cluster, own, replicas, transactions
+from odradek.core.figures import clients, cluster, compaction, own, replicas, transactions
 
-TABLES = (*cluster.TABLES, *clients.TABLES, *replicas.TABLES, *transactions.TABLES, *own.TABLES)
+TABLES = (*cluster.TABLES, *clients.TABLES, *replicas.TABLES, *compaction.TABLES, *transactions.TABLES, *own.TABLES)

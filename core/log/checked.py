@@ -137,7 +137,7 @@ def read(
 
 def learn(log: Log, asked: Unchecked, data: bytes, now: Now, out: Out) -> None:
     """Remember that these bytes are intact, or quarantine the log."""
-    if _is_stale(log, asked):
+    if is_stale(log, asked):
         return
     why = damage(log, asked, data)
     if why:
@@ -148,13 +148,16 @@ def learn(log: Log, asked: Unchecked, data: bytes, now: Now, out: Out) -> None:
 
 def unreadable(log: Log, asked: Unchecked, why: str, out: Out) -> None:
     """The bytes cannot be read."""
-    if not _is_stale(log, asked):
+    if not is_stale(log, asked):
         log.quarantine(f"reading {asked.file} at byte {asked.at} failed: {why}", out)
 
 
-def _is_stale(log: Log, asked: Unchecked) -> bool:
-    """Whether the bytes were truncated or deleted meanwhile: then they prove nothing about the log."""
-    return asked.generation != log.generation or asked.offset < log.start
+def is_stale(log: Log, asked: Unchecked) -> bool:
+    """Whether the bytes were truncated, deleted or compacted meanwhile: then they prove nothing about the log."""
+    if asked.generation != log.generation or asked.offset < log.start:
+        return True
+    segment = log.segment_of(asked.offset)
+    return segment is None or segment.file != asked.file
 
 
 def damage(log: Log, asked: Unchecked, data: bytes) -> str:

@@ -37,7 +37,7 @@ from odradek.core.log.rounds import (
     Round,
     Share,
 )
-from odradek.core.log.segment import Mark, Segment, index_file, log_file
+from odradek.core.log.segment import Mark, Segment
 from odradek.core.log.tokens import Appended, Dropped, Removed, Rolled
 from odradek.core.machine import Out
 from odradek.core.types import MS, FileName, Instant, Now, Offset
@@ -459,8 +459,8 @@ class Committer:
         out.note("journal frame refused, the disk is full", at=token.at)
         self.fullness.begin(now, out)
         recorder = self.recorder
-        assert token.journal_id == recorder.journal_id, "a new journal begins only when no frame is being written"
-        if recorder.unsay(token, now):
+        if recorder.unsay(token, now):  # After that a new journal may begin, before later frames are refused too.
+            assert token.journal_id == recorder.journal_id, "a new journal begins only when no frame is being written"
             out.do(Truncate(recorder.file, recorder.size, Dropped("", recorder.file)))
         if self.checkpoint is not None:
             self.checkpoint.frame_refused(token.sequence)
@@ -510,7 +510,8 @@ class Committer:
             if self.recorder.settled < self.closing_frame or (set_aside and not self.recorder.told):
                 return
             self.closing = "marking"
-            if set_aside or not self.marks:
+            # A marker must not name compacted files that the journal lacks, because the disk was full.
+            if set_aside or not self.marks or self.recorder.swapping:
                 self.marked(out)
                 return
             states = [(name, state.encode(state.of(log))) for name, log in self.logs.items()]
@@ -559,6 +560,6 @@ def _ranges(name: str, segment: Segment, upto: int) -> list[JournalEntry]:
 def files_of(log: Log) -> tuple[FileName, ...]:
     """Every file a log may have."""
     found: list[FileName] = []
-    for base in log.bases:
-        found += (log_file(log.name, base), index_file(log.name, base))
+    for segment in log.segments:
+        found += (segment.file, segment.index_file)
     return tuple(found)

@@ -4,7 +4,7 @@ Knows: Kafka's names, units and defaults.  Does not know: where a setting came f
 """
 
 from enum import IntEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 import attrs
 
@@ -28,6 +28,15 @@ SYNC: Final = Durability.SYNC
 
 NEVER: Final = 2**63 - 1
 """The value by which Kafka's settings switch an interval off."""
+
+
+class CompactionConfig(NamedTuple):
+    """`min.cleanable.dirty.ratio`, `min.compaction.lag.ms`, `max.compaction.lag.ms` and `delete.retention.ms`."""
+
+    dirty_ratio: float
+    lag_ms_min: int
+    lag_ms_max: int
+    delete_retention_ms: int
 
 
 @attrs.frozen(kw_only=True)
@@ -59,6 +68,9 @@ class LogConfig:
     deletes: bool = True
     """`cleanup.policy` contains `delete`: retention applies.  A log start offset moved by DeleteRecords always
     applies."""
+
+    compaction: CompactionConfig | None = None
+    """Set if `cleanup.policy` contains `compact`."""
 
     file_delete_delay_ms: int = 60_000
     """The file of a removed segment stays this long, for readers that hold a slice of it."""

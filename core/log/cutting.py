@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING
 from odradek.core.effects import Effect, Remove, Sync, Truncate
 from odradek.core.log import reader
 from odradek.core.log.rebuild import Rebuild
-from odradek.core.log.segment import Mark, Segment, index_file
+from odradek.core.log.segment import Mark, Segment
+from odradek.core.log.state import UNCLEANED
 from odradek.core.log.tokens import Dropped, Removed, Rolled
 from odradek.core.log.window import Window
 from odradek.core.machine import Out
@@ -78,6 +79,7 @@ def reset(log: Log, start: Offset, now: Now, out: Out) -> None:
     log.windows.clear()
     log.active = None
     log.size = 0
+    log.cleaned = UNCLEANED
     log.epochs.cut_all()
     log.producers.clear(start)
     log.start = log.end = log.written = log.durable = log.committed = log.flush_asked = start
@@ -113,6 +115,7 @@ def _emit(log: Log, effects: list[Effect], proven: bool, now: Now, out: Out) -> 
 
 def _ends_at(log: Log, to: Offset) -> None:
     log.end = to
+    log.cleaned = log.cleaned.cut(to)
     log.lagging = any(segment.written.position < segment.size for segment in log.segments[:-1])
     log.covered_base = min(log.covered_base, log.bases[-1] if log.bases else to)
     log.certified_base = min(log.certified_base, log.covered_base)
@@ -157,7 +160,7 @@ def _reopen(log: Log, segment: Segment, effects: list[Effect]) -> None:
     """New batches will follow those in the index file: remove the file, and keep the index in memory."""
     log.ledger.indexes.forget(log.name, [segment])
     if segment.index_stored:
-        _remove(index_file(log.name, segment.base), effects)
+        _remove(segment.index_file, effects)
         segment.index_stored = False
 
 
@@ -168,7 +171,7 @@ def _drop_segments(log: Log, segments: list[Segment], effects: list[Effect]) -> 
         log.ledger.recorder.gone(log, segment.base)
         _remove(segment.file, effects)
         if segment.index_stored:
-            _remove(index_file(log.name, segment.base), effects)
+            _remove(segment.index_file, effects)
 
 
 def _remove(file: FileName, effects: list[Effect]) -> None:

@@ -15,6 +15,7 @@ from odradek.core.log.segment import Mark
 from odradek.core.log.tokens import Appended, AppendInfo
 from odradek.core.machine import Out
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
+from odradek.core.records.thin import is_thinned
 from odradek.core.types import NO_TIMESTAMP, Now
 
 if TYPE_CHECKING:
@@ -79,6 +80,8 @@ def _take(log: Log, header: Header, batch: memoryview, now: Now, out: Out) -> No
         log.recent_batches,
     )
     log.end = header.next_offset
+    if is_thinned(header):
+        log.cleaned = log.cleaned._replace(thinned_end=log.end)
     log.size += header.size
     if now.mono >= log.checked.due:
         log.checked.wrote(first, now.mono, log.ledger.limits.fetch_trust_ms)

@@ -10,7 +10,18 @@ from typing import Final
 
 from odradek.core.types import FileName, Offset
 
-FILE_NAME: Final = re.compile(r"([^/]+)/(\d{20})\.(log|index)")
+FILE_NAME: Final = re.compile(r"([^/]+)/(\d{20})(?:\.[1-9]\d{0,17})?\.(log|index)")
+
+
+def base_of(file: FileName) -> Offset:
+    """The base offset in a name that matches `FILE_NAME`."""
+    return int(file.rpartition("/")[2][:20])
+
+
+def revision_of(file: FileName) -> int:
+    """The revision in a name that matches `FILE_NAME`; 0 if compaction did not write the file."""
+    parts = file.rpartition("/")[2].split(".")
+    return int(parts[1]) if len(parts) > 2 else 0
 
 
 class Inventory:

@@ -33,6 +33,7 @@ START: Final = 5
 STATE: Final = 6
 DROP: Final = 7
 QUARANTINED: Final = 8
+SWAP: Final = 9
 
 
 class JournalEntry(NamedTuple):
@@ -46,6 +47,7 @@ class JournalEntry(NamedTuple):
     STATE        `data` describes the log at this point (see `state`)
     DROP         the whole log was removed
     QUARANTINED  the log is damaged, `data` says where; it is not served until a DROP
+    SWAP         `data` is a state with only the compacted segments that replace those from its start to its end
     """
 
     kind: int

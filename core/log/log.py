@@ -28,7 +28,8 @@ from odradek.core.log.producer_table import Producer
 from odradek.core.log.producers import Duplicate, Producers
 from odradek.core.log.reader import Probe, Slice
 from odradek.core.log.rebuild import Rebuild
-from odradek.core.log.segment import Mark, Segment, index_file
+from odradek.core.log.segment import Mark, Segment
+from odradek.core.log.state import UNCLEANED
 from odradek.core.log.tokens import Appended, AppendInfo, Dropped, ProducersRead, Rolled, Stored
 from odradek.core.log.window import Window
 from odradek.core.machine import Out
@@ -73,6 +74,8 @@ class Log:
         "bases",
         "certified_base",
         "checked",
+        "cleaned",
+        "cleaning",
         "committed",
         "config",
         "covered_base",
@@ -125,6 +128,9 @@ class Log:
         self.quarantined = ""
         """Why the log can be neither read nor written; empty while it is intact."""
         self.checked = Checked()
+        self.cleaned = UNCLEANED
+        self.cleaning = False
+        """A pass of compaction is in flight; retention waits for it."""
         self.epochs = Epochs()
         self.producers = Producers(limits.producer_undos, budget=ledger.producers)
         self.covered_base: Offset = start
@@ -386,6 +392,8 @@ class Log:
         segment = self.segment_at(base)
         if segment is None or mark.position <= segment.durable.position:
             return
+        if segment.revision and mark.end <= segment.durable.end:
+            return  # The mark belongs to the file that compaction has replaced.
         segment.durable = mark
         segment.covered = max(segment.covered, mark.position)
         if segment is not self.active and mark.position == segment.size and not segment.index_stored:
@@ -473,7 +481,7 @@ class Log:
 
     def store_index(self, segment: Segment, out: Out) -> None:
         """Write the index file of a segment."""
-        file = index_file(self.name, segment.base)
+        file = segment.index_file
         out.do(Replace(file, encode_index(segment.summary, segment.index), Stored(self.name, file)))
         segment.index_stored = True
 

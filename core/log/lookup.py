@@ -43,6 +43,7 @@ class TimeLookup:
         "_base",
         "_best",
         "_done",
+        "_file",
         "_log",
         "_seek_best",
         "_step",
@@ -60,6 +61,7 @@ class TimeLookup:
         self._answer: FoundRecord | None = None
         self._base: Offset = -1
         """Base of the segment that is being searched; -1 before the first."""
+        self._file = ""
         self._at = 0
         self._want = 0
         """Bytes that the current batch needs, if it did not fit into a probe."""
@@ -72,6 +74,8 @@ class TimeLookup:
     def next(self) -> Probe | FoundRecord | None:
         """What to read, or the result.  None: there is no such record."""
         while not self._done:
+            if self._base >= 0 and self._is_replaced():
+                self._base = -1
             segment = self._log.segment_at(self._base) if self._base >= 0 else None
             if segment is not None and self._at < segment.written.position:
                 return self._probe(segment)
@@ -90,8 +94,8 @@ class TimeLookup:
         if self._log.quarantined:
             self._end(None)
             return
-        if probe.generation != self._log.generation:
-            self._base = -1  # The log was truncated during the read: search what is left from its start.
+        if probe.generation != self._log.generation or self._is_replaced():
+            self._base = -1  # The log changed during the read: search what is left from its start.
             return
         at = 0
         while at + HEADER_BYTES <= len(data):
@@ -103,7 +107,7 @@ class TimeLookup:
                 self._at = 1 << 62
                 return
             if self._seek_best:
-                self._best = max(self._best, header.max_timestamp)
+                self._best = max(self._best, header.max_timestamp if header.count else NO_TIMESTAMP)
             elif self.target is not None and header.max_timestamp >= self.target:
                 if at + header.size > len(data):
                     self._want = header.size
@@ -115,6 +119,11 @@ class TimeLookup:
             self._want = 0
         if at == 0:
             self._rotten(probe.file, out)
+
+    def _is_replaced(self) -> bool:
+        """Whether compaction has replaced the segment that is being searched."""
+        segment = self._log.segment_of(self._base)
+        return segment is not None and segment.revision > 0 and segment.file != self._file
 
     def _probe(self, segment: Segment) -> Probe:
         log = self._log
@@ -149,7 +158,7 @@ class TimeLookup:
                 if segment.index_stored and not segment.index_loaded:
                     return segment
                 entry = segment.index.before_time(self.target)
-            self._base, self._at = segment.base, entry.position
+            self._base, self._file, self._at = segment.base, segment.file, entry.position
             return None
         self._exhausted()
         return None

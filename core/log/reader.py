@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from odradek.core.effects import FileSlice
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log import index as index_rules
-from odradek.core.log.segment import Segment, index_file
+from odradek.core.log.segment import Segment
 from odradek.core.log.window import Window
 from odradek.core.machine import Out
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, parse
@@ -177,15 +177,23 @@ def _probe(log: Log, segment: Segment, at: int, size: int, goal: Offset) -> Prob
 
 
 def index_probe(log: Log, segment: Segment) -> Probe:
-    file = index_file(log.name, segment.base)
+    file = segment.index_file
     return Probe(file, 0, INDEX_FILE_BYTES_MAX, segment.base, log.generation, -1, -1, None, True)
+
+
+def probed(log: Log, probe: Probe) -> Segment | None:
+    """The segment of a probe; None if it was truncated, deleted or compacted meanwhile."""
+    segment = log.segment_at(probe.base)
+    if segment is None or probe.generation != log.generation:
+        return None
+    return segment if probe.file == (segment.index_file if probe.is_index else segment.file) else None
 
 
 def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
     """Remember the batch boundaries in `data`.  Stale probes are ignored.  If `data` holds no batches, the log is
     quarantined."""
-    segment = log.segment_at(probe.base)
-    if segment is None or probe.generation != log.generation:
+    segment = probed(log, probe)
+    if segment is None:
         return
     if probe.is_index:
         _learn_index(segment, data, out, log)
@@ -241,8 +249,8 @@ def _learn_index(segment: Segment, data: bytes, out: Out, log: Log) -> None:
 
 def unreadable(log: Log, probe: Probe, why: str, out: Out) -> None:
     """A read failed: an index is rebuilt; a log that cannot be read is quarantined."""
-    segment = log.segment_at(probe.base)
-    if segment is None or probe.generation != log.generation:
+    segment = probed(log, probe)
+    if segment is None:
         return
     if probe.is_index:
         segment.index_loaded, segment.index_stored = True, False

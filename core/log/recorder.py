@@ -17,7 +17,7 @@ from odradek.core.log import journal, state
 from odradek.core.log.burials import Burials
 from odradek.core.log.journal import JournalEntry
 from odradek.core.log.rounds import FrameSynced, FrameWritten
-from odradek.core.log.segment import Segment, index_file
+from odradek.core.log.segment import Segment
 from odradek.core.log.tokens import Removed
 from odradek.core.machine import Out
 from odradek.core.types import MS, FileName, Instant, Now, Offset
@@ -138,8 +138,22 @@ class Recorder:
         due = now.mono + log.config.file_delete_delay_ms * MS
         for segment in segments:
             self._pending.append(JournalEntry(journal.GONE, log.name, segment.base, 0, b""))
-            self.burials.add(due, log.name, removals((segment.file, index_file(log.name, segment.base))))
+            self.burials.add(due, log.name, removals((segment.file, segment.index_file)))
         self.restate(log, now)
+
+    def swapped(self, log: Log, new: state.LogState, old: list[Segment], now: Now) -> None:
+        """Compaction replaced the `old` segments.  Their files are removed without a delay: every pass copies the whole
+        log, so waiting copies would multiply its size."""
+        self._pending.append(JournalEntry(journal.SWAP, log.name, 0, 0, state.encode(new)))
+        for segment in old:
+            self.burials.add(now.mono, log.name, removals((segment.file, segment.index_file)))
+        self.restate(log, now)
+        self.urgent = True
+
+    @property
+    def swapping(self) -> bool:
+        """Whether a swap is in no written frame yet."""
+        return any(entry.kind == journal.SWAP for said in (self._pending, *self.said.values()) for entry in said)
 
     def defer(self, log: Log, effects: list[Effect], now: Now) -> None:
         """Hold back a truncation below what was proven durable until the journal records it.  Otherwise a crash in

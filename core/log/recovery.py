@@ -18,16 +18,18 @@ from odradek.core.limits import Limits
 from odradek.core.log import journal
 from odradek.core.log.config import LogConfig
 from odradek.core.log.fullness import RESERVE
-from odradek.core.log.inventory import FILE_NAME, Inventory
+from odradek.core.log.inventory import FILE_NAME, Inventory, base_of, revision_of
 from odradek.core.log.log import Log, LogDirectory
 from odradek.core.log.marker import MARKER, open_marker, read_marker
 from odradek.core.log.producer_table import decode as decode_producers
 from odradek.core.log.replay import LogPicture, Picture, Pictures
+from odradek.core.log.revisions import leftovers
 from odradek.core.log.segment import Mark, Segment, index_file, log_file
 from odradek.core.log.state import LogState
 from odradek.core.log.state import decode as decode_state
 from odradek.core.machine import Out
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
+from odradek.core.records.thin import is_thinned
 from odradek.core.types import FileName, Now, Offset
 
 
@@ -128,7 +130,7 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
     yield from _make_durable(directory.journals)
     for name, picture in directory.pictures.logs.items():
         for base, known in picture.files.items():
-            yield from _put_back(directory, name, log_file(name, base), known, out)
+            yield from _put_back(directory, name, log_file(name, base, picture.revisions.get(base, 0)), known, out)
     yield from _finish_removals(directory)
     return directory
 
@@ -228,60 +230,87 @@ def open_log(
     directory: Directory, name: str, config: LogConfig, ledger: LogDirectory, now: Now, out: Out
 ) -> LogOpening:
     """Open one log.  It is quarantined if durable bytes are missing or damaged."""
+    files = directory.files
+    if not any(map(revision_of, files.of(name))):
+        return (yield from _open_files(directory, name, config, ledger, now, out))
+    picture = directory.pictures.logs[name] = _picture(directory, name)
+    spare = {file: files[file] for file in leftovers(files, name, picture, directory.remembers)}
+    for file in spare:
+        files.drop(file)
+    log = yield from _open_files(directory, name, config, ledger, now, out)
+    if log.quarantined:  # Nothing is removed: the journal may be what is damaged.
+        for file, size in spare.items():
+            files.put(file, size)
+        _list_files(directory, log, now)
+    elif spare:
+        out.note("files left by compaction removed", log=name, count=len(spare))
+        for value in (yield [Remove(file, None) for file in spare]):
+            if isinstance(value, Fault):
+                raise Unrecoverable(f"removing a file of {name} failed: {value.why}")
+    return log
+
+
+def _picture(directory: Directory, name: str) -> LogPicture:
+    """What the journals, or else the marker, record about a log."""
+    picture = directory.pictures.logs.get(name)
+    if picture is None:
+        picture = LogPicture()
+        if directory.clean is not None and name in directory.clean:
+            picture.begin(directory.clean[name])
+    return picture
+
+
+def _open_files(
+    directory: Directory, name: str, config: LogConfig, ledger: LogDirectory, now: Now, out: Out
+) -> LogOpening:
     bases = directory.files.bases(name)
     stopped = directory.clean.get(name) if directory.clean is not None else None
     if stopped is not None and _as_it_was(directory, name, bases, stopped):
         log = _restored(name, config, ledger, now, stopped, stopped.start)
         log.producers.floor = log.end
         for segment in log.segments:
-            segment.index_stored = index_file(name, segment.base) in directory.files
+            segment.index_stored = segment.index_file in directory.files
         return log
-    picture = directory.pictures.logs.get(name)
-    if picture is None:
-        picture = LogPicture()
-        if stopped is not None:
-            picture.begin(stopped)
+    picture = _picture(directory, name)
     if picture.quarantined:
-        return _held_back(directory, name, bases, config, ledger, now, picture.quarantined, out)
+        log = Log(name, config, ledger, now)
+        _list_files(directory, log, now)
+        log.quarantine(picture.quarantined, out)
+        return log
     scanner = Scanner(directory, name, config, ledger, now, picture, out)
     return (yield from scanner.run(bases))
 
 
-def _held_back(
-    directory: Directory,
-    name: str,
-    bases: list[Offset],
-    config: LogConfig,
-    ledger: LogDirectory,
-    now: Now,
-    why: str,
-    out: Out,
-) -> Log:
-    """A log that was quarantined in an earlier run.  Its segments are listed, so that `reset` can remove the files."""
-    log = Log(name, config, ledger, now)
-    for base in bases:
-        segment = Segment(name, base, now.wall)
-        segment.size = directory.files[log_file(name, base)]
-        segment.index_stored = index_file(name, base) in directory.files
-        log.segments.append(segment)
-        log.bases.append(base)
-        log.size += segment.size
-    log.quarantine(why, out)
-    return log
+def _list_files(directory: Directory, log: Log, now: Now) -> None:
+    """Give a quarantined log a segment for each of its files, so that `reset` removes them."""
+    log.segments, log.active = [], None
+    for file in sorted(directory.files.of(log.name)):
+        if file.endswith(".log"):
+            segment = Segment(log.name, base_of(file), now.wall, revision_of(file))
+            segment.size = directory.files[file]
+            segment.index_stored = segment.index_file in directory.files
+            log.segments.append(segment)
+    log.bases = [segment.base for segment in log.segments]
+    log.size = sum(segment.size for segment in log.segments)
 
 
 def _as_it_was(directory: Directory, name: str, bases: list[Offset], stopped: LogState) -> bool:
     """Whether the files have the names and sizes that they had at the clean shutdown."""
     if bases != [summary.base for summary, _ in stopped.segments]:
         return False
-    return all(directory.files[log_file(name, summary.base)] == summary.size for summary, _ in stopped.segments)
+    revisions = dict(stopped.revisions)
+    return all(
+        directory.files.get(log_file(name, summary.base, revisions.get(summary.base, 0))) == summary.size
+        for summary, _ in stopped.segments
+    )
 
 
 def _restored(name: str, config: LogConfig, ledger: LogDirectory, now: Now, known: LogState, start: Offset) -> Log:
     """The log as a state describes it, with all bytes durable."""
     log = Log(name, config, ledger, now, start)
+    log.cleaned, revisions = known.cleaned, dict(known.revisions)
     for summary, mark in known.segments:
-        segment = Segment(name, summary.base, summary.created)
+        segment = Segment(name, summary.base, summary.created, revisions.get(summary.base, 0))
         segment.restore(summary)
         segment.settle(mark if mark.position == summary.size else Mark(summary.size, summary.next, summary.size, 0))
         log.segments.append(segment)
@@ -296,6 +325,7 @@ def _restored(name: str, config: LogConfig, ledger: LogDirectory, now: Now, know
         snapshot = decode_producers(known.producers)
         assert snapshot is not None
         log.producers.load(snapshot[1], known.end)
+        log.producers.txns.forget_aborted(known.cleaned.end)  # The snapshot may be older than the last swap.
     if log.active is not None:
         log.asked = log.active.written
     return log
@@ -361,6 +391,12 @@ class Scanner:
         self._finish()
         return log
 
+    def _revision(self, base: Offset) -> int:
+        return self.picture.revisions.get(base, 0)
+
+    def _file(self, base: Offset) -> FileName:
+        return log_file(self.name, base, self._revision(base))
+
     def _distrust(self, segment: Segment) -> None:
         """The bytes that the state counts are proven durable, but perhaps only by the journal: then the file must still
         be synced."""
@@ -368,7 +404,7 @@ class Scanner:
         known = self.picture.files[segment.base]
         if known.synced.position < size:
             segment.durable = known.synced if known.synced.end >= 0 else Mark(0, segment.base, 0, 0)
-        segment.index_stored = index_file(self.name, segment.base) in self.directory.files
+        segment.index_stored = segment.index_file in self.directory.files
 
     def _newest_usable_state(self) -> LogState | None:
         """The newest state whose bytes are all proven durable.  Any other may describe more than the disk still
@@ -386,7 +422,7 @@ class Scanner:
 
     def _shortened(self) -> str:
         for base, file in self.picture.files.items():
-            size = self.directory.files.get(log_file(self.name, base))
+            size = self.directory.files.get(self._file(base))
             if size < file.proven:
                 return f"the segment at {base} has {size} bytes, {file.proven} were durable"
         return ""
@@ -396,7 +432,7 @@ class Scanner:
         longer exist."""
         first = self.log.active.base if self.log.active is not None else 0
         files = self.directory.files
-        kept = [index_file(self.name, base) for base in bases if base < first]
+        kept = [index_file(self.name, base, self._revision(base)) for base in bases if base < first]
         stale = [file for file in files.of(self.name) if file.endswith(".index") and file not in kept]
         for file in stale:
             files.drop(file)
@@ -419,7 +455,7 @@ class Scanner:
         """Scan one file from its first unknown byte.  Returns whether the log ends in this file."""
         log = self.log
         segment = log.segment_at(base)
-        file = log_file(self.name, base)
+        file = self._file(base)
         size = self.directory.files[file]
         why = ""
         cut_away = base < log.end and (base in self.picture.gone or not self._is_proven(base, 0))
@@ -433,7 +469,7 @@ class Scanner:
         if segment is None:
             if base < log.end or (base > max(log.end, log.start) and not self._is_proven(base, 0)):
                 why = f"it begins at {base}, the log ends at {log.end}"
-            segment = Segment(self.name, base, self.now.wall)
+            segment = Segment(self.name, base, self.now.wall, self._revision(base))
             if not why:
                 log.end = base
                 log.segments.append(segment)
@@ -505,6 +541,8 @@ class Scanner:
         at = segment.size
         end = header.base_offset + header.last_offset_delta + 1
         log.epochs.assign(header.leader_epoch, header.base_offset)
+        if is_thinned(header) or (segment.revision and at == 0):
+            log.cleaned = log.cleaned._replace(thinned_end=max(end, log.cleaned.thinned_end))
         if header.producer_id >= 0:
             log.producers.replay(header, batch=batch)
         segment.add(
@@ -542,8 +580,8 @@ class Scanner:
             directory.files.put(segment.file, segment.size)
         for base in directory.files.bases(self.name):
             if base > segment.base or (base == segment.base and not kept):
-                effects.append(Remove(log_file(self.name, base), None))
-                directory.files.drop(log_file(self.name, base))
+                effects.append(Remove(self._file(base), None))
+                directory.files.drop(self._file(base))
         self.out.note("torn tail dropped", log=self.name, segment=segment.base, at=segment.size, size=size, why=why)
         for value in (yield effects):
             if isinstance(value, Fault):

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from odradek.core.log import journal, state
+from odradek.core.log.index import Summary
 from odradek.core.log.journal import JournalEntry
 from odradek.core.log.segment import Mark
 from odradek.core.log.state import LogState
@@ -69,12 +70,14 @@ class Picture:
 class LogPicture:
     """One log: its files by base offset, its recorded states (oldest first), and its start."""
 
-    __slots__ = ("files", "gone", "quarantined", "start", "states")
+    __slots__ = ("files", "gone", "quarantined", "revisions", "start", "states")
 
     def __init__(self) -> None:
         self.files: dict[Offset, Picture] = {}
         self.gone: dict[Offset, None] = {}
         self.quarantined = ""
+        self.revisions: dict[Offset, int] = {}
+        """Of the segments that compaction wrote."""
         self.start: Offset = 0
         self.states: list[LogState] = []
 
@@ -87,6 +90,14 @@ class LogPicture:
 
     def begin(self, found: LogState) -> None:
         """Take a recorded state: the log had exactly these segments."""
+        revisions = dict(found.revisions)
+        if revisions != self.revisions:
+            # The journal with the swap was removed before an older one, which describes other files.
+            for base in {**revisions, **self.revisions}:
+                if revisions.get(base) != self.revisions.get(base):
+                    self.files.pop(base, None)
+            self.states.clear()
+            self.revisions = revisions
         self.states.append(found)
         self.start = found.start
         bases = [summary.base for summary, _ in found.segments]
@@ -99,12 +110,33 @@ class LogPicture:
                 # Later files may be durable already, while bytes before them are still missing.
                 return
 
+    def swap(self, new: LogState) -> None:
+        """Compacted segments replace those from `new.start` to `new.end`, also in the earlier states: the next state
+        may count bytes that a power cut has lost."""
+        for base in [base for base in {**self.files, **self.revisions} if new.start <= base < new.end]:
+            self.files.pop(base, None)
+            self.revisions.pop(base, None)
+        self.revisions.update(new.revisions)
+        for summary, mark in new.segments:
+            self.file(summary.base).certify(mark)
+        revisions = tuple(sorted(self.revisions.items()))
+        self.states = [
+            known._replace(
+                segments=tuple(sorted((*new.segments, *_outside(known, new)))),
+                revisions=revisions,
+                cleaned=new.cleaned.cut(known.end),
+            )
+            for known in self.states
+            if known.end >= new.end
+        ]
+
     def cut(self, base: Offset, position: int) -> None:
         self.file(base).cut(position)
         self.states = [known for known in self.states if not _reaches(known, base, position)]
 
     def remove(self, base: Offset) -> None:
         self.files.pop(base, None)
+        self.revisions.pop(base, None)
         self.gone[base] = None
         self.states = [known for known in self.states if not known.segments or known.segments[-1][0].base != base]
 
@@ -113,6 +145,10 @@ class LogPicture:
         """(Base, position) of the durable boundary: nothing before it may be dropped.  None if nothing is proven."""
         bases = [base for base, file in self.files.items() if file.proven > 0]
         return (max(bases), self.files[max(bases)].proven) if bases else None
+
+
+def _outside(known: LogState, new: LogState) -> list[tuple[Summary, Mark]]:
+    return [pair for pair in known.segments if not new.start <= pair[0].base < new.end]
 
 
 def _reaches(known: LogState, base: Offset, position: int) -> bool:
@@ -155,6 +191,8 @@ class Pictures:
                 log.remove(entry.base)
             elif entry.kind == journal.START:
                 log.start = entry.position
+            elif entry.kind == journal.SWAP:
+                log.swap(state.decode(entry.data))
             elif entry.kind == journal.QUARANTINED:
                 log.quarantined = bytes(entry.data).decode()
             else:

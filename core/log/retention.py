@@ -32,6 +32,9 @@ def advance_start(log: Log, offset: Offset, high_watermark: Offset, now: Now, ou
 
 def retain(log: Log, now: Now, high_watermark: Offset, out: Out) -> None:
     """See `Log.retain`."""
+    if log.cleaning:
+        log.next_retention = now.mono  # The pass would lose its inputs.  Its end calls this again.
+        return
     config = log.config
     log.next_retention = now.mono + config.retention_check_ms * MS
     if log.quarantined or log.closed:

@@ -21,12 +21,17 @@ class Mark(NamedTuple):
     last_crc: int
 
 
-def log_file(directory: str, base: Offset) -> FileName:
-    return f"{directory}/{base:020}.log"
+def log_file(directory: str, base: Offset, revision: int = 0) -> FileName:
+    """Each pass of compaction writes files of a new `revision`; 0 is a file as it was appended."""
+    return f"{directory}/{base:020}.{revision}.log" if revision else f"{directory}/{base:020}.log"
 
 
-def index_file(directory: str, base: Offset) -> FileName:
-    return f"{directory}/{base:020}.index"
+def index_file(directory: str, base: Offset, revision: int = 0) -> FileName:
+    return _beside(log_file(directory, base, revision))
+
+
+def _beside(file: FileName) -> FileName:
+    return file.removesuffix("log") + "index"
 
 
 class Segment:
@@ -48,15 +53,17 @@ class Segment:
         "max_time_offset",
         "next",
         "recent",
+        "revision",
         "since_entry",
         "size",
         "stale",
         "written",
     )
 
-    def __init__(self, directory: str, base: Offset, created: WallMs) -> None:
+    def __init__(self, directory: str, base: Offset, created: WallMs, revision: int = 0) -> None:
         self.base = base
-        self.file: FileName = log_file(directory, base)
+        self.revision = revision
+        self.file: FileName = log_file(directory, base, revision)
         self.created = created
         self.size = 0
         """Bytes of all appends, complete or not."""
@@ -87,6 +94,10 @@ class Segment:
         self.index_used = False
         """A reader used the index since the index cache last looked."""
         self.recent = Window(base, 0)
+
+    @property
+    def index_file(self) -> FileName:
+        return _beside(self.file)
 
     @property
     def summary(self) -> Summary:

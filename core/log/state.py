@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from odradek.core.log.index import Summary
 from odradek.core.log.producer_table import is_whole
 from odradek.core.log.segment import Mark
-from odradek.core.types import Buffer, Offset
+from odradek.core.types import Buffer, Offset, WallMs
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log
@@ -18,6 +18,26 @@ if TYPE_CHECKING:
 _HEAD: Final = struct.Struct(">qqIII")
 _SEGMENT: Final = struct.Struct(">qqqqqqqqqqI")
 _EPOCH: Final = struct.Struct(">iq")
+_CLEANED: Final = struct.Struct(">qqq")
+_REVISION: Final = struct.Struct(">qq")
+
+
+class Cleaned(NamedTuple):
+    """How far a log is compacted."""
+
+    end: Offset = 0
+    """This replica has compacted everything before this offset."""
+    thinned_end: Offset = 0
+    """From this offset on no record is missing.  It is larger than `end` where the leader had compacted already."""
+    horizon: WallMs = -1
+    """When the tombstones and markers before `end` have expired; -1 if there are none."""
+
+    def cut(self, to: Offset) -> "Cleaned":
+        """The same for the part of the log before `to`."""
+        return self if to >= self.thinned_end else Cleaned(min(self.end, to), to, self.horizon)
+
+
+UNCLEANED: Final = Cleaned()
 
 
 class LogState(NamedTuple):
@@ -29,6 +49,9 @@ class LogState(NamedTuple):
     """Each with the mark up to which its file was durable."""
     epochs: tuple[tuple[int, Offset], ...]
     producers: bytes
+    revisions: tuple[tuple[Offset, int], ...] = ()
+    """(Base, revision) of the segments that compaction wrote."""
+    cleaned: Cleaned = UNCLEANED
 
 
 def of(log: "Log") -> LogState:
@@ -44,7 +67,8 @@ def of(log: "Log") -> LogState:
             break
     producers = log.producers.snapshot(end)
     epochs = tuple(pair for pair in log.epochs.entries if pair[1] < end)
-    return LogState(log.start, end, tuple(segments), epochs, producers)
+    revisions = tuple([(segment.base, segment.revision) for segment in log.segments if segment.revision])
+    return LogState(log.start, end, tuple(segments), epochs, producers, revisions, log.cleaned.cut(end))
 
 
 def encode(state: LogState) -> bytes:
@@ -52,6 +76,9 @@ def encode(state: LogState) -> bytes:
     parts.extend(_SEGMENT.pack(*summary, *mark) for summary, mark in state.segments)
     parts.extend(_EPOCH.pack(*pair) for pair in state.epochs)
     parts.append(state.producers)
+    if state.revisions or state.cleaned != UNCLEANED:
+        parts.append(_CLEANED.pack(*state.cleaned))
+        parts.extend(_REVISION.pack(*pair) for pair in state.revisions)
     return b"".join(parts)
 
 
@@ -70,4 +97,9 @@ def decode(data: Buffer) -> LogState:
         at += _EPOCH.size
     snapshot = bytes(memoryview(data)[at : at + producers])
     assert not snapshot or is_whole(snapshot)
-    return LogState(start, end, tuple(found), tuple(pairs), snapshot)
+    state = LogState(start, end, tuple(found), tuple(pairs), snapshot)
+    rest = data[at + producers :]
+    if not rest:
+        return state
+    revisions = tuple(_REVISION.iter_unpack(rest[_CLEANED.size :]))
+    return state._replace(revisions=revisions, cleaned=Cleaned._make(_CLEANED.unpack_from(rest)))

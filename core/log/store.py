@@ -399,4 +399,5 @@ class Store:
     def _segment_of(self, token: Stored) -> Segment | None:
         log = self.logs.get(token.name)
         match = FILE_NAME.fullmatch(token.file)
-        return log.segment_at(int(match[2])) if log is not None and match is not None else None
+        segment = log.segment_at(int(match[2])) if log is not None and match is not None else None
+        return segment if segment is not None and segment.index_file == token.file else None

@@ -63,3 +63,9 @@ class ProducersRead(NamedTuple):
     generation: int
     base: Offset
     at: int
+
+
+class Copied(NamedTuple):
+    """Token of a `Clean`."""
+
+    name: str

@@ -234,6 +234,8 @@ def _check_overrides(view: View, kind: int, name: str, overrides: dict[str, str]
         raise Refused(ErrorCode.INVALID_REQUEST, error.message) from None
     if not overrides.get("log.cleanup.policy", "delete").strip():
         level.require(view.image, level.SETTINGS_OF_KAFKA, "log.cleanup.policy without a value")
+    if "compact" in overrides.get("log.cleanup.policy", ""):
+        level.require(view.image, level.COMPACTION, "log.cleanup.policy=compact")
 
 
 def _difference(view: View, kind: int, name: str, overrides: Mapping[str, str]) -> list[r.Metadata]:

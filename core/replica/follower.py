@@ -12,7 +12,9 @@ from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log, Probe
 from odradek.core.machine import FileReader, Out
+from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, parse
+from odradek.core.replica import compacted
 from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.throttle import Throttle
 from odradek.core.replica.view import ReadListener
@@ -35,6 +37,7 @@ class Follower:
     """
 
     __slots__ = (
+        "_copying",
         "_errors",
         "_leader_start",
         "_probe",
@@ -77,6 +80,9 @@ class Follower:
         self.listeners: dict[ReadListener, None] = {}
         self._reads = reads
         self._errors = 0
+        self._copying = False
+        """The log was empty in this epoch, and has not reached the high watermark since.  Meanwhile the leader lets no
+        tombstone or marker expire that this log still needs (`Progress.copying`)."""
         self._turned_down = False
         """The log refused records of the leader, and a note has reported it."""
         self.cut_to: Offset | None = None
@@ -145,6 +151,8 @@ class Follower:
             self._errors = 0
             self._parted(data.diverging_epoch, now, out)
             return
+        if asked.last_fetched_epoch == NO_EPOCH:
+            self._copying = True
         if data.records:
             if not self._append(data, now, out):
                 return
@@ -153,6 +161,8 @@ class Follower:
             self._turned_down = False
         self._errors = 0
         self.leader_high = data.high_watermark
+        if self.log.end >= data.high_watermark:
+            self._copying = False
         if data.log_start_offset > self.log.start:
             self.log.raise_start(data.log_start_offset, now, out)
         self.moved(out)
@@ -177,6 +187,13 @@ class Follower:
         records = data.records
         assert isinstance(records, bytes | bytearray | memoryview), "records of an answer are one slice of its frame"
         buffer = memoryview(records)
+        if thin.any_thinned(buffer):
+            buffer = compacted.continuing(buffer, log.end)
+            if not self._copying and compacted.lacks_deletions(buffer):
+                number = self.partition.partition
+                out.note("replica missed expired tombstones, it is copied again", topic=self.name, partition=number)
+                self._begin_at(data.log_start_offset, now, out)
+                return False
         try:
             if log.end <= data.log_start_offset and len(buffer) >= HEADER_BYTES:
                 first = parse(buffer).base_offset
@@ -251,6 +268,11 @@ class Follower:
         to, log = self.cut_to, self.log
         assert to is not None
         if log.closed:
+            return
+        if log.cleaned.thinned_end and to < max(log.cleaned.thinned_end, self.high):
+            # Committed records are lost.  Compaction may have removed older ones for them, which count again now.
+            self.cut_to = None
+            self._begin_at(min(to, log.start), now, out)
             return
         probe = log.locate(to)
         if probe is not None:

@@ -27,6 +27,7 @@ class Progress:
     __slots__ = (
         "broker_epoch",
         "caught_up",
+        "copying",
         "end",
         "heard",
         "high",
@@ -52,6 +53,8 @@ class Progress:
         self.leader_end: Offset = -1
         """Where the leader's log ended at that time."""
         self.session: Clock | None = None
+        self.copying = False
+        """At its last fetch its log was empty, or lacked committed records."""
         self.takes = True
         """Whether it has disk space for records; if not, it requests no bytes."""
 

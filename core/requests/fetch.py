@@ -19,6 +19,7 @@ from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log import checked
 from odradek.core.log.log import Probe, Slice, Unchecked
+from odradek.core.log.sifting import Sieve, Sifted
 from odradek.core.machine import Out
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
@@ -161,6 +162,7 @@ class FetchCall:
         "replicas",
         "rounds",
         "session",
+        "sieves",
         "since",
         "unchecked",
     )
@@ -175,6 +177,8 @@ class FetchCall:
         self.replicas: dict[TopicPartition, tuple[Replica, Key, Wanted]] = {}
         self.available: dict[TopicPartition, int] = {}
         self.probes: dict[int, tuple[Replica, Probe | Unchecked]] = {}
+        self.sieves: dict[Replica, Sieve] = {}
+        """For the partitions in whose compacted part a client reads."""
         self.rounds = 0
         self.overdue = False
         self.since: Instant = 0
@@ -290,8 +294,12 @@ class FetchCall:
         if budget <= 0 and not must:
             return 0
         whole = self.rounds < PROBES_MAX // 2
-        found = checked.read(log, partition.fetch_offset, budget, end, must, self.since, whole)
-        if isinstance(found, Slice):
+        found: Slice | Sifted | Probe | Unchecked
+        if partition.fetch_offset < log.cleaned.thinned_end and isinstance(self.eyes, ClientView):
+            found = self._sieve(replica, partition.fetch_offset).read(budget, end, must, self.since, whole)
+        else:
+            found = checked.read(log, partition.fetch_offset, budget, end, must, self.since, whole)
+        if isinstance(found, (Slice, Sifted)):
             return self._take(replica, found, data)
         self._probe(replica, found, out)
         return found.wanted if isinstance(found, Unchecked) else 0
@@ -303,7 +311,13 @@ class FetchCall:
         if name and not self.broker.authorizer.admits(self.call, Operation.READ, ResourceType.TOPIC, name, out):
             raise Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
-    def _take(self, replica: Replica, found: Slice, data: PartitionData) -> int:
+    def _sieve(self, replica: Replica, offset: Offset) -> Sieve:
+        sieve = self.sieves.get(replica)
+        if sieve is None or sieve.offset != offset:
+            sieve = self.sieves[replica] = Sieve(replica.log, offset)
+        return sieve
+
+    def _take(self, replica: Replica, found: Slice | Sifted, data: PartitionData) -> int:
         if found.size == 0:
             return 0
         data.records = found.slices
@@ -313,7 +327,7 @@ class FetchCall:
             data.aborted_transactions = tuple(
                 [AbortedTransaction(producer_id=one.producer_id, first_offset=one.first) for one in aborted]
             )
-        self.available[replica.partition] = found.size
+        self.available[replica.partition] = 0 if type(found) is Sifted and found.hollow else found.size
         return found.size
 
     def _probe(self, replica: Replica, probe: Probe | Unchecked, out: Out) -> None:
@@ -339,6 +353,8 @@ class FetchCall:
         """A range of a segment was read, to find the boundaries of batches, or to check them."""
         replica, probe = self.probes.pop(ticket)
         replica.log.learn(probe, data, now, out)
+        if replica in self.sieves:
+            self.sieves[replica].learn(probe, data)
         self._has_read(probe, now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.compaction.copying import clean
 from odradek.core.configs import parse_broker
 from odradek.core.limits import Limits
 from odradek.core.log.fullness import RESERVE
@@ -36,6 +37,24 @@ class Act(NamedTuple):
 
     def expire(self, now: Now, out: Out) -> None:
         self.what(now, out)
+
+
+class MemoryFiles:
+    """The files of a pass of compaction, in a dictionary."""
+
+    def __init__(self, files: dict[str, bytearray]) -> None:
+        self.files = files
+        self.unfinished = bytearray()
+
+    def read(self, file: str, at: int, size: int) -> bytes:
+        return bytes(self.files.get(file, b"")[at : at + size])
+
+    def write(self, file: str, data: Any) -> None:
+        self.unfinished += data
+
+    def finish(self, file: str) -> None:
+        assert file not in self.files
+        self.files[file], self.unfinished = self.unfinished, bytearray()
 
 
 class Lab:
@@ -71,8 +90,8 @@ class Lab:
 
     # Running -----------------------------------------------------------------------------------------------------
 
-    def boot(self, boot_id: str = "") -> "Lab":
-        self.feed(ev.Started(boot_id))
+    def boot(self, boot_id: str = "", cleans: bool = False) -> "Lab":
+        self.feed(ev.Started(boot_id, cleans))
         assert self.node.broker.ready, (self.node.stage, self.halted, self.notes[-3:])
         return self
 
@@ -155,6 +174,8 @@ class Lab:
                 return tuple(sorted((name, len(data)) for name, data in files.items()))
             case ef.Sync(file):
                 self.syncs.append(file)
+            case ef.Clean(job):
+                return clean(job, MemoryFiles(files))
             case ef.Dial(conn):
                 self.sent[conn] = deque()
                 self.dials.append(effect)

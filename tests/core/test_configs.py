@@ -90,7 +90,8 @@ def test_every_topic_setting_has_a_broker_setting_of_its_type_and_range_behind_i
         assert len(row.synonyms) == 1
         behind = BROKER[row.synonyms[0][0]]
         assert behind.type is row.type, row.name
-        assert behind.minimum == row.minimum, row.name
+        # An earlier release accepted and stored log.cleaner.max.compaction.lag.ms=0.
+        assert behind.minimum == (0 if row.name == "max.compaction.lag.ms" else row.minimum), row.name
         assert behind.dynamic, row.name
 
 
@@ -238,8 +239,8 @@ def test_all_that_is_wrong_is_named_at_once() -> None:
     assert error.message.startswith("Configuration port is not supported: it was removed from Kafka; use listeners; ")
     assert error.message.count("would protect nothing") == 1
     assert "; ssl.keystore.location, ssl.truststore.location are not supported: authentication" in error.message
-    with pytest.raises(ConfigError, match=r"compaction is not supported yet.*Unknown topic config name: no\.such"):
-        check_topic_settings({"cleanup.policy": "compact", "no.such": "1"}, parse_broker({}), internal=False)
+    with pytest.raises(ConfigError, match=r"cleanup.policy.*Unknown topic config name: no\.such"):
+        check_topic_settings({"cleanup.policy": "shrink", "no.such": "1"}, parse_broker({}), internal=False)
     with pytest.raises(ConfigError) as caught:
         topic_config({"no.such": "1", "retention.ms": "x", "segment.ms": "9"}, parse_broker({}))
     assert caught.value.name == "no.such, retention.ms"
@@ -346,15 +347,11 @@ def test_a_topics_value_is_used_and_the_brokers_is_the_default() -> None:
     assert topic_config({}, broker).durability == "replicated"
 
 
-def test_compaction_is_for_internal_topics_only() -> None:
-    broker = parse_broker({})
-    for policy in ("compact", "compact,delete"):
-        with pytest.raises(ConfigError, match="not supported yet") as caught:
-            check_topic_settings({"cleanup.policy": policy}, broker, internal=False)
-        assert caught.value.name == "cleanup.policy"
-    assert check_topic_settings({"cleanup.policy": "compact"}, broker, internal=True).cleanup_policy == ("compact",)
-    assert check_topic_settings({"cleanup.policy": "delete"}, broker, internal=False).cleanup_policy == ("delete",)
-    assert refused({"log.cleanup.policy": "compact"}).name == "log.cleanup.policy"
+def test_the_two_lags_of_compaction_must_agree() -> None:
+    broker = parse_broker({"log.cleanup.policy": "compact", "log.cleaner.min.compaction.lag.ms": "9"})
+    assert check_topic_settings({"max.compaction.lag.ms": "9"}, broker, internal=False).cleanup_policy == ("compact",)
+    with pytest.raises(ConfigError, match=r"min.compaction.lag.ms \(9\) is more than max"):
+        check_topic_settings({"max.compaction.lag.ms": "8"}, broker, internal=False)
 
 
 def test_a_topic_without_a_cleanup_policy_keeps_its_segments() -> None:
@@ -365,7 +362,7 @@ def test_a_topic_without_a_cleanup_policy_keeps_its_segments() -> None:
 def test_settings_that_mean_nothing_to_any_topic_here_are_accepted_at_all_values_of_kafka() -> None:
     broker = parse_broker({})
     harmless = {row.name: row.default or "" for row in IDLE.values()}
-    changed = {"delete.retention.ms": "1", "min.cleanable.dirty.ratio": ".01", "local.retention.bytes": "5"}
+    changed = {"local.retention.bytes": "5"}
     assert topic_config({**harmless, **changed}, broker) == topic_config({}, broker)
 
 

@@ -78,7 +78,7 @@ class Town:
         lab = Lab(files=self.files[node], config=config, limits=limits, identity=identity, seed=self.mono + node)
         self.labs[node] = lab
         lab._set(self.mono)
-        lab.feed(ev.Started(self.boot_id))
+        lab.feed(ev.Started(self.boot_id, cleans=True))
         return lab
 
     def kill(self, node: int) -> None:

@@ -16,7 +16,6 @@ errors.deadletterqueue.topic.name.prefix=dlq.
 group.consumer.assignors=uniform,range
 group.share.assignment.interval.ms=1000
 internal.metadata.delete.delay.millis=60000
-log.cleaner.min.cleanable.ratio=0.5
 log.cleaner.threads=1
 log.local.retention.ms=-2
 max.connection.creation.rate=2147483647

@@ -28,7 +28,7 @@ def test_the_bytes_say_what_the_log_was() -> None:
 
 def test_only_what_is_written_counts() -> None:
     made = world()
-    assert state.of(made.log("t")) == (0, 0, (), (), state.of(made.log("t")).producers)
+    assert state.of(made.log("t")) == state.LogState(0, 0, (), (), state.of(made.log("t")).producers)
     assert decode_producers(state.of(made.log("t")).producers) == (0, {})
     while made.log("t").written < 4:
         assert made.step("t/00000000000000000000.log")

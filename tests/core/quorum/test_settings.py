@@ -107,8 +107,8 @@ def test_lists_grow_and_shrink_from_the_value_in_force(cluster: Any) -> None:
     upgraded(cluster)
     assert codes(cluster, change(TOPIC_TYPE, "t", op("cleanup.policy", "delete", APPEND))) == [ErrorCode.NONE]
     assert cluster.image.settings(TOPIC_TYPE, "t") == {"cleanup.policy": "delete"}
-    refusals = changed(cluster, change(TOPIC_TYPE, "t", op("cleanup.policy", "compact", APPEND)))
-    assert refusals[0][0] is ErrorCode.INVALID_CONFIG and "not supported yet" in str(refusals[0][1])
+    assert codes(cluster, change(TOPIC_TYPE, "t", op("cleanup.policy", "compact", APPEND))) == [ErrorCode.NONE]
+    assert cluster.image.settings(TOPIC_TYPE, "t") == {"cleanup.policy": "delete,compact"}
     assert codes(cluster, change(TOPIC_TYPE, "t", op("cleanup.policy", "compact", SUBTRACT))) == [ErrorCode.NONE]
     assert codes(cluster, change(TOPIC_TYPE, "t", op("cleanup.policy", "delete", SUBTRACT))) == [ErrorCode.NONE]
     assert cluster.image.settings(TOPIC_TYPE, "t") == {"cleanup.policy": ""}
@@ -119,6 +119,8 @@ def test_lists_grow_and_shrink_from_the_value_in_force(cluster: Any) -> None:
     ("kind", "name", "setting", "value"),
     [
         (TOPIC_TYPE, "t", "cleanup.policy", ""),
+        (TOPIC_TYPE, "t", "cleanup.policy", "compact"),
+        (BROKER_TYPE, "", "log.cleanup.policy", "compact"),
         (TOPIC_TYPE, "t", "remote.storage.enable", "false"),
         (BROKER_TYPE, "", "log.cleanup.policy", " "),
         (BROKER_TYPE, "0", "log.cleanup.policy", ""),
@@ -343,7 +345,7 @@ def test_synonyms_begin_with_the_setting_that_has_the_topics_unit(cluster_of: Ca
     cluster = cluster_of(1, parse_broker({"log.roll.hours": "1"}))
     cluster.create("t")
     entries = shown(cluster, TOPIC_TYPE, "t")
-    none = ("retention.ms", "segment.ms", "segment.jitter.ms", "flush.ms", "delete.retention.ms")
+    none = ("retention.ms", "segment.ms", "segment.jitter.ms", "flush.ms", "local.retention.ms")
     for name in (*none, "leader.replication.throttled.replicas"):
         assert entries[name].synonyms == (), name
     assert (entries["segment.ms"].value, entries["segment.ms"].config_source) == ("3600000", 4)

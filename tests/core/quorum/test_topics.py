@@ -174,7 +174,7 @@ def test_an_assignment_to_an_unknown_broker_is_refused(cluster: Any) -> None:
         ({"retention_ms": "soon"}, "retention.ms"),
         ({"no_such": "1"}, "Unknown topic config name: no.such"),
         ({"retention_ms": None}, "Null value not supported for topic configs: retention.ms"),
-        ({"cleanup_policy": "compact"}, "compaction is not supported yet"),
+        ({"cleanup_policy": "shrink"}, "cleanup.policy"),
         ({"remote_storage_enable": "true"}, "Tiered storage is not supported"),
     ],
 )

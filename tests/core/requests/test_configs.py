@@ -139,7 +139,7 @@ def test_a_change_is_answered_only_when_its_record_is_durable() -> None:
 
 
 @pytest.mark.parametrize(
-    "settings", [{"retention_ms": "many"}, {"no_such_thing": "1"}, {"cleanup_policy": "compact"}, {"durability": "no"}]
+    "settings", [{"retention_ms": "many"}, {"no_such_thing": "1"}, {"cleanup_policy": "shrink"}, {"durability": "no"}]
 )
 def test_an_impossible_setting_is_refused_and_changes_nothing(settings: dict[str, str]) -> None:
     lab, client = bench()

@@ -172,7 +172,7 @@ def test_a_record_that_is_refused_is_named() -> None:
 
 
 def test_a_keyless_record_to_a_compacted_topic_fails_by_record() -> None:
-    """10: until there is compaction no user topic is compacted; the rule is in force where the topic says so."""
+    """10: the rule is in force where the topic says so."""
     lab, client = bench()
     topic = lab.node.broker.topics["t"]
     topic.configure(topic_config({"cleanup.policy": "compact"}, lab.node.broker.config), lab.node.limits)

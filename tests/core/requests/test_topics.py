@@ -97,9 +97,9 @@ def test_more_replicas_than_brokers_are_refused() -> None:
     assert client.ask(request).topics[0].error_code == ErrorCode.INVALID_REPLICATION_FACTOR
 
 
-def test_compaction_is_refused_by_name_until_there_is_one() -> None:
+def test_an_unknown_cleanup_policy_is_refused_by_name() -> None:
     _, client = booted()
-    (result,) = client.ask(creation("t", cleanup_policy="compact")).topics
+    (result,) = client.ask(creation("t", cleanup_policy="shrink")).topics
     assert result.error_code == ErrorCode.INVALID_CONFIG
     assert "cleanup.policy" in result.error_message
 

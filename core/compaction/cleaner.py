@@ -1,0 +1,226 @@
+"""Runs the passes of one node: the dirtiest log first, one at a time.
+
+Knows: the pass in flight, and the logs whose last pass failed.  Does not know: what a pass does (`copying`).
+Invariant: a result is used only if its inputs are still the segments of their log.  A failed pass costs only its work,
+and delays no other log (KAFKA-3894, KAFKA-6834).
+"""
+
+from itertools import takewhile
+from typing import Final, NamedTuple
+
+from odradek.core.broker import Broker
+from odradek.core.compaction import choice
+from odradek.core.compaction.job import CleaningJob, CleaningResult
+from odradek.core.effects import Clean, Remove, StopCleaning
+from odradek.core.log import swap
+from odradek.core.log.config import CompactionConfig
+from odradek.core.log.log import Log
+from odradek.core.log.segment import Segment, index_file, log_file
+from odradek.core.log.tokens import Copied, Dropped
+from odradek.core.machine import Out
+from odradek.core.quorum import level
+from odradek.core.replica.follower import Follower
+from odradek.core.replica.leader import Leader
+from odradek.core.retention import retain
+from odradek.core.types import MS, Instant, Now
+
+BACKOFF_MS_MIN: Final = 10
+DOUBLINGS_MAX: Final = 5
+"""The pause after a failed pass is `log.cleaner.backoff.ms`, doubled for each failure in a row, at most this often."""
+
+
+class PassInFlight(NamedTuple):
+    """A job, and its log as it was when the job was made."""
+
+    job: CleaningJob
+    log: Log
+    generation: int
+    config: CompactionConfig | None
+    segments: list[Segment]
+    began: Instant
+
+
+class Setback(NamedTuple):
+    failures: int
+    retry_at: Instant
+
+
+class Cleaner:
+    """Looks at the logs every `log.cleaner.backoff.ms`, and after each pass, as long as one of them is compacted."""
+
+    def __init__(self, broker: Broker) -> None:
+        self._broker = broker
+        self._due: Instant | None = None
+        self._revision = 0
+        self._stopped = False
+        """The driver was asked to end the pass in flight."""
+        self.running: PassInFlight | None = None
+        self.setbacks: dict[str, Setback] = {}
+        self.dirtiest = 0.0
+        self.late_ms = 0
+        """The largest values of any log at the last look."""
+        self.last = CleaningResult()
+        self.last_ms = 0
+        """The last pass that was used, and its duration."""
+        self.passes = self.bytes_in = self.bytes_out = self.removed = 0
+
+    @property
+    def _backoff(self) -> Instant:
+        return max(BACKOFF_MS_MIN, self._broker.config.log_cleaner_backoff_ms) * MS
+
+    def poke(self, now: Now) -> None:
+        """Look at the logs within the backoff, because topics or settings may have changed."""
+        if self._due is None or now.mono + self._backoff < self._due:
+            self._due = now.mono + self._backoff
+            self._broker.timers.set(self, self._due)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """The backoff is over."""
+        self._due = None
+        running = self.running
+        if running is None:
+            self._choose(now, out)
+            return
+        same_rate = running.job.bytes_per_second == self._broker.config.log_cleaner_io_max_bytes_per_second
+        if not self._stopped and not (same_rate and self._stands(running)):
+            self._stopped = True
+            out.do(StopCleaning())
+        self.poke(now)
+
+    # Beginning a pass --------------------------------------------------------------------------------------------
+
+    def _choose(self, now: Now, out: Out) -> None:
+        broker = self._broker
+        if not broker.ready or not level.reached(broker.metadata.image, level.COMPACTION):
+            return
+        compacted = [one for one in broker.replicas.by_partition.values() if one.log.config.compaction is not None]
+        self.setbacks = {name: self.setbacks[name] for one in compacted if (name := one.log.name) in self.setbacks}
+        found = [(one, self._look(one, now, out)) for one in compacted if one.failure is None and _is_usable(one.log)]
+        self.dirtiest = max((dirt.ratio for _, dirt in found), default=0.0)
+        self.late_ms = max((dirt.late_ms for _, dirt in found), default=0)
+        if compacted:
+            self.poke(now)
+        due = [pair for pair in found if pair[1].due and self._is_ready(pair[0].log, pair[1].segments, now, out)]
+        if due:
+            replica, dirt = max(due, key=lambda pair: (pair[1].late_ms, pair[1].ratio))
+            self._begin(replica, dirt.segments, now, out)
+
+    def _look(self, replica: Leader | Follower, now: Now, out: Out) -> choice.Dirt:
+        """Close the active segment if it is overdue, or was cleaned already: after a restart or a truncation."""
+        log = replica.log
+        config, active = log.config.compaction, log.active
+        assert config is not None
+        if active is not None and (active.revision or choice.lateness(active, config, now.wall) > 0):
+            log.roll(now, out)
+        return choice.dirt_of(replica, config, now.wall)
+
+    def _is_ready(self, log: Log, segments: list[Segment], now: Now, out: Out) -> bool:
+        """Inputs are synced first, so that no bytes in the journal and no sync in flight belong to them.  The pass
+        covers those that are synced already, if one of them is dirty."""
+        setback = self.setbacks.get(log.name)
+        if setback is not None and now.mono < setback.retry_at:
+            return False
+        synced = _synced(segments)
+        if len(synced) == len(segments):
+            return True
+        self._broker.store.committer.flush(log, out)
+        return bool(synced) and synced[-1].next > log.cleaned.end
+
+    def _begin(self, replica: Leader | Follower, segments: list[Segment], now: Now, out: Out) -> None:
+        log, segments = replica.log, _synced(segments)
+        # The time keeps the names apart from those of a worker that an earlier process left behind.
+        self._revision = max(now.wall, self._revision + 1, *(segment.revision + 1 for segment in log.segments))
+        job = choice.job_for(replica, segments, self._broker.config, self._revision, now.wall)
+        self.running = PassInFlight(job, log, log.generation, log.config.compaction, segments, now.mono)
+        self._stopped = False
+        log.cleaning = True
+
+        out.do(Clean(job, Copied(log.name)))
+
+    # Ending a pass -----------------------------------------------------------------------------------------------
+
+    def done(self, result: CleaningResult, now: Now, out: Out) -> None:
+        """The worker has finished."""
+        running = self.running
+        assert running is not None
+        if not self._stands(running):
+            self._abandon(running, out)
+        elif result.damage:
+            self._discard(running.job, out)
+            running.log.quarantine(result.damage, out)
+        else:
+            self._use(running, result, now, out)
+        self._go_on(running.log, now, out)
+
+    def failed(self, why: str, now: Now, out: Out) -> None:
+        """The worker has ended without a result."""
+        running = self.running
+        assert running is not None
+        name = running.log.name
+        if self._stopped or not self._stands(running):
+            self._abandon(running, out)
+        else:
+            failures = self.setbacks.get(name, Setback(0, 0)).failures
+            pause = self._backoff << min(failures, DOUBLINGS_MAX)
+            self.setbacks[name] = Setback(failures + 1, now.mono + pause)
+            self._discard(running.job, out)
+            out.note("compaction failed, it is tried again", level="warning", log=name, why=why, after_ms=pause // MS)
+        self._go_on(running.log, now, out)
+
+    def _stands(self, running: PassInFlight) -> bool:
+        log, first = running.log, running.segments[0]
+        return (
+            self._broker.store.logs.get(log.name) is log
+            and _is_usable(log)
+            and log.generation == running.generation
+            and log.config.compaction == running.config
+            and log.segment_at(first.base) is first
+        )
+
+    def _use(self, running: PassInFlight, result: CleaningResult, now: Now, out: Out) -> None:
+        log = running.log
+        before = sum(one.size for one in running.segments if one.base < result.clean_end)
+        after = sum(summary.size for summary, _ in result.outputs)
+        swap.replace(log, running.job.revision, result.outputs, result.clean_end, result.horizon, now)
+        self.setbacks.pop(log.name, None)
+        self.last, self.last_ms = result._replace(outputs=()), (now.mono - running.began) // MS
+        self.passes += 1
+        self.bytes_in += before
+        self.bytes_out += after
+        self.removed += result.removed
+
+        # Recovery can use the new description of the log only when all its bytes are durable.
+        self._broker.store.committer.flush(log, out)
+        out.note("log compacted", log=log.name, upto=result.clean_end, before=before, after=after, ms=self.last_ms)
+        if result.unreadable:
+            out.note("unreadable batches not compacted", level="warning", log=log.name, count=result.unreadable)
+
+    def _abandon(self, running: PassInFlight, out: Out) -> None:
+        self._discard(running.job, out)
+        out.note("compaction abandoned, the log or its settings changed", log=running.log.name)
+
+    def _discard(self, job: CleaningJob, out: Out) -> None:
+        """Remove every file that the job may have made.  If the directory is closed, the next start does it."""
+        if self._broker.store.committer.refusal:
+            return
+        for _, summary in job.inputs:
+            for named in (log_file, index_file):
+                file = named(job.name, summary.base, job.revision)
+                out.do(Remove(file, Dropped(job.name, file)))
+
+    def _go_on(self, log: Log, now: Now, out: Out) -> None:
+        """Retention has waited for the pass."""
+        self.running = None
+        log.cleaning = False
+        replica = self._broker.replicas.by_log.get(log.name)
+        if replica is not None and replica.log is log and log.next_retention <= now.mono:
+            retain(replica, now, out)
+        self._choose(now, out)
+
+
+def _is_usable(log: Log) -> bool:
+    return log.steady and not log.quarantined and not log.closed
+
+
+def _synced(segments: list[Segment]) -> list[Segment]:
+    return list(takewhile(lambda segment: segment.durable.position == segment.size, segments))

@@ -1,0 +1,204 @@
+"""One pass of compaction: maps the keys of the dirty batches, then copies what stays (KIP-58, KIP-534).
+
+Knows: which record, batch and marker stays.  Does not know: the log, the process that it runs in.
+Invariant: a reader of committed records builds the same table from the outputs as from the inputs.  A tombstone or a
+marker is removed only if an earlier pass removed everything that it applies to.
+"""
+
+from bisect import bisect_left
+
+from odradek.core.compaction.job import CleaningJob, CleaningResult
+from odradek.core.compaction.keymap import GONE, SLOT_BYTES, TOMBSTONE, VALUE, KeyMap
+from odradek.core.compaction.streams import CleaningFiles, DamagedInput, Outputs, batches
+from odradek.core.errors import Refused
+from odradek.core.log import producer_table
+from odradek.core.log.producer_txns import Aborted, read_marker
+from odradek.core.records import thin
+from odradek.core.records.batch import Header
+from odradek.core.records.read import body_of
+from odradek.core.types import NO_TIMESTAMP, Offset, WallMs
+
+
+def clean(job: CleaningJob, files: CleaningFiles) -> CleaningResult:
+    """Perform a job.  This is all that a driver has to call."""
+    try:
+        return CleaningPass(job, files).run()
+    except DamagedInput as damage:
+        return CleaningResult(damage=str(damage))
+
+
+class CleaningPass:
+    """The state of one pass."""
+
+    def __init__(self, job: CleaningJob, files: CleaningFiles) -> None:
+        self.job = job
+        self.files = files
+        self.end = job.inputs[-1][1].next
+        self.map = KeyMap(job.map_bytes, job.map_load, max(0, self.end - job.dirty), b"%d" % job.revision)
+        self.copied = 0
+        """How many of the mapped records the copy has passed."""
+        snapshot = producer_table.decode(job.producers)
+        assert snapshot is not None
+        self.producers = snapshot[1]
+        self.aborted: dict[int, list[Aborted]] = {}
+        for one in job.aborted:
+            self.aborted.setdefault(one.producer_id, []).append(one)
+        self.in_transaction: set[int] = set()
+        """Producers with a batch in the inputs since their last marker, across segments (KAFKA-8351)."""
+        self.unreadable: set[Offset] = set()
+        self.purge_end = job.purge_end
+        self.outputs = Outputs(files, job)
+        self.horizon = NO_TIMESTAMP
+        self.records = self.removed = 0
+
+    def run(self) -> CleaningResult:
+        job = self.job
+        mapped = self._map_keys()
+        for file, summary in job.inputs:
+            if summary.base >= mapped:
+                break
+            self.outputs.next_input(summary)
+            for header, batch in batches(self.files, job, file, summary):
+                self.records += header.count
+                if header.base_offset >= mapped:
+                    self.outputs.put(batch)
+                elif header.is_control:
+                    self._marker(header, batch)
+                else:
+                    self._data(header, batch)
+        assert self.copied == len(self.map.fates), "both walks meet the same records"
+        self.outputs.finish()
+        return CleaningResult(
+            outputs=tuple(self.outputs.made),
+            clean_end=mapped,
+            horizon=NO_TIMESTAMP if self.unreadable else self.horizon,
+            records=self.records,
+            removed=self.removed,
+            map_percent=min(100, 100 * self.map.used * SLOT_BYTES // max(1, job.map_bytes)),
+            unreadable=len(self.unreadable),
+        )
+
+    # The first walk ----------------------------------------------------------------------------------------------
+
+    def _map_keys(self) -> Offset:
+        """Map whole batches, as many as fit.  Returns the offset after them."""
+        job = self.job
+        for file, summary in job.inputs:
+            if summary.next <= job.dirty:
+                continue
+            for header, batch in batches(self.files, job, file, summary):
+                if header.next_offset <= job.dirty or header.is_control or not header.count or self._is_aborted(header):
+                    continue
+                found = self._unpacked(header, batch)
+                if found is not None and not self.map.add(*found[1]):
+                    return header.base_offset
+        return self.end
+
+    def _unpacked(self, header: Header, batch: memoryview) -> tuple[bytes, tuple[list[bytes | None], list[int]]] | None:
+        """The records and their keys.  If they cannot be read, a later tombstone may apply to them, and must stay."""
+        try:
+            body = self._body(header, batch)
+            return body, thin.keys(body, header.count)
+        except Refused:
+            self.unreadable.add(header.base_offset)
+            self.purge_end = min(self.purge_end, header.base_offset)
+            return None
+
+    def _body(self, header: Header, batch: memoryview) -> bytes:
+        return bytes(body_of(batch, header, decompressed_bytes_max=self.job.unpacked_bytes_max))
+
+    def _is_aborted(self, header: Header) -> bool:
+        if not header.is_transactional:
+            return False
+        aborted = self.aborted.get(header.producer_id, ())
+        at = bisect_left(aborted, header.base_offset, key=lambda one: one.marker)
+        return at < len(aborted) and aborted[at].first < header.next_offset
+
+    # The second walk ---------------------------------------------------------------------------------------------
+
+    def _data(self, header: Header, batch: memoryview) -> None:
+        if header.is_transactional:
+            self.in_transaction.add(header.producer_id)
+        if not header.count or self._is_aborted(header):
+            self._remove(header, header.has_delete_horizon)
+        elif header.base_offset in self.unreadable:
+            self.outputs.put(batch)
+        elif header.next_offset > self.job.dirty:
+            self.copied += header.count
+            self._thin(header, batch, None, self.map.fates[self.copied - header.count : self.copied])
+        elif (found := self._unpacked(header, batch)) is not None:
+            self._thin(header, batch, found[0], self.map.fates_of_older(*found[1]))
+        else:
+            self.outputs.put(batch)
+
+    def _thin(self, header: Header, batch: memoryview, body: bytes | None, fates: bytearray) -> None:
+        """Keep the records that `fates` keeps.  The batch is unpacked only if it changes and does not vanish."""
+        if self._is_last(header) and fates[-1] == GONE:
+            fates[-1] = VALUE
+        horizon = header.delete_horizon
+        if TOMBSTONE not in fates:
+            if horizon is not None and not thin.is_purged(batch, header):
+                horizon = None  # Newer records have replaced its tombstones.
+        elif self._is_expired(header):
+            fates = fates.replace(bytes((TOMBSTONE,)), bytes((GONE,)))
+        else:
+            horizon = self._horizon_for(header)
+        gone = fates.count(GONE)
+        if gone == header.count:
+            self._remove(header, horizon is not None)
+        elif gone or horizon != header.delete_horizon:
+            self.removed += gone
+            self.outputs.put(thin.thinned(header, body or self._body(header, batch), fates, horizon))
+        else:
+            self.outputs.put(batch)
+
+    def _remove(self, header: Header, purged: bool) -> None:
+        self.removed += header.count
+        if self._carries_sequence(header):
+            self.outputs.put(thin.emptied(header, purged))
+        else:
+            self.outputs.skip(header, purged)
+
+    def _carries_sequence(self, header: Header) -> bool:
+        """Whether a new replica needs this header, to check the producer's next batch or to recognise a retry.  After
+        the end of a transaction there are no retries."""
+        producer = self.producers.find(header.producer_id)
+        if producer is None:
+            return False
+        needed = producer.batches[-1:] if header.is_transactional else producer.batches
+        return any(seen.last_offset == header.last_offset for seen in needed)
+
+    def _marker(self, header: Header, batch: memoryview) -> None:
+        """The key of a marker is never compared with those of records (KAFKA-14055)."""
+        has_data = header.producer_id in self.in_transaction
+        self.in_transaction.discard(header.producer_id)
+        if has_data or self._carries_epoch(header) or header.count != 1 or read_marker(batch) is None:
+            self.outputs.put(batch)
+        elif self._is_expired(header):
+            self.removed += 1
+            self.outputs.skip(header, True)
+        else:
+            self.outputs.put(thin.thinned(header, self._body(header, batch), (VALUE,), self._horizon_for(header)))
+
+    def _carries_epoch(self, header: Header) -> bool:
+        """Whether a new replica learns the epoch of a live producer only from this marker, its last one."""
+        producer = self.producers.find(header.producer_id)
+        if producer is None or producer.batches:
+            return False
+        return (producer.epoch, producer.timestamp) == (header.producer_epoch, header.max_timestamp)
+
+    def _is_last(self, header: Header) -> bool:
+        return self.job.keeps_last and header.next_offset == self.end
+
+    def _is_expired(self, header: Header) -> bool:
+        horizon = header.delete_horizon
+        if horizon is None or self._is_last(header):
+            return False
+        return horizon <= self.job.now and header.next_offset <= self.purge_end
+
+    def _horizon_for(self, header: Header) -> WallMs:
+        """A horizon is set once, and never moves (KAFKA-8522)."""
+        horizon = header.base_timestamp if header.has_delete_horizon else self.job.horizon
+        if not self._is_last(header):
+            self.horizon = max(self.horizon, horizon)
+        return horizon

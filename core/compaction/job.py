@@ -1,0 +1,60 @@
+"""One pass over one log: what the node asks of the worker, and what it gets back.
+
+Invariant: a job holds everything that the worker must know besides the bytes of its inputs.  All of it can be pickled.
+"""
+
+from typing import NamedTuple
+
+from odradek.core.log.index import Summary
+from odradek.core.log.producer_txns import Aborted
+from odradek.core.log.segment import Mark
+from odradek.core.types import FileName, Offset, WallMs
+
+
+class CleaningJob(NamedTuple):
+    """Copy `inputs`, consecutive closed segments of the log `name`, into files of this `revision`."""
+
+    name: str
+    revision: int
+    inputs: tuple[tuple[FileName, Summary], ...]
+    start: Offset
+    """The log start offset."""
+    dirty: Offset
+    """Before this offset no key occurs twice."""
+    purge_end: Offset
+    """Tombstones and markers may expire before this offset, which is at most `dirty`."""
+    keeps_last: bool
+    """The last batch is the newest committed one: readers wait for its last record."""
+    epochs: tuple[tuple[int, Offset], ...]
+    producers: bytes
+    """A snapshot of the live producers."""
+    aborted: tuple[Aborted, ...]
+    now: WallMs
+    horizon: WallMs
+    """The delete horizon for batches that get one in this pass."""
+    segment_bytes: int
+    merge_ms: int
+    """Time is divided into periods of this length.  A segment is not merged with one of a later period."""
+    index_interval_bytes: int
+    map_bytes: int
+    map_load: float
+    read_bytes: int
+    bytes_per_second: float
+    unpacked_bytes_max: int
+
+
+class CleaningResult(NamedTuple):
+    """`outputs` cover the same offsets as the first inputs; all of them, unless the key map became full.  Their files
+    and index files are durable.  If `damage` names what is wrong with an input, the other fields mean nothing."""
+
+    outputs: tuple[tuple[Summary, Mark], ...] = ()
+    clean_end: Offset = 0
+    """The next pass maps keys from here on."""
+    horizon: WallMs = -1
+    """When all remaining tombstones and markers that can expire have done so; -1 if there are none."""
+    records: int = 0
+    removed: int = 0
+    map_percent: int = 0
+    unreadable: int = 0
+    """Batches that were copied as they are, because their records cannot be unpacked."""
+    damage: str = ""

@@ -1,0 +1,147 @@
+"""The files of a pass as streams of batches.
+
+Knows: how batches lie in segment files.  Does not know: which records stay; how a file is read or made durable.
+Invariant: every batch that is read was checked, and the batches that are written leave no offset out.
+"""
+
+from collections.abc import Iterator
+from typing import Protocol
+
+from odradek.core.compaction.job import CleaningJob
+from odradek.core.log import index
+from odradek.core.log.epochs import Epochs
+from odradek.core.log.index import Summary
+from odradek.core.log.segment import Mark, Segment
+from odradek.core.records import thin
+from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, crc_of, parse
+from odradek.core.types import NO_EPOCH, Buffer, FileName, Offset
+
+
+class CleaningFiles(Protocol):
+    """What a pass needs from its driver.  Any method may raise an exception, which ends the pass."""
+
+    def read(self, file: FileName, at: int, size: int) -> bytes:
+        """At most `size` bytes, fewer only where the file ends."""
+
+    def write(self, file: FileName, data: Buffer) -> None:
+        """Add bytes to a new file, which is not visible yet.  Only one file is unfinished at a time."""
+
+    def finish(self, file: FileName) -> None:
+        """Make the new file durable, and only then visible."""
+
+
+class DamagedInput(Exception):
+    """A file does not hold what was written to it."""
+
+
+def batches(
+    files: CleaningFiles, job: CleaningJob, file: FileName, summary: Summary
+) -> Iterator[tuple[Header, memoryview]]:
+    """All batches of one input.  Raises DamagedInput: a copy would give damaged records a valid CRC."""
+    epochs = Epochs(job.epochs)
+    position, offset, wanted = 0, summary.base, job.read_bytes
+    while position < summary.size:
+        size = min(max(wanted, HEADER_BYTES), summary.size - position)
+        data = memoryview(files.read(file, position, size))
+        if len(data) < max(size, HEADER_BYTES):
+            raise DamagedInput(f"{file} ends at byte {position + len(data)} of {summary.size}")
+        at, wanted = 0, job.read_bytes
+        while at + HEADER_BYTES <= size:
+            header = parse(data, at)
+            end = at + header.size
+            if header.length < LENGTH_MIN or header.magic != MAGIC or position + end > summary.size:
+                raise DamagedInput(f"{file} has no batch at byte {position + at}")
+            if end > size:
+                wanted = header.size + (job.read_bytes if 4 * header.size < job.read_bytes else HEADER_BYTES)
+                break
+            if crc_of(data, at, end) != header.crc or not _belongs(header, offset, job.start, epochs):
+                raise DamagedInput(f"{file} has a damaged batch at byte {position + at}")
+            yield header, data[at:end]
+            at, offset = end, header.next_offset
+        position += at
+    if offset != summary.next:
+        raise DamagedInput(f"{file} ends at offset {offset}, not at {summary.next}")
+
+
+def _belongs(header: Header, offset: Offset, start: Offset, epochs: Epochs) -> bool:
+    """Check the fields that no CRC covers.  Offsets before the log start may be missing."""
+    first = header.base_offset
+    if first < start:
+        return first >= offset
+    return first == max(offset, start) and epochs.at(first) in (header.leader_epoch, NO_EPOCH)
+
+
+class Outputs:
+    """The new segments.  Each begins where an input begins."""
+
+    __slots__ = ("_buffer", "_files", "_gap", "_job", "_segment", "made")
+
+    def __init__(self, files: CleaningFiles, job: CleaningJob) -> None:
+        self._files = files
+        self._job = job
+        self._buffer = bytearray()
+        self._gap: tuple[Offset, Offset, int, bool] | None = None
+        """The arguments of a filler that may still grow."""
+        self.made: list[tuple[Summary, Mark]] = []
+        self._begin(job.inputs[0][1])
+
+    def _begin(self, first: Summary) -> None:
+        self._segment = Segment(self._job.name, first.base, first.created, self._job.revision)
+
+    def next_input(self, summary: Summary) -> None:
+        """The batches of this input follow.  They join the current segment if it has room for all of them."""
+        job, segment = self._job, self._segment
+        if summary.base == segment.base:
+            return
+        apart = segment.max_time >= 0 and summary.max_time // job.merge_ms > segment.max_time // job.merge_ms
+        if apart or (segment.size > HEADER_BYTES and segment.size + summary.size > job.segment_bytes):
+            self.finish()
+            self._begin(summary)
+        self._segment.created = summary.created
+
+    def put(self, batch: Buffer) -> None:
+        """This batch stays."""
+        if self._gap is not None:
+            self._fill()
+        self._write(batch)
+
+    def skip(self, header: Header, purged: bool) -> None:
+        """This batch is removed.  A purged filler ends with a purged batch, so that a follower which has that batch
+        does not take the filler for a deletion that it missed."""
+        first = header.base_offset
+        if self._gap is not None:
+            began, _, epoch, was_purged = self._gap
+            fits = header.next_offset - began <= thin.FILLER_OFFSETS_MAX
+            if fits and epoch == header.leader_epoch and (purged or not was_purged):
+                first = began
+            else:
+                self._fill()
+        self._gap = (first, header.next_offset, header.leader_epoch, purged)
+
+    def finish(self) -> None:
+        """End the current segment."""
+        self._fill()
+        files, segment = self._files, self._segment
+        self._flush()
+        files.finish(segment.file)
+        files.write(segment.index_file, index.encode(segment.summary, segment.index))
+        files.finish(segment.index_file)
+        self.made.append((segment.summary, segment.written))
+
+    def _fill(self) -> None:
+        if self._gap is not None:
+            self._write(thin.filler(*self._gap))
+            self._gap = None
+
+    def _write(self, batch: Buffer) -> None:
+        header, segment = parse(batch), self._segment
+        at, end = segment.size, header.next_offset
+        segment.add(end, len(batch), header.max_timestamp, header.base_offset, self._job.index_interval_bytes, 1)
+        segment.written = Mark(segment.size, end, at, header.crc)
+        self._buffer += batch
+        if len(self._buffer) >= self._job.read_bytes:
+            self._flush()
+
+    def _flush(self) -> None:
+        self._files.write(self._segment.file, self._buffer)
+        self._buffer = bytearray()

@@ -1,0 +1,39 @@
+"""Which files belong to a log, when a crash left both the inputs and the outputs of compaction.
+
+Knows: the names on the disk, and the revisions that the journal or the marker records.  Does not know: contents.
+Invariant: a file that was appended to is given up only if the compacted file that replaces it is on the disk.
+"""
+
+from bisect import bisect_right
+
+from odradek.core.log.inventory import Inventory, base_of, revision_of
+from odradek.core.log.replay import LogPicture
+from odradek.core.log.segment import log_file
+from odradek.core.types import FileName
+
+
+def leftovers(files: Inventory, name: str, picture: LogPicture, remembers: bool) -> list[FileName]:
+    """The files of this log that are no part of it.
+
+    `remembers` is False if journals are damaged or missing.  Then `picture` is given the newest revision of each
+    segment that it does not know: a compacted file is visible only when it is complete.
+    """
+    found = [(file, base_of(file), revision_of(file)) for file in files.of(name)]
+    revisions = picture.revisions
+    if not remembers:
+        for file, base, revision in found:
+            if revision and file.endswith(".log") and base not in picture.files and base not in picture.gone:
+                revisions[base] = max(revision, revisions.get(base, 0))
+    compacted = sorted(base for base, revision in revisions.items() if log_file(name, base, revision) in files)
+    spare = []
+    for file, base, revision in found:
+        if revision:
+            replaced = revision != revisions.get(base)
+        elif at := bisect_right(compacted, base):
+            known = picture.files.get(compacted[at - 1])
+            replaced = compacted[at - 1] == base or (known is not None and base < known.synced.end)
+        else:
+            replaced = False
+        if replaced:
+            spare.append(file)
+    return spare

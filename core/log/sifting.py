@@ -1,0 +1,117 @@
+"""Reads the compacted part of a log for a consumer: only the batches that hold a record for it.
+
+Knows: how far one fetch has searched one log.  Does not know: who reads the files.
+Invariant: no record at or after the consumer's offset is left out, and every byte that is returned was checked.
+
+Clients differ in what they do with a batch without records: some ask for the same offset for ever, some grow their
+buffers, some fail.  All of them accept offsets that are simply missing.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from odradek.core.effects import Chunks, FileSlice
+from odradek.core.errors import Refused
+from odradek.core.log import checked, reader
+from odradek.core.log.checked import Unchecked
+from odradek.core.log.reader import Probe
+from odradek.core.records import thin
+from odradek.core.records.batch import Header, scan
+from odradek.core.records.read import records
+from odradek.core.types import Instant, Offset
+
+if TYPE_CHECKING:
+    from odradek.core.log.log import Log
+
+SLICE_BYTES_MIN: Final = 8192
+"""If the ranges to send are smaller on average, they are copied: that costs less than a system call for each."""
+
+
+class Sifted(NamedTuple):
+    """As a `Slice`.  `hollow`: it is one batch without a record for the consumer, which only moves its position."""
+
+    slices: Chunks
+    size: int
+    first: Offset
+    next: Offset
+    hollow: bool = False
+
+
+class Sieve:
+    """Call `read`.  Pass the bytes of an `Unchecked` to `Log.learn`, then to `learn`, and call `read` again."""
+
+    __slots__ = ("_asked", "_budget", "_found", "_source", "log", "offset")
+
+    def __init__(self, log: Log, offset: Offset) -> None:
+        self.log = log
+        self.offset = offset
+        self._budget = 0
+        self._asked: Unchecked | None = None
+        self._found: Sifted | None = None
+        self._source: Unchecked | None = None
+
+    def read(
+        self, max_bytes: int, upto: Offset, at_least_one: bool, since: Instant, patient: bool
+    ) -> Sifted | Probe | Unchecked:
+        """As `checked.read`.  The result is hollow if no record follows below `upto`, or if the caller is not `patient`
+        any more."""
+        log, nothing = self.log, Sifted((), 0, self.offset, self.offset)
+        found = self._found
+        if self._source is not None and (log.quarantined or checked.is_stale(log, self._source)):
+            found = None
+        if found is not None and found.next > upto:
+            found = None
+        if found is not None and not (found.hollow and patient and found.next < upto):
+            return found if found.size <= max_bytes or at_least_one else nothing
+        self._budget = max_bytes
+        most = log.ledger.limits.recovery_read_bytes
+        if found is None:
+            piece = reader.read(log, self.offset, min(most, max_bytes), upto, at_least_one)
+        else:
+            piece = reader.read(log, found.next, most, upto, True)
+        if isinstance(piece, Probe):
+            return piece
+        if not piece.size:
+            return nothing
+        wanted = min(piece.size, max_bytes)
+        self._asked = Unchecked(*piece.slices[0], log.generation, piece.first, piece.next, wanted, since)
+        return self._asked
+
+    def learn(self, probe: Probe | Unchecked, data: bytes) -> None:
+        """Choose among the batches that the log has just checked."""
+        asked = self._asked
+        if asked is None or probe is not asked or self.log.quarantined or checked.is_stale(self.log, asked):
+            return
+        view = memoryview(data)
+        ranges: list[list[int]] = []
+        size = at = 0
+        after = asked.next
+        for at, header in scan(data):
+            if not header.count or (header.base_offset < self.offset and not self._reaches(view[at:], header)):
+                continue
+            if size and size + header.size > self._budget:
+                after = header.base_offset
+                break
+            size += header.size
+            if ranges and ranges[-1][1] == at:
+                ranges[-1][1] += header.size
+            else:
+                ranges.append([at, at + header.size])
+        self._source = asked
+        if not ranges:
+            self._found = Sifted((data[at:],), len(data) - at, self.offset, after, hollow=True)
+        elif len(ranges) > 1 and size < SLICE_BYTES_MIN * len(ranges):
+            self._found = Sifted((b"".join([view[start:stop] for start, stop in ranges]),), size, self.offset, after)
+        else:
+            slices = tuple([FileSlice(asked.file, asked.at + start, stop - start) for start, stop in ranges])
+            self._found = Sifted(slices, size, self.offset, after)
+
+    def _reaches(self, batch: memoryview, header: Header) -> bool:
+        """Whether a batch that begins before the consumer's offset still has a record for it (KAFKA-5443)."""
+        if not thin.is_thinned(header) or header.count > self.log.ledger.limits.walked_records_max:
+            return True
+        try:
+            return any(record.offset >= self.offset for record in records(batch))
+        except Refused:
+            return True

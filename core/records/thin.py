@@ -1,0 +1,172 @@
+"""Batches as compaction leaves them: with fewer records, with none, or as a filler in the place of removed batches.
+
+Knows: the bytes of these shapes.  Does not know: which records may be removed.
+Invariant: a record that stays keeps its offset, timestamp, key, value and headers; a batch keeps its first and last
+offset, its leader epoch and its producer.
+
+A batch with a delete horizon (KIP-534) and neither tombstone nor marker is *purged*: it held one, which has expired.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from struct import Struct
+from typing import Final
+
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.records.batch import DELETE_HORIZON_BIT, HEADER_BYTES, LENGTH_OVERHEAD, LOG_APPEND_BIT, NONE, Header
+from odradek.core.records.build import build, packed_again
+from odradek.core.records.read import body_of, malformed
+from odradek.core.records.varint import get_varint, put_varint
+from odradek.core.types import NO_TIMESTAMP, Buffer, Offset, WallMs
+
+FILLER_OFFSETS_MAX: Final = 1 << 31
+"""The last offset delta of a batch has 32 bits."""
+
+_NULL: Final = 1
+"""The length -1 as a varint."""
+
+_TIMESTAMP_BYTES_MAX: Final = 10
+
+_SIZES: Final = Struct(">8xI11xi30xi")
+"""Length, last offset delta and count of a header."""
+
+
+def keys(body: bytes, count: int) -> tuple[list[bytes | None], list[int]]:
+    """The key of each record, and the indexes of the tombstones.  Refuses with INVALID_RECORD.
+
+    Short numbers are read inline, because a pass spends most of its time here.
+    """
+    found: list[bytes | None] = []
+    tombstones = []
+    at = index = 0
+    try:
+        for index in range(count):
+            raw = body[at]
+            if raw < 0x80:
+                at += 1
+            elif (second := body[at + 1]) < 0x80:
+                raw, at = raw & 0x7F | second << 7, at + 2
+            else:
+                length, at = get_varint(body, at)
+                raw = length << 1 if length >= 0 else _NULL
+            stop, latest = at + (raw >> 1), at + _TIMESTAMP_BYTES_MAX
+            at += 1
+            while body[at] > 0x7F:
+                at += 1
+            if raw & 1 or at > latest:
+                raise malformed(index, "its length or timestamp is invalid")
+            at += 1
+            while body[at] > 0x7F:
+                at += 1
+            raw = body[at + 1]
+            if raw & 0x81:
+                length, at = get_varint(body, at + 1)
+            else:
+                length, at = raw >> 1, at + 2
+            if length < 0:
+                found.append(None)
+            else:
+                found.append(body[at : at + length])
+                at += length
+                if body[at] == _NULL:
+                    tombstones.append(index)
+            if at >= stop:
+                raise malformed(index, "its key ends after the record")
+            at = stop
+    except IndexError:
+        raise malformed(index, "it is cut short") from None
+    if at != len(body):
+        raise Refused(ErrorCode.INVALID_RECORD, f"{count} records end at byte {at} of {len(body)}")
+    return found, tombstones
+
+
+def thinned(header: Header, body: bytes, stays: Iterable[int], horizon: WallMs | None) -> bytearray:
+    """The batch with only those records whose item of `stays` is not 0, and with this delete horizon.  `keys` has
+    accepted `body`.  Records are copied as bytes; only a new horizon changes their timestamp deltas."""
+    base = header.base_timestamp if horizon is None else horizon
+    moved = header.base_timestamp - base
+    kept = bytearray()
+    deltas = []
+    stop = 0
+    for stay in stays:
+        began = stop
+        raw = body[began]
+        if raw < 0x80:
+            length, at = raw >> 1, began + 1
+        elif (second := body[began + 1]) < 0x80:
+            length, at = (raw & 0x7F) >> 1 | second << 6, began + 2
+        else:
+            length, at = get_varint(body, began)
+        stop = at + length
+        if not stay:
+            continue
+        last = at + 1
+        raw, shift = body[last] & 0x7F, 7
+        while body[last] > 0x7F:
+            last += 1
+            raw |= (body[last] & 0x7F) << shift
+            shift += 7
+        deltas.append((raw >> 1) ^ -(raw & 1))
+        if moved:
+            head = bytearray((body[at],))
+            put_varint(head, _wrapped(deltas[-1] + moved))
+            put_varint(kept, len(head) + stop - last - 1)
+            kept += head
+            began = last + 1
+        kept += body[began:stop]
+    if not header.attributes & LOG_APPEND_BIT:
+        header = header._replace(max_timestamp=_wrapped(header.base_timestamp + max(deltas)))
+    header = header._replace(attributes=_marked(header, horizon is not None), base_timestamp=base, count=len(deltas))
+    return packed_again(header, kept, header.compression)
+
+
+def emptied(header: Header, purged: bool) -> bytearray:
+    """The batch without its records.  It names no codec: a client without that codec could not read it."""
+    header = header._replace(attributes=_marked(header, purged), base_timestamp=NO_TIMESTAMP, count=0)
+    return packed_again(header, b"", NONE)
+
+
+def filler(first: Offset, end: Offset, leader_epoch: int, purged: bool) -> bytearray:
+    """A batch without records and producer, for the offsets from `first` to before `end`."""
+    horizon = NO_TIMESTAMP if purged else None
+    return build((), base_offset=first, last_offset=end - 1, leader_epoch=leader_epoch, delete_horizon=horizon)
+
+
+def is_filler(header: Header) -> bool:
+    return header.count == 0 and header.producer_id < 0
+
+
+def is_thinned(header: Header) -> bool:
+    """Whether records were removed.  A client's batch has a record for each of its offsets."""
+    return header.count <= header.last_offset_delta
+
+
+def any_thinned(batches: Buffer) -> bool:
+    """`is_thinned` for consecutive batches, as fast as possible: a follower asks it of all that it gets."""
+    at, last = 0, len(batches) - HEADER_BYTES
+    while at <= last:
+        length, delta, count = _SIZES.unpack_from(batches, at)
+        if count <= delta:
+            return True
+        at += LENGTH_OVERHEAD + length
+    return False
+
+
+def is_purged(batch: Buffer, header: Header) -> bool:
+    """Whether a tombstone or a marker has expired here.  True also if the records cannot be read."""
+    if not header.has_delete_horizon or not is_thinned(header):
+        return False
+    try:
+        return not keys(bytes(body_of(batch, header)), header.count)[1]
+    except Refused:
+        return True
+
+
+def _marked(header: Header, horizon: bool) -> int:
+    return header.attributes & ~DELETE_HORIZON_BIT | (DELETE_HORIZON_BIT if horizon else 0)
+
+
+def _wrapped(number: int) -> int:
+    """As a signed number of 64 bits.  Records from before the topic was compacted were never checked one by one."""
+    return (number + (1 << 63)) % (1 << 64) - (1 << 63)

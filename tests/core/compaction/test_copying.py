@@ -1,0 +1,138 @@
+"""What stays in a pass."""
+
+from random import Random
+
+import pytest
+from compacting import Passes, keyed, spelled
+from talk import TS
+
+from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, read_marker
+from odradek.core.log.producers import Producers
+from odradek.core.records import thin
+from odradek.core.records.batch import GZIP, scan, seal
+
+LATER = TS + 1000
+
+
+def in_txn(text: str, producer: int = 1) -> bytearray:
+    return keyed(text, producer_id=producer, producer_epoch=0, base_sequence=0, transactional=True)
+
+
+def marker(commit: bool, producer: int = 1, epoch: int = 0) -> bytearray:
+    return marker_batch(TxnMarker(producer, epoch, commit, 0), TS)
+
+
+def markers(log: Passes) -> list[int]:
+    return [one.base_offset for at, one in scan(log.data) if one.is_control and read_marker(log.data[at:])]
+
+
+def replayed(log: Passes) -> Producers:
+    producers = Producers(10)
+    for at, header in scan(log.data):
+        if header.has_producer:
+            producers.replay(header, batch=log.data[at:])
+    return producers
+
+
+def test_the_newest_record_of_each_key_stays_at_its_offset() -> None:
+    log = Passes([keyed("a=1 b=1 =x c=1")], [keyed("a=2"), keyed("b a=3")])
+    result = log.run()
+    assert spelled(log.records) == "3:c=1 5:b 6:a=3"
+    assert (result.records, result.removed, result.clean_end) == (7, 4, 7)
+
+
+def test_a_batch_with_nothing_to_drop_is_copied_byte_for_byte() -> None:
+    log = Passes([keyed("a=1 b=1", compression=GZIP, level=1)])
+    before = log.data
+    log.run()
+    log.run()
+    assert log.data == before
+
+
+def test_a_tombstone_stays_until_the_horizon_of_its_first_pass() -> None:
+    log = Passes([keyed("a=1"), keyed("a b=1")])
+    assert log.run(now=LATER).horizon == LATER
+    assert log.run(now=LATER - 1, horizon=LATER + 5).horizon == LATER
+    log.run(now=LATER, purge_end=2)
+    assert spelled(log.records) == "1:a 2:b=1"
+    assert log.run(now=LATER).horizon == -1
+    log.run()
+    assert spelled(log.records) == "2:b=1"
+    assert [thin.is_purged(log.data[at:], one) for at, one in scan(log.data)] == [False, True]
+
+
+def test_a_tombstone_that_expired_at_the_leader_outlives_the_value_by_a_pass() -> None:
+    log = Passes([keyed("a=1"), keyed("a", delete_horizon=5)])
+    log.run()
+    assert spelled(log.records) == "1:a"
+
+
+def test_a_replaced_tombstone_does_not_count_as_purged() -> None:
+    log = Passes([keyed("a b=1", delete_horizon=5), keyed("a=2")])
+    log.run()
+    assert [one.has_delete_horizon for one in log.headers] == [False, False]
+
+
+@pytest.mark.parametrize("last", ["a", "=x"])
+def test_the_newest_record_of_a_partition_always_stays(last: str) -> None:
+    log = Passes([keyed(last)])
+    for _ in range(3):
+        assert log.run(now=LATER, keeps_last=True).horizon == -1
+    assert spelled(log.records) == f"0:{last}"
+
+
+def test_a_live_producer_keeps_the_headers_that_recognise_its_retries() -> None:
+    log = Passes([keyed("a=1", producer_id=7, producer_epoch=0, base_sequence=n) for n in range(8)], [keyed("a=2")])
+    before = replayed(log)
+    log.run(producers=before.table.encode(0))
+    assert [one.count for one in log.headers] == [0] * 6 + [1]
+    assert replayed(log).by_id == before.by_id
+    log.run()
+    assert len(log.headers) == 2
+
+
+def test_aborted_records_go_and_replace_nothing_and_their_marker_goes_two_passes_later() -> None:
+    log = Passes([keyed("a=1"), in_txn("a=2")], [marker(False), in_txn("b=1"), marker(True)])
+    log.run(aborted=(Aborted(1, 1, 2),), now=LATER)
+    assert spelled(log.records) == "0:a=1 3:b=1"
+    log.run(now=LATER)
+    assert markers(log) == [2, 4]
+    log.run(now=LATER)
+    assert markers(log) == [4]
+
+
+def test_a_record_with_the_key_of_a_marker_replaces_none() -> None:
+    log = Passes([keyed("\0\0\0\1=1"), in_txn("a=1"), marker(True), in_txn("b=1"), marker(True)])
+    log.run()
+    assert (len(log.records), markers(log)) == (3, [2, 4])
+
+
+@pytest.mark.parametrize("epoch", [0, 1])
+def test_the_last_marker_of_a_live_producer_stays(epoch: int) -> None:
+    log = Passes([in_txn("a=1"), marker(True, epoch=epoch), keyed("a=2")])
+    before = replayed(log)
+    for _ in range(4):
+        log.run(producers=before.table.encode(0), now=LATER)
+    assert replayed(log).by_id == before.by_id
+
+
+def test_an_unreadable_batch_is_copied_and_keeps_later_tombstones() -> None:
+    broken = keyed("a=1", compression=GZIP)
+    broken[70:] = bytes(len(broken) - 70)
+    seal(broken)
+    log = Passes([broken, keyed("b=1"), keyed("a b=2")])
+    for _ in range(3):
+        result = log.run(now=LATER)
+        assert (result.unreadable, result.horizon) == (1, -1)
+    assert log.data.startswith(broken)
+    assert [one.count for one in log.headers] == [1, 0, 2]
+
+
+def test_a_small_map_needs_several_passes_for_the_same_result() -> None:
+    rng = Random(2)
+    words = [[" ".join(f"k{rng.randrange(30)}=1" for _ in range(3)) for _ in range(7)] for _ in range(5)]
+    large, small = (Passes(*([keyed(text) for text in segment] for segment in words)) for _ in range(2))
+    large.run()
+    ends = [small.run(map_bytes=240).clean_end for _ in range(20)]
+    assert ends[0] < 21
+    assert small.records == large.records

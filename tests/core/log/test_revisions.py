@@ -1,0 +1,47 @@
+"""Which files are a log's, after a crash during compaction."""
+
+from compacting import LARGE, Compacted
+
+from odradek.core.effects import Clean
+
+
+def test_outputs_that_the_journal_does_not_name_are_removed() -> None:
+    topic = Compacted()
+    topic.lab.hold = lambda effect: type(effect) is Clean
+    topic.write("a=1", "a=2", LARGE).wait().restart()
+    assert topic.read() == "0:a=1 1:a=2"
+    assert not [name for name in topic.lab.files if name.count(".") == 2]
+
+
+def with_old_files() -> tuple[Compacted, dict[str, bytearray]]:
+    topic = Compacted(segment_ms="1")
+    for text in ("a=1", "a=2", "a=3", "b=1"):
+        topic.write(text).wait(5)
+    old = {one.file: topic.lab.files[one.file] for one in topic.log.segments[:-1]}
+    topic.wait().lab.files.update(old)
+    assert (len(old), len(topic.log.segments)) == (3, 2)
+    return topic, old
+
+
+def test_inputs_are_removed_once_the_marker_names_their_copy() -> None:
+    topic, old = with_old_files()
+    topic.lab.stop()
+    topic.restart()
+    assert topic.read() == "2:a=3 3:b=1"
+    assert not old.keys() & topic.lab.files.keys()
+
+
+def test_without_a_journal_the_newest_revision_counts() -> None:
+    topic, _ = with_old_files()
+    for name in [name for name in topic.lab.files if name.startswith("journal/")]:
+        del topic.lab.files[name]
+    topic.restart()
+    assert topic.read() == "2:a=3 3:b=1"
+
+
+def test_nothing_is_removed_if_the_copy_is_missing() -> None:
+    topic, old = with_old_files()
+    del topic.lab.files[topic.log.segments[0].file]
+    topic.restart()
+    assert topic.lab.noted("log quarantined")
+    assert old.keys() <= topic.lab.files.keys()

@@ -1,0 +1,107 @@
+"""Replicas of a compacted topic, in a cluster of three."""
+
+from typing import Any
+
+from compacting import EAGER, LARGE, keyed, read_through
+from talk import creation, produced, production
+from town import Town
+
+from odradek.core.compaction.choice import purge_end
+from odradek.core.wire.placement import (
+    AlterPartitionReassignmentsRequest,
+    ReassignablePartition,
+    ReassignableTopic,
+)
+
+COPIED_AGAIN = "replica missed expired tombstones, it is copied again"
+
+
+class Replicated:
+    def __init__(self, factor: int = 3, **settings: str) -> None:
+        self.town = town = Town(3, log_cleaner_backoff_ms="500", replica_fetch_max_bytes="100")
+        assert town.run(10_000, lambda: town.ready)
+        request = creation("t", **EAGER, **settings)
+        request.topics[0].replication_factor = factor
+        assert town.ask(1, request).topics[0].error_code == 0
+
+    @property
+    def state(self) -> Any:
+        return next(iter(self.town.labs.values())).node.broker.metadata.image.topics["t"].partitions[0]
+
+    def write(self, *batches: str) -> None:
+        for text in batches:
+            assert produced(self.town.ask(self.state.leader, production("t", bytes(keyed(text))), 12)).error_code == 0
+        self.town.run(3000)
+
+    def kill(self, node: int) -> int:
+        self.town.kill(node)
+        assert self.town.run(60_000, lambda: node not in self.state.isr and self.town.controller)
+        return node
+
+    def bring_back(self, node: int) -> None:
+        self.town.up(node)
+        assert self.town.run(60_000, lambda: node in self.state.isr)
+        self.town.run(3000)
+
+    def move(self, *nodes: int) -> None:
+        topic = ReassignableTopic(name="t", partitions=(ReassignablePartition(partition_index=0, replicas=nodes),))
+        self.town.ask(nodes[0], AlterPartitionReassignmentsRequest(topics=(topic,)))
+        assert self.town.run(60_000, lambda: self.state.replicas == nodes)
+
+    def read(self, node: int) -> str:
+        return read_through(self.town.client(node))
+
+
+def test_a_follower_that_was_away_goes_on_inside_a_filler() -> None:
+    topic = Replicated()
+    topic.write("b=1", "a=1")
+    away = topic.kill(topic.state.isr[-1])
+    topic.write("a=2", "a=3", "b", LARGE)
+    topic.bring_back(away)
+    assert [topic.read(node) for node in (1, 2, 3)] == ["3:a=3 4:b"] * 3
+    assert not topic.town.labs[away].noted("log of a replica reset")
+
+
+def test_a_deleted_key_does_not_return_with_a_follower_that_missed_the_tombstone() -> None:
+    topic = Replicated(delete_retention_ms="100")
+    topic.write("a=1", "b=1")
+    away = topic.kill(topic.state.isr[-1])
+    topic.write("c=1", "a", LARGE)
+    assert topic.read(topic.state.leader) == "1:b=1 2:c=1"
+    topic.bring_back(away)
+    topic.move(away)
+    assert topic.read(away) == "1:b=1 2:c=1"
+    assert [one.text for one in topic.town.labs[away].notes].count(COPIED_AGAIN) == 1
+
+
+def test_a_new_replica_copies_a_purged_log_once_and_can_lead() -> None:
+    topic = Replicated(1, delete_retention_ms="100")
+    topic.write("a=1", "b=1", "c=1", "a", LARGE)
+    other = topic.state.leader % 3 + 1
+    topic.move(other)
+    topic.write("b=2", LARGE)
+    assert topic.read(other) == "2:c=1 5:b=2"
+    assert not topic.town.labs[other].noted(COPIED_AGAIN)
+
+
+def test_tombstones_wait_for_a_follower_that_began_with_an_empty_log() -> None:
+    topic = Replicated(delete_retention_ms="100")
+    topic.town.run(1000)
+    away = topic.kill(topic.state.isr[-1])
+    topic.write("a=1", "a", LARGE)
+    assert purge_end(topic.town.labs[topic.state.leader].node.broker.leader_of("t", 0)) == 0
+    assert topic.read(topic.state.leader) == "1:a"
+    topic.bring_back(away)
+    assert topic.read(topic.state.leader) == ""
+
+
+def test_after_an_unclean_election_a_replica_gets_back_what_it_removed_for_lost_records() -> None:
+    topic = Replicated(2, unclean_leader_election_enable="true")
+    first, second = topic.state.replicas
+    topic.write("b=1", "a=1 c=1")
+    topic.kill(second)
+    topic.write("a=2", LARGE)
+    topic.town.kill(first)
+    topic.bring_back(second)
+    topic.bring_back(first)
+    assert topic.read(first) == topic.read(second) == "0:b=1 1:a=1 2:c=1"
