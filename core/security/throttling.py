@@ -7,6 +7,7 @@ that delay.
 
 from __future__ import annotations
 
+from math import floor
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from odradek.core.configs import BrokerConfig
@@ -50,23 +51,25 @@ class Allowance:
 
     def charge(self, units: int, now: Instant) -> Instant:
         """Use some of it; returns `paid`."""
-        paid = self.paid
-        if paid < now - self.burst:
-            paid = now - self.burst
-        elif paid > now + DEBT_MAX:
-            paid = now + DEBT_MAX
-        self.paid = paid = paid + int(units * self.price)
+        paid, oldest = self.paid, now - self.burst
+        if paid < oldest:
+            paid = oldest
+        elif paid > now:
+            paid = min(paid, now + DEBT_MAX)
+        self.paid = paid = paid + floor(units * self.price)
         return paid
 
 
-class Account(NamedTuple):
+class Account:
     """The allowances of a connection, for one client id and as of one change of the rules."""
 
-    client_id: str | None
-    changes: int
-    produce: Allowance | None
-    fetch: Allowance | None
-    time: Allowance | None
+    __slots__ = ("allowances", "changes", "client_id")
+
+    def __init__(self, client_id: str | None, changes: int, *allowances: Allowance | None) -> None:
+        self.client_id = client_id
+        self.changes = changes
+        self.allowances = allowances
+        """For produced bytes, fetched bytes and time."""
 
 
 class Muted(NamedTuple):
@@ -126,9 +129,9 @@ class Throttler:
             session.account = None
             return
         account = session.account
-        if account is None or account[0] != call.client_id or account[1] != self._rules.changes:
+        if account is None or account.client_id != call.client_id or account.changes != self._rules.changes:
             account = session.account = self._account(session, call.client_id, now, out)
-        _, _, produce, fetch, time = account
+        produce, fetch, time = account.allowances
         if key == PRODUCE:
             if produce is not None and produce.charge(size, now) > now:
                 self.delay(call, produce.paid, out)
@@ -145,8 +148,8 @@ class Throttler:
         """The driver has worked this long for a connection."""
         if not self._rules.quotas:
             self._measure(False, out)
-        elif session is not None and session.account is not None and session.account.time is not None:
-            session.account.time.charge(nanoseconds, now)
+        elif session is not None and session.account is not None and (time := session.account.allowances[2]):
+            time.charge(nanoseconds, now)
 
     def opened(self, session: Session, now: Instant, out: Out) -> None:
         """A client connected.  Over the rate of its address it waits; if a second is not enough, it is closed then."""
@@ -177,7 +180,7 @@ class Throttler:
         before = session.account
         if before is not None and before.changes != self._rules.changes:
             session.account = self._account(session, before.client_id, now, out)
-            if session.account[2:] != before[2:]:
+            if session.account.allowances != before.allowances:
                 session.muted_until = now
         if session.muted_until > now:
             self._timers.set(Muted(self, session), min(session.muted_until, now + SECOND))
@@ -193,7 +196,7 @@ class Throttler:
 
     def _fetched(self, call: Call, response: Any, out: Out) -> None:
         account = call.session.account
-        allowance = account.fetch if account is not None and account.client_id == call.client_id else None
+        allowance = account.allowances[1] if account is not None and account.client_id == call.client_id else None
         allowance = allowance or self.of(quota.FETCH_RATE, call.session, call.client_id, call.received)
         chunks = [one for topic in response.responses for part in topic.partitions for one in part.records or ()]
         size = sum(one.size if isinstance(one, FileSlice) else len(one) for one in chunks)
@@ -209,7 +212,7 @@ class Throttler:
     def _account(self, session: Session, client_id: str | None, now: Instant, out: Out) -> Account:
         keys = (quota.PRODUCE_RATE, quota.FETCH_RATE, quota.REQUEST_PERCENTAGE)
         account = Account(client_id, self._rules.changes, *(self.of(key, session, client_id, now) for key in keys))
-        if account.time is not None:
+        if account.allowances[2] is not None:
             self._measure(True, out)
         return account
 
@@ -241,7 +244,8 @@ class Throttler:
             self._swept = now
             self._allowances = {whose: one for whose, one in self._allowances.items() if one.paid > now - one.burst}
             for session in self._sessions.values():
-                session.account = session.account and session.account._replace(changes=-1)
+                if session.account is not None:
+                    session.account.changes = -1
         return len(self._allowances) < self._limits.quota_allowances
 
 
