@@ -38,11 +38,13 @@ from odradek.core.wire.frames import encode_response
 if TYPE_CHECKING:
     from odradek.core.cluster.controllers import Controllers
     from odradek.core.cluster.producer_ids import ProducerIds
+    from odradek.core.connections.authenticator import Authenticator
     from odradek.core.coordinator.groups.hosting import GroupCoordinator
     from odradek.core.coordinator.host import ShardHost
     from odradek.core.coordinator.hosts import ShardHosts
     from odradek.core.coordinator.txns.hosting import Transactions
     from odradek.core.metadata.metadata_log import MetadataLog
+    from odradek.core.quorum.identity import Identity
 
 
 class Parked(Protocol):
@@ -159,6 +161,9 @@ class Broker:
         """Since when the topic of a coordinator cannot be created, because there are too few brokers ..."""
         self.uncreated_told: dict[str, None] = {}
         """... and those of them of which the operator and the clients were told."""
+        self.identity: Identity
+        self.authenticator: Authenticator | None = None
+        """None on a node without TLS, SASL and delegation tokens."""
         self.sessions: dict[ConnId, Session] = {}
         self.hosts: dict[str, int] = {}
         """Open connections by peer address."""

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from odradek.core.config import foreign
 from odradek.core.config.access import check_access
+from odradek.core.config.authentication import AUTHENTICATION, HOST_CHECK, row_of
 from odradek.core.config.broker import ALONE, BROKER
 from odradek.core.config.node import Listener, Place, QuorumVoter, place
 from odradek.core.config.operating import http_address
@@ -55,10 +56,12 @@ class BrokerConfig(NamedTuple):
 
     `listeners` are those for clients, `controller_listeners` those for the quorum.  The advertised ones are only those
     that were set.  `inter_broker_listener_name` is never empty on a broker.  `alone`: this node is a quorum of its own.
+    `secured` has the protocol of each listener with TLS or SASL; their settings are read from `properties`.
     """
 
     node_id: int
     alone: bool
+    secured: Mapping[str, str]
     process_roles: tuple[str, ...]
     broker_machine: int | None
     broker_rack: str | None
@@ -211,14 +214,21 @@ class TopicConfig(NamedTuple):
 def parse_broker(properties: Mapping[str, str]) -> BrokerConfig:
     """The configuration with which a broker starts.  Raises `ConfigError` with the names of all settings that are
     refused."""
-    own = {name: properties[name] for name in sorted(properties) if name in BROKER}
-    others = [name for name in sorted(properties) if name not in BROKER]
+    own = {name: properties[name] for name in sorted(properties) if name in BROKER or row_of(name)}
+    others = [name for name in sorted(properties) if name not in own]
+    own = {name: text for name, text in own.items() if text.strip() or not row_of(name) or name.endswith(HOST_CHECK)}
     wrong = [_refused(name) for name in others if not _is_harmless(name, properties)]
     wrong += _unreadable(own)
     if wrong:
         raise all_of(wrong)
 
-    return _broker(own, own, tuple(others))
+    config = _broker(own, own, tuple(others))
+    if config.secured or any(map(row_of, own)):
+        from odradek.core.config.secured import check, unused  # noqa: PLC0415 - start-up time
+
+        check(config)
+        config = config._replace(without_effect=tuple(sorted((*others, *unused(config)))))
+    return config
 
 
 def with_dynamic(static: BrokerConfig, cluster: Mapping[str, str], broker: Mapping[str, str]) -> BrokerConfig:
@@ -285,7 +295,7 @@ def check_topic_settings(overrides: Mapping[str, str], broker: BrokerConfig, int
 def check_broker_setting(name: str) -> Setting:
     """The row of a broker setting that may be changed while the broker runs.  Raises `ConfigError` for every other
     name."""
-    setting = BROKER.get(name) or foreign.CHANGEABLE.get(name)
+    setting = BROKER.get(name) or row_of(name) or foreign.CHANGEABLE.get(name)
     if setting is None and not foreign.has_no_effect(name):
         setting = _custom(name)
         if setting is None:
@@ -312,6 +322,7 @@ def check_broker_settings(texts: Mapping[str, str]) -> None:
 
 
 _ABSORBED = frozenset(name for row in BROKER.values() for name, _ in row.synonyms) | {
+    *AUTHENTICATION,
     "broker.id",
     "listener.security.protocol.map",
 }
@@ -325,7 +336,8 @@ def _broker(texts: Mapping[str, str], properties: Mapping[str, str], ignored: tu
     """Read all settings, apply those that replace others, then check those that must agree."""
     values: dict[str, Value] = {}
     for name, row in BROKER.items():
-        values[name] = read(row, texts[name]) if name in texts else default(row)
+        given = properties if name in AUTHENTICATION else texts  # The first release stored some, without effect.
+        values[name] = read(row, given[name]) if name in given else default(row)
     node_id = _node_id(values, texts)
     where = place(node_id, values)
     for name, text in ALONE.items():
@@ -380,7 +392,7 @@ def _unreadable(texts: Mapping[str, str]) -> list[ConfigError]:
     wrong = []
     for name, text in texts.items():
         try:
-            read(BROKER[name], text)
+            read(row_of(name) or BROKER[name], text)
         except ConfigError as error:
             wrong.append(error)
     return wrong

@@ -137,6 +137,8 @@ class Dial(NamedTuple):
     conn: ConnId
     host: str
     port: int
+    listener: str = ""
+    """The name of the listener there, if it has TLS or SASL.  With TLS, `Opened` comes after the handshake."""
 
 
 class Close(NamedTuple):

@@ -27,6 +27,20 @@ class Opened(NamedTuple):
     conn: ConnId
     peer: tuple[str, int]
     local: tuple[str, int]
+    subject: str | None = None
+    """That of the client's certificate, which TLS has verified, in the form of RFC 2253."""
+
+
+class Provided(NamedTuple):
+    """For OAUTHBEARER on a listener: the `keys` of the issuer as a valid JSON Web Key Set, or the `token` with which
+    this node logs in to others."""
+
+    listener: str
+    keys: str = ""
+    token: str = ""
+
+    def __repr__(self) -> str:
+        return f"Provided({self.listener!r})"
 
 
 class Received(NamedTuple):
@@ -95,4 +109,6 @@ class Stopping(NamedTuple):
     """Stop in order: make everything durable, write the clean-shutdown marker, then emit `Halt`."""
 
 
-Event = Started | Opened | Received | Closed | Done | Failed | Unreadable | SpaceMeasured | Spent | Woke | Stopping
+Event = (
+    Started | Opened | Received | Closed | Done | Failed | Unreadable | SpaceMeasured | Spent | Woke | Stopping
+) | Provided

@@ -58,6 +58,28 @@ class Limits:
     idle_ms_max: int = 600_000
     """A connection without a request for this long is closed: Kafka's `connections.max.idle.ms`."""
 
+    # Authentication ----------------------------------------------------------------------------------------------
+    handshakes_max: int = 256
+    """TLS handshakes in progress on one listener, each for at most `dial_ms_max`; further clients wait."""
+
+    logins_max: int = 2_000
+    """Connections of one listener that have not logged in; a further one closes the oldest."""
+
+    login_ms_max: int = 10_000
+    """Time for the first SASL login of a connection."""
+
+    login_bytes_total: int = 4 * MIB
+    """`partial_bytes_total` for the connections of one listener that have not logged in."""
+
+    credentials_max: int = 100_000
+    """SCRAM credentials: a user has one for each mechanism."""
+
+    tokens_max: int = 10_000
+    """Valid delegation tokens ..."""
+
+    tokens_per_user: int = 1_000
+    """... and those that one user has requested."""
+
     # Records -----------------------------------------------------------------------------------------------------
     decompressed_bytes_factor: int = 10
     """A compressed batch may unpack to at most this many times `max.message.bytes` ..."""

@@ -46,10 +46,13 @@ class Node:
     """One broker, controller, or both.
 
     `config` has been validated; `limits` bound every table; `rng` is the only source of randomness; `identity` is that
-    of the data directory.
+    of the data directory.  Outside of tests, a node with SASL needs `secret`: 32 bytes from the operating system, for
+    what no client may predict.
     """
 
-    def __init__(self, config: BrokerConfig, limits: Limits, rng: Random, identity: Identity) -> None:
+    def __init__(
+        self, config: BrokerConfig, limits: Limits, rng: Random, identity: Identity, secret: bytes = b""
+    ) -> None:
         assert __debug__, "asserts check the invariants: run Python without -O"
         limits = bounded_by(limits, config)
         self.limits = limits
@@ -96,6 +99,16 @@ class Node:
             log_facts.DirectoryClosed: life.directory_closed,
             **dict.fromkeys(FACTS, self._quorum_told),
         }
+        self.broker.identity = identity
+        if config.secured or "delegation.token.secret.key" in config.properties:
+            self._secure(secret or rng.randbytes(32))
+
+    def _secure(self, secret: bytes) -> None:
+        from odradek.core.connections.authenticator import Authenticator  # noqa: PLC0415 - costs time and memory
+
+        authenticator = self.broker.authenticator = Authenticator(self.broker, secret)
+        self.broker.links.secure(self.broker.config, authenticator.own)
+        self._events[ev.Provided] = authenticator.provided
 
     # The border --------------------------------------------------------------------------------------------------
 
@@ -153,7 +166,7 @@ class Node:
         if session is None:
             if conn < 0:
                 self.broker.links.received(conn, frame, now, out)
-        elif not session.closing:
+        elif not session.closing and (session.gate is None or session.gate.admits(frame, now, out)):
             receive(self.broker, session, frame, now, out)
 
     def _closed(self, event: ev.Closed, now: Now, out: Out) -> None:

@@ -5,7 +5,7 @@ files).
 Invariant: every retry ends after a bounded time.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from time import monotonic, sleep
 from types import TracebackType
 from typing import Any, NamedTuple, TypeVar
@@ -95,10 +95,23 @@ class Client:
     Methods raise `ClientError`.  The first connection is tried only once, so that a user who gave a wrong address does
     not wait.
     `brokers` may also name controllers (KIP-919): they know the other controllers, and accept requests for the active
-    one.
+    one.  `security` has the properties of Kafka's clients for TLS and SASL, such as `security.protocol`.
     """
 
-    def __init__(self, brokers: str, *, client_id: str = "odradek", patience_s: float = PATIENCE_S) -> None:
+    def __init__(
+        self,
+        brokers: str,
+        *,
+        client_id: str = "odradek",
+        patience_s: float = PATIENCE_S,
+        security: Mapping[str, str] | None = None,
+    ) -> None:
+        self.security = dict(security or {})
+        self._security = None
+        if security:
+            from odradek.io.client_security import ClientSecurity  # noqa: PLC0415 - start-up time
+
+            self._security = ClientSecurity(security)
         self.client_id = client_id
         self.patience_s = patience_s
         self._seeds = addresses(brokers)
@@ -189,7 +202,7 @@ class Client:
     def _link(self, address: Address) -> Link:
         link = self._links.get(address)
         if link is None or not link.usable:
-            link = self._links[address] = Link(address, self.client_id)
+            link = self._links[address] = Link(address, self.client_id, self._security)
             self._met = True
         return link
 

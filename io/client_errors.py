@@ -45,7 +45,8 @@ ADVICE = {
     ErrorCode.GROUP_ID_NOT_FOUND: "the group does not exist: `odradek group list` shows the groups",
     ErrorCode.UNKNOWN_MEMBER_ID: "the group has members: stop its consumers first",
     ErrorCode.TOPIC_DELETION_DISABLED: "the broker has delete.topic.enable=false",
-    ErrorCode.SASL_AUTHENTICATION_FAILED: "the broker requires authentication, which this command does not support",
+    ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED: "set delegation.token.secret.key on every node",
+    ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED: "log in with a password or a certificate, and not with a token",
     ErrorCode.INVALID_REPLICATION_FACTOR: "there are not enough brokers: use a smaller -r",
     ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "the other members use another assignment strategy than 'range'",
     ErrorCode.UNSUPPORTED_VERSION: "the broker does not support that",
@@ -73,6 +74,10 @@ class Unreachable(ClientError):
     def __init__(self, text: str, *, retriable: bool = True) -> None:
         super().__init__(text)
         self.retriable = retriable
+
+
+class NotAuthenticated(ClientError):
+    """A login or a certificate was refused, by either side, or the broker requires one."""
 
 
 class Unsupported(ClientError):

@@ -6,8 +6,10 @@ Invariant: after any failure the connection is closed.  A response is only retur
 """
 
 import socket
+from collections import deque
+from contextlib import closing, suppress
 from time import monotonic
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import VERSION
@@ -17,8 +19,12 @@ from odradek.core.wire.primitives import EncodeError, WireError, budget_of
 from odradek.core.wire.reading import skip_tags
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.versions import ApiVersionsRequest
-from odradek.io.client_errors import ClientError, Garbled, Unreachable, Unsupported, check
+from odradek.io.client_errors import ClientError, Garbled, NotAuthenticated, Unreachable, Unsupported, check
 
+if TYPE_CHECKING:
+    from odradek.io.client_security import ClientSecurity
+
+SASL_HANDSHAKE = 17
 DEFAULT_PORT = 9092
 FRAME_BYTES_MAX = 256 * 1024 * 1024
 """The maximum size of a response; fetches request far less."""
@@ -71,14 +77,20 @@ class Ticket(NamedTuple):
 
 
 class Link:
-    """A connection with known API versions.  Opening it raises `Unreachable` or `Garbled`."""
+    """A connection with known API versions.  Opening it raises `Unreachable`, `Garbled` or `NotAuthenticated`."""
 
-    def __init__(self, address: Address, client_id: str) -> None:
+    def __init__(self, address: Address, client_id: str, security: "ClientSecurity | None" = None) -> None:
         self.address = address
         self.ranges: dict[int, tuple[int, int]] = {}
         self._client_id = client_id
         self._last_id = 0
         self._open = True
+        self._security = security
+        self._log_in_at = float("inf")
+        self._early: deque[memoryview] = deque()
+        """Responses that were read to reach that of a new login."""
+        self._admitted = security is not None and security.logs_in
+        """Whether the broker cannot be waiting for a login."""
         try:
             self._socket = socket.create_connection(address, CONNECT_TIMEOUT_S)
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -87,10 +99,57 @@ class Link:
         except OSError as error:
             raise Unreachable(f"cannot connect to {address}: {reason(error)}") from None
         try:
+            if security is not None:
+                self._socket = security.wrap(self._socket, address.host)
             self._settle(min(APIS[API_VERSIONS].highest, 4))
+            self._log_in()
+        except OSError as error:
+            raise self._broken(error) from None
         except BaseException:
             self.close()
             raise
+
+    def _log_in(self) -> None:
+        """Log in, or do it again before the session ends (KIP-368)."""
+        self._log_in_at = float("inf")
+        try:
+            if self._security is not None:
+                self._log_in_at = monotonic() + self._security.log_in(self._ask_ahead, self.address)
+        except BaseException:
+            self.close()
+            raise
+
+    def _ask_ahead(self, body: Any) -> Any:
+        """As `ask`, while earlier requests may wait for `receive`."""
+        ticket, last = self.send(body), 0
+        frame = self._frame(ticket)
+        while last < (last := int.from_bytes(frame[:4])) < ticket.correlation_id:
+            self._early.append(frame)
+            frame = self._frame(ticket)
+        return self._decoded(frame, ticket)
+
+    def _broken(self, error: OSError) -> ClientError:
+        """Close the connection after an error of its socket; returns what to raise."""
+        self.close()
+        refusal = self._security.refusal(error, self.address) if self._security else None
+        if refusal is None and not self._admitted and self.has(SASL_HANDSHAKE):
+            refusal = self._missing_login()
+        hint = "" if self.ranges else " (security.protocol must match the listener: with TLS or without)"
+        return refusal or Unreachable(f"the connection to {self.address} closed: {reason(error)}{hint}")
+
+    def _missing_login(self) -> NotAuthenticated | None:
+        """A listener with SASL closes a connection without a login, and gives no reason: ask for its mechanisms."""
+        from odradek.core.wire.sasl import SaslHandshakeRequest  # noqa: PLC0415 - start-up time
+
+        with suppress(ClientError), closing(Link(self.address, self._client_id, self._security)) as other:
+            other._admitted = True
+            answer = other.ask(SaslHandshakeRequest(), timeout_s=CONNECT_TIMEOUT_S)
+            if answer.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
+                return NotAuthenticated(
+                    f"{self.address} requires a login with {' or '.join(answer.mechanisms)[:200]!a}: set "
+                    "security.protocol, sasl.mechanism, sasl.username and sasl.password"
+                )
+        return None
 
     @property
     def usable(self) -> bool:
@@ -124,6 +183,8 @@ class Link:
 
     def send(self, body: Any, *, highest: int | None = None, timeout_s: float = REQUEST_TIMEOUT_S) -> Ticket:
         """Send a request.  The responses must be received with `receive` in the order of the requests."""
+        if monotonic() >= self._log_in_at:
+            self._log_in()
         key = type(body).__wire__.key
         return self._send(body, key, self.version(key, highest), timeout_s)
 
@@ -139,13 +200,15 @@ class Link:
             self._socket.settimeout(timeout_s)
             self._socket.sendall(frame)
         except OSError as error:
-            self.close()
-            raise Unreachable(f"the connection to {self.address} closed: {reason(error)}") from None
+            raise self._broken(error) from None
         return ticket
 
     def receive(self, ticket: Ticket) -> Any:
         """The response to a request that was sent."""
-        frame = self._frame(ticket)
+        return self._decoded(self._early.popleft() if self._early else self._frame(ticket), ticket)
+
+    def _decoded(self, frame: memoryview, ticket: Ticket) -> Any:
+        self._admitted |= ticket.key != API_VERSIONS
         try:
             found, body = answer_of(ticket.key, ticket.version, frame)
         except WireError as error:
@@ -186,8 +249,7 @@ class Link:
             self.close()
             raise Unreachable(f"no response to {what} from {self.address} in time") from None
         except OSError as error:
-            self.close()
-            raise Unreachable(f"the connection to {self.address} closed: {reason(error)}") from None
+            raise self._broken(error) from None
         except BaseException:
             self.close()
             raise

@@ -10,6 +10,9 @@ import os
 from typing import NoReturn
 
 from odradek.core.quorum.identity import Identity, id_bytes, id_text
+from odradek.core.security.sasl.records import UserScramCredentialRecord
+from odradek.core.wire.primitives import WireError
+from odradek.core.wire.structs import decode_struct, encode_struct
 from odradek.io.properties import BadProperties, parse
 from odradek.io.system import system
 
@@ -57,6 +60,10 @@ class DataDir:
             "cluster.id": identity.cluster_id,
             "directory.id": id_text(identity.directory_id),
         }
+        if identity.users:
+            marker["scram.users"] = " ".join(encode_struct(one, 0).hex() for one in identity.users)
+            with contextlib.suppress(OSError):  # Keys of SCRAM allow guessing passwords.
+                os.chmod(self.path, os.stat(self.path).st_mode & ~0o007)
         _write(self.path, MARKER, "".join(f"{name}={value}\n" for name, value in marker.items()).encode())
         self.identity = identity
 
@@ -75,7 +82,11 @@ def read_identity(path: str, node_id: int) -> Identity | None:
     cluster_id = marker.get("cluster.id", "")
     if directory_id is None or not cluster_id:
         raise Unusable(f"{os.path.join(path, MARKER)} is incomplete: restore it, {ANOTHER}")
-    return Identity(cluster_id, directory_id)
+    try:
+        users = [bytes.fromhex(one) for one in marker.get("scram.users", "").split()]
+        return Identity(cluster_id, directory_id, tuple(decode_struct(UserScramCredentialRecord, 0, u) for u in users))
+    except (ValueError, WireError):
+        raise Unusable(f"scram.users in {os.path.join(path, MARKER)} is damaged: restore it, {ANOTHER}") from None
 
 
 def _make(path: str) -> None:

@@ -40,7 +40,7 @@ class Attempt:
 class Dialler:
     """All connection attempts of one node that are in progress.
 
-    `ring()` wakes the hub, which then calls `collect`.  `made(conn, sock, peer, now)` or `failed(dial, why)` is called
+    `ring()` wakes the hub, which then calls `collect`.  `made(dial, sock, peer, now)` or `failed(dial, why)` is called
     when an attempt ends; the socket is then no longer in the poller.
     """
 
@@ -49,7 +49,7 @@ class Dialler:
         poller: Poller,
         ms_max: int,
         ring: Callable[[], None],
-        made: Callable[[ConnId, socket.socket, tuple[str, int], Instant], None],
+        made: Callable[[Dial, socket.socket, tuple[str, int], Instant], None],
         failed: Callable[[Dial, str], None],
     ) -> None:
         self.poller = poller
@@ -102,7 +102,7 @@ class Dialler:
             self._next(attempt, now)
             return
         del self.attempts[attempt.dial.conn]
-        self.made(attempt.dial.conn, self._take(attempt), peer, now)
+        self.made(attempt.dial, self._take(attempt), peer, now)
 
     def _next(self, attempt: Attempt, now: Instant) -> None:
         """Try the next address; each gets an equal share of the remaining time."""

@@ -79,6 +79,8 @@ class Hub:
         self.after_round: Callable[[Instant], None] | None = None
         """Is called at the end of each round, with the instant of its beginning."""
         self.request_time: RequestTime | None = None
+        self.on_note: dict[str, Callable[[dict[str, Any]], None]] = {}
+        """By the text of a note, what is called with its fields."""
         self.bell = system.bell()
         self.ring = self.bell.ring
         """Wakes the hub.  Can be called from any thread."""
@@ -178,11 +180,11 @@ class Hub:
                 self.disk.collect()
                 while self.cleaning is not None and self.cleaning.events:
                     self.disk.events.append(self.cleaning.events.popleft())
-                self.net.dialler.collect(mono)
+                self.net.collect(mono)
             elif fd in self.net.listeners.open:
                 self.net.accept(self.net.listeners.open[fd], mono)
-            elif fd in self.net.dialler.by_fd:
-                self.net.dialler.ready(fd, mono)
+            else:
+                self.net.ready(fd, mono)
         self._settle(mono)
         if self.request_time is not None and (spent := self.request_time.round_ended(mono)):
             for event in spent:
@@ -246,6 +248,8 @@ class Hub:
         """Feed frames that were read and had to wait, for the node or for the peer to take earlier responses."""
         while conn.backlog and not conn.paused and not conn.closing and conn.outbox.size <= conn.full:
             self._feed(Received(conn.id, conn.backlog.popleft()))
+        if conn in self.net.unread and not conn.backlog:
+            self._socket(conn, READ, self.now.mono)
         self.net.touched[conn] = None
 
     def _deadline(self) -> Instant | None:
@@ -309,6 +313,8 @@ class Hub:
                 self.on_ready()
         except OSError as error:
             self._halt(Halt(f"cannot listen: {error.strerror}"))
+        if note.text in self.on_note:
+            self.on_note[note.text](note.fields)
         self.tell(note.text, **note.fields)
 
     def _halt(self, halt: Halt) -> None:

@@ -7,8 +7,8 @@ copied back to the start of the shared buffer while it is small.  After that it 
 four times the received size.
 """
 
-import socket
 from struct import Struct
+from typing import Protocol
 
 from odradek.core.limits import Limits
 
@@ -22,6 +22,12 @@ GROWTH = 4
 LENGTH_BYTES = 4
 
 read_length = Struct(">i").unpack_from
+
+
+class Readable(Protocol):
+    """A non-blocking socket, with TLS or without."""
+
+    def recv_into(self, view: memoryview, /) -> int: ...
 
 
 class Inbox:
@@ -63,7 +69,7 @@ class Receiver:
         self.partial_bytes = 0
         self.growing: dict[Inbox, None] = {}
 
-    def receive(self, inbox: Inbox, sock: socket.socket, now: int) -> list[memoryview]:
+    def receive(self, inbox: Inbox, sock: Readable, now: int) -> list[memoryview]:
         """Read once.  Returns the frames that are now complete, each in a buffer of its own; sets `inbox.gone` when no
         more will follow."""
         try:
@@ -105,6 +111,13 @@ class Receiver:
             inbox.body = None
         inbox.rest = b""
         inbox.started = 0
+
+    def hand_over(self, inbox: Inbox, to: "Receiver") -> None:
+        """Another receiver reads this connection from now on."""
+        if inbox.body is not None:
+            self.partial_bytes -= len(inbox.body)
+            to.partial_bytes += len(inbox.body)
+            to.growing[inbox] = self.growing.pop(inbox)
 
     def _split(self, inbox: Inbox, end: int, now: int) -> list[memoryview]:
         shared = self.shared
@@ -150,7 +163,7 @@ class Receiver:
         self.growing[inbox] = None
         self.partial_bytes += len(body)
 
-    def _fill(self, inbox: Inbox, body: bytearray, sock: socket.socket) -> list[memoryview]:
+    def _fill(self, inbox: Inbox, body: bytearray, sock: Readable) -> list[memoryview]:
         filled = inbox.filled
         if filled == len(body):
             more = min(inbox.size, GROWTH * filled) - filled

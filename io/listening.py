@@ -7,12 +7,21 @@ does not listen yet.
 """
 
 import socket
+from typing import NamedTuple
 
 from odradek.core.types import MS, Instant
+from odradek.io.inbox import Receiver
 from odradek.io.system import Poller, system
 
 RETRY_MS = 100
 BACKLOG = 1024
+
+
+class Entrance(NamedTuple):
+    """The name of a listener, and what reads its connections until they have logged in."""
+
+    listener: str
+    receiver: Receiver
 
 
 class Listeners:

@@ -25,6 +25,8 @@ COMMANDS = {
     "produce": ("odradek.io.cli.produce", "write records"),
     "consume": ("odradek.io.cli.consume", "read records"),
     "group": ("odradek.io.cli.group", "list, describe, reset and delete consumer groups"),
+    "user": ("odradek.io.cli.user", "create, alter, list and delete SCRAM users"),
+    "token": ("odradek.io.cli.tokens", "create, list, renew and expire delegation tokens"),
     "lag": ("odradek.io.lag.service", "monitor the lag of consumer groups, for Prometheus and Burrow's clients"),
     "backup": ("odradek.io.backup.save", "save topics and the offsets of groups to files"),
     "restore": ("odradek.io.backup.restore", "write a backup into a cluster"),

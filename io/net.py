@@ -11,7 +11,8 @@ import heapq
 import socket
 from collections import deque
 from collections.abc import Callable
-from typing import Any
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 import attrs
 
@@ -22,9 +23,12 @@ from odradek.core.types import MS, ConnId, Instant
 from odradek.io.clock import now as look
 from odradek.io.dialling import Dialler
 from odradek.io.inbox import ANSWER_BYTES_MIN, Inbox, Receiver
-from odradek.io.listening import BACKLOG, Listeners
-from odradek.io.outbox import Lost, NotRead, Outbox, Shelf
+from odradek.io.listening import BACKLOG, Entrance, Listeners
+from odradek.io.outbox import Lost, NotRead, Outbox, Shelf, Stream
 from odradek.io.system import system
+
+if TYPE_CHECKING:
+    from odradek.io.tls.handshakes import Greeted, Handshakes
 
 READ = system.READ
 WRITE = system.WRITE
@@ -62,7 +66,7 @@ class Connection:
 
     `backlog` has frames that were read before the connection was paused.  `full`: while more than this waits to be
     sent, the connection is not read.  `stuck`: since when the peer has taken nothing (0: it takes its responses).
-    `armed`: when its deadlines are checked.
+    `armed`: when its deadlines are checked.  `stream` is what is read and written: the socket, or TLS over it.
     """
 
     __slots__ = (
@@ -79,12 +83,16 @@ class Connection:
         "peer",
         "receiver",
         "sock",
+        "stream",
         "stuck",
     )
 
     def __init__(self, conn: ConnId, sock: socket.socket, peer: Address, receiver: Receiver, full: int) -> None:
         self.id = conn
         self.sock = sock
+        self.stream: Stream = sock
+        with contextlib.suppress(OSError):  # macOS refuses this when the peer has closed; the next read shows that.
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.peer = peer
         self.receiver = receiver
         self.full = full
@@ -119,6 +127,11 @@ class Network:
         self.dialler = Dialler(self.poller, limits.dial_ms_max, ring, self._dialled, self._not_dialled)
         self.events: list[Event] = []
         self.listeners = Listeners(self.poller)
+        self.entrances: dict[int, Entrance] = {}
+        """The listeners with TLS or SASL, by port."""
+        self.handshakes: Handshakes | None = None
+        self.unread: dict[Connection, None] = {}
+        """Connections with received bytes inside OpenSSL."""
         self.by_fd: dict[int, Connection] = {}
         self.by_id: dict[ConnId, Connection] = {}
         self.clients = 0
@@ -142,7 +155,11 @@ class Network:
     def accept(self, listener: socket.socket, now: Instant) -> None:
         """Accept waiting clients, a limited number at a time; beyond the bounds, connections are closed at once."""
         limits = self.limits
+        name, receiver = self.entrances.get(listener.getsockname()[1], ("", self.receiver))
         for _ in range(limits.accepts_per_round):
+            if self.handshakes is not None and not self.handshakes.make_way(name, now):
+                self.listeners.rest(now)
+                return
             if not self.shelf.make_way(self.clients + 1):
                 self.listeners.rest(now)  # Files are being closed to free a descriptor.
                 return
@@ -168,19 +185,53 @@ class Network:
             self.clients += 1
             self.hosts[host] = self.hosts.get(host, 0) + 1
             self.last_id += 1
-            conn = Connection(ConnId(self.last_id), sock, (host, port), self.receiver, limits.send_pause_bytes)
-            self._opened(conn, now)
+            conn = Connection(ConnId(self.last_id), sock, (host, port), receiver, limits.send_pause_bytes)
+            self._connected(conn, name, None, now)
 
-    def _opened(self, conn: Connection, now: Instant) -> None:
+    def _connected(self, conn: Connection, listener: str, dialled: str | None, now: Instant) -> None:
+        """With TLS, the node learns of a connection only after its handshake."""
+        if self.handshakes is not None and listener in self.handshakes.listeners:
+            self.handshakes.begin(conn, listener, dialled, partial(self._greeted, conn), now)
+        else:
+            self._opened(conn, None, now)
+
+    def _greeted(self, conn: Connection, greeted: "Greeted | None", now: Instant) -> None:
+        if greeted is not None:
+            conn.stream = greeted.stream
+            greeted.stream.on_unread = partial(self._has_unread, conn)
+            self._has_unread(conn, greeted.stream.unread)
+            self._opened(conn, greeted.subject, now)
+            return
+        conn.sock.close()
+        if conn.id > 0:
+            self._uncount(conn)
+        else:
+            self.events.append(Closed(conn.id))
+
+    def _uncount(self, conn: Connection) -> None:
+        host = conn.peer[0]
+        self.clients -= 1
+        self.shelf.make_way(self.clients)
+        self.hosts[host] -= 1
+        if not self.hosts[host]:
+            del self.hosts[host]
+
+    def admit(self, conn_id: ConnId) -> None:
+        """A client has logged in: its frames may have the full size."""
+        conn = self.by_id.get(conn_id)
+        if conn is not None:
+            conn.receiver.hand_over(conn.inbox, self.receiver)
+            conn.receiver = self.receiver
+            self._feed_the_starving()
+
+    def _opened(self, conn: Connection, subject: str | None, now: Instant) -> None:
         sock = conn.sock
-        with contextlib.suppress(OSError):  # macOS refuses this when the peer has closed; the next read shows that.
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         local = sock.getsockname()
         self.by_fd[sock.fileno()] = conn
         self.by_id[conn.id] = conn
         self.poller.register(sock.fileno(), READ)
         self._arm(conn, now)
-        self.events.append(Opened(conn.id, conn.peer, (str(local[0]), int(local[1]))))
+        self.events.append(Opened(conn.id, conn.peer, (str(local[0]), int(local[1])), subject))
 
     # Connecting --------------------------------------------------------------------------------------------------
 
@@ -188,8 +239,21 @@ class Network:
         """Connect to another node."""
         self.dialler.begin(effect, look().mono)
 
-    def _dialled(self, conn: ConnId, sock: socket.socket, peer: Address, now: Instant) -> None:
-        self._opened(Connection(conn, sock, peer, self.answers, NEVER), now)
+    def collect(self, now: Instant) -> None:
+        """Continue with what threads have found out."""
+        self.dialler.collect(now)
+        if self.handshakes is not None:
+            self.handshakes.collect(now)
+
+    def ready(self, fd: int, now: Instant) -> None:
+        """A socket is ready whose connection is not open yet."""
+        if fd in self.dialler.by_fd:
+            self.dialler.ready(fd, now)
+        elif self.handshakes is not None and fd in self.handshakes.by_fd:
+            self.handshakes.ready(fd, now)
+
+    def _dialled(self, dial: Dial, sock: socket.socket, peer: Address, now: Instant) -> None:
+        self._connected(Connection(dial.conn, sock, peer, self.answers, NEVER), dial.listener, dial.host, now)
 
     def _not_dialled(self, dial: Dial, why: str) -> None:
         self.events.append(Closed(dial.conn))
@@ -204,13 +268,19 @@ class Network:
             self.starving[conn] = None
             self.touched[conn] = None
             return []
-        partial = inbox.body is not None
-        frames = receiver.receive(inbox, conn.sock, now)
-        if frames and partial:
+        begun = inbox.body is not None
+        frames = receiver.receive(inbox, conn.stream, now)
+        if frames and begun:
             self._feed_the_starving()
         if inbox.started:
             self._arm(conn, now)
         return frames
+
+    def _has_unread(self, conn: Connection, unread: bool) -> None:
+        if unread:
+            self.unread[conn] = self.touched[conn] = None
+        else:
+            self.unread.pop(conn, None)
 
     def _feed_the_starving(self) -> None:
         """Memory was freed: read the connections again that had no room."""
@@ -236,6 +306,8 @@ class Network:
             self.touched[conn] = None
         elif self.dialler.give_up(effect.conn):
             self.events.append(Closed(effect.conn))
+        elif self.handshakes is not None and effect.conn < 0:
+            self.handshakes.give_up(effect.conn, look().mono)
 
     def pause(self, effect: Pause) -> None:
         """Stop reading this connection."""
@@ -269,6 +341,8 @@ class Network:
                     continue
             if outbox.queue or conn.closing or conn.paused or conn.backlog or self.starving or conn.interest != READ:
                 self._register(conn)
+            if self.unread and conn.interest & READ and conn in self.unread:
+                self.resumed[conn] = None
 
     def _register(self, conn: Connection) -> None:
         """Wait for what the connection can use, or close it when everything is sent."""
@@ -291,7 +365,7 @@ class Network:
         outbox = conn.outbox
         size = outbox.size
         try:
-            emptied = outbox.flush(conn.sock, self.shelf, self.limits.send_bytes_per_round)
+            emptied = outbox.flush(conn.stream, self.shelf, self.limits.send_bytes_per_round)
         except NotRead as fault:
             self.events.append(Unreadable(fault.file, fault.at, fault.why))
             self.drop(conn, "bytes of its response cannot be read", level="error")
@@ -321,11 +395,10 @@ class Network:
         del self.by_fd[conn.sock.fileno()]
         host = conn.peer[0]
         if conn.id > 0:
-            self.clients -= 1
-            self.shelf.make_way(self.clients)
-            self.hosts[host] -= 1
-            if not self.hosts[host]:
-                del self.hosts[host]
+            self._uncount(conn)
+        if not isinstance(conn.stream, socket.socket):
+            conn.stream.end()
+            self.unread.pop(conn, None)
         self.memory -= conn.counted
         conn.outbox.clear(self.shelf)
         if conn.inbox.body is not None:
@@ -347,6 +420,8 @@ class Network:
         again = self.listeners.again
         if again and (first is None or again < first):
             first = again
+        if self.handshakes is not None and self.handshakes.by_fd:
+            first = min(self.handshakes.deadline, first or NEVER)
         if self.dialler.attempts:
             dialling = self.dialler.deadline
             assert dialling is not None
@@ -358,6 +433,8 @@ class Network:
         if self.listeners.again and now >= self.listeners.again:
             self.listeners.resume()
         self.dialler.expire(now)
+        if self.handshakes is not None:
+            self.handshakes.expire(now)
         while self.due and self.due[0][0] <= now:
             armed, conn_id = heapq.heappop(self.due)
             conn = self.by_id.get(ConnId(conn_id))
@@ -394,6 +471,8 @@ class Network:
         """Close everything, without events."""
         self.listeners.close()
         self.dialler.close()
+        if self.handshakes is not None:
+            self.handshakes.close()
         for conn in self.by_id.values():
             conn.outbox.clear(self.shelf)
             with contextlib.suppress(OSError):

@@ -9,13 +9,18 @@ import contextlib
 import errno
 import socket
 from collections import deque
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeAlias
 
 from odradek.core.effects import Chunks, FileSlice
 from odradek.core.types import Buffer, FileName
 from odradek.io.disk import read_at
 from odradek.io.files import OpenFile
 from odradek.io.system import system
+
+if TYPE_CHECKING:
+    from odradek.io.tls.stream import TlsStream
+
+Stream: TypeAlias = "socket.socket | TlsStream"
 
 JOIN_BYTES_MAX = 64 * 1024
 """Up to this size, copying the chunks into one buffer is cheaper than passing each to the kernel."""
@@ -94,7 +99,7 @@ class Outbox:
         self.size += size
         self.memory += size
 
-    def flush(self, sock: socket.socket, shelf: Shelf, budget: int) -> bool:
+    def flush(self, sock: Stream, shelf: Shelf, budget: int) -> bool:
         """Send until the socket is full (False), or nothing is left or `budget` bytes were sent (True).
 
         Raises `Lost` (`NotRead` with the reason if the disk is at fault), or the socket's OSError.
@@ -128,12 +133,15 @@ class Outbox:
         self.queue.clear()
         self.size = self.memory = self.slices = 0
 
-    def _send_slice(self, sock: socket.socket, head: Held, shelf: Shelf, budget: int) -> int:
+    def _send_slice(self, sock: Stream, head: Held, shelf: Shelf, budget: int) -> int:
         if head.at + head.size > head.file.cut:
             raise Lost
         try:
             size = min(head.size, max(budget, SENDFILE_BYTES_MIN))
-            sent = system.send_file(sock.fileno(), head.file.fd, head.at, size)
+            if isinstance(sock, socket.socket):
+                sent = system.send_file(sock.fileno(), head.file.fd, head.at, size)
+            else:
+                sent = sock.send_file(head.file.fd, head.at, size)
         except BlockingIOError:
             raise
         except OSError:
@@ -150,7 +158,7 @@ class Outbox:
             self.queue[0] = Held(head.file, head.at + sent, head.size - sent)
         return sent
 
-    def _send_gathered(self, sock: socket.socket, shelf: Shelf) -> int:
+    def _send_gathered(self, sock: Stream, shelf: Shelf) -> int:
         """Send the first buffers, and small slices among them, in one call."""
         buffers: list[Buffer] = []
         total = 0

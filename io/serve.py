@@ -23,6 +23,7 @@ from typing import Any, NoReturn
 import attrs
 import trio
 
+from odradek.core.config.node import first_beside_secured, listener_name
 from odradek.core.config.operating import FORMATS, LEVELS, http_address
 from odradek.core.configs import BrokerConfig, ConfigError, Listener, parse_broker
 from odradek.core.limits import Limits, bounded_by
@@ -115,6 +116,7 @@ def options(argv: list[str]) -> argparse.Namespace:
     option("--log-level", choices=LEVELS, help="how much is logged to stderr (warning)")
     option("--log-format", choices=FORMATS, help="the format of log lines (text)")
     option("--http", metavar="[HOST:]PORT", help="serve /metrics, /healthz and /readyz there (off; host 127.0.0.1)")
+    option("--add-scram", metavar="USER", help="while a single node has no user: SCRAM-SHA-512=[name=…,password=…]")
     option("--busy-poll-us", metavar="N", help="for how many microseconds to poll for work before sleeping (0)")
     parser.add_argument(
         "--ephemeral",
@@ -148,6 +150,8 @@ def serve(chosen: argparse.Namespace) -> int:
         try:
             if claim.identity is None:
                 _format(claim, config)
+            if chosen.add_scram:
+                _add_users(claim, config, chosen.add_scram)
             said = introduction(config, clients, quorum)
             life = _Life(config, claim, said, notes, busy_poll_us, http)
             why = life.run([*clients, *beside], quorum, owned=chosen.owned is not None, doomed=doomed)
@@ -180,6 +184,18 @@ def _format(claim: DataDir, config: BrokerConfig) -> None:
         raise CannotStart(str(error)) from None
 
 
+def _add_users(claim: DataDir, config: BrokerConfig, text: str) -> None:
+    from odradek.io.first_users import first_users  # noqa: PLC0415 - start-up time
+
+    if not config.alone:
+        raise CannotStart("--add-scram is for a single node: give it to odradek format on every controller", code=2)
+    assert claim.identity is not None
+    try:
+        claim.identity = claim.identity._replace(users=first_users([text]), users_at_any_start=True)
+    except ValueError as error:
+        raise CannotStart(f"--add-scram: {error}", code=2) from None
+
+
 class _Life:
     """One node from start to halt.  `said` is its description for the ready line.  `orphaned`: the process that owned
     it has ended, so this process must remove the data."""
@@ -204,7 +220,7 @@ class _Life:
         self.orphaned = False
         for name in config.without_effect:
             notes.tell("setting has no effect here", name=name)
-        node = Node(config, limits, Random(os.urandom(32)), claim.identity)
+        node = Node(config, limits, Random(os.urandom(32)), claim.identity, os.urandom(32))
         self.hub = Hub(node, claim.path, limits, tell=notes.tell, on_ready=self._ready, busy_poll_us=busy_poll_us)
         self.tasks: list[Callable[[], Awaitable[None]]] = []
         """The tasks that run beside the hub."""
@@ -214,6 +230,15 @@ class _Life:
             from odradek.io.http.pages import Pages  # noqa: PLC0415 - costs time and memory
 
             self.tasks.append(partial(Pages(node, self.hub, notes).run, http))
+        if config.secured:
+            from odradek.io.secured import Secured  # noqa: PLC0415 - costs time and memory
+
+            try:
+                secured = Secured(config, notes.tell)
+            except ConfigError as error:
+                raise CannotStart(f"{error.name}: {error.message}") from None
+            secured.attach(self.hub)
+            self.tasks.append(secured.run)
         if os.environ.get("NOTIFY_SOCKET"):
             from odradek.io.systemd import Systemd  # noqa: PLC0415 - imports the node
 
@@ -320,7 +345,12 @@ def properties_of(chosen: argparse.Namespace) -> dict[str, str]:
 
 
 def _replace(properties: dict[str, str], setting: str, address: str) -> None:
-    """An option sets the listener for clients; the listeners for nodes stay as in the file."""
+    """An option sets the listener for clients; the listeners for nodes stay as in the file.  If the file has TLS or
+    SASL for clients, the option only moves their first listener."""
+    if secured := first_beside_secured(properties):
+        rest = [one for one in properties.get(setting, "").split(",") if one.strip() and listener_name(one) != secured]
+        properties[setting] = ",".join((f"{secured}://{address}", *rest))
+        return
     named = f"{properties.get('controller.listener.names', '')},{properties.get('inter.broker.listener.name', '')}"
     nodes = {name.strip().upper() for name in named.split(",")} - {CLIENTS}
     old = [one.strip() for one in properties.get(setting, "").split(",")]

@@ -45,6 +45,7 @@ BANNED_NAMES = re.compile(r"(?i)(managers?|helpers?|utils?|utilit(y|ies)|commons
 
 NAME_WORD = re.compile(r"[A-Z]?[a-z0-9]+|[A-Z]+(?![a-z])")
 DECLARATIONS = {f"core/wire/{api.area}.py": "tests/core/wire/test_kio_parity.py" for api in APIS.values()}
+LOGINS = "tests/core/connections/test_login.py"
 PARITY = "tests/core/wire/test_interpret.py"
 COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/config/broker.py": "tests/core/test_configs.py",
@@ -68,6 +69,12 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/security/acl.py": "tests/core/requests/test_access.py",
     "core/security/quota.py": "tests/core/security/test_throttling.py",
     "core/security/records.py": "tests/core/requests/test_access.py",
+    "core/connections/accounts.py": "tests/core/connections/test_authenticator.py",
+    "core/quorum/tokens.py": "tests/core/requests/test_tokens.py",
+    "core/quorum/users.py": "tests/core/requests/test_users.py",
+    "core/requests/sasl.py": LOGINS,
+    "core/security/sasl/records.py": "tests/core/requests/test_users.py",
+    **{f"core/security/sasl/{name}.py": LOGINS for name in ("bearer", "entropy", "exchange", "plain", "proving")},
     "core/wire/compile.py": PARITY,
     "core/wire/layout.py": PARITY,
     "core/wire/primitives.py": PARITY,

@@ -11,24 +11,32 @@ requests (Kafka's guarantee), so a long poll would delay everything behind it.
     AWAY ──ask──▶ DIALLING ──opened──▶ GREETING ──versions known──▶ READY
       ▲               │                    │                          │
       └──── lost ─────┴─────── lost ───────┴───── lost, or unused ────┘
+
+With SASL, a lane that is ready logs in before its first request, and again before its session ends.
 """
 
 from collections import deque
 from collections.abc import Mapping
 from enum import Enum
 from random import Random
-from typing import Any, Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from odradek.core.configs import BrokerConfig
 from odradek.core.effects import Close, Dial, Send
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.machine import Out
+from odradek.core.security.repeats import Repeats
+from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.timers import Timers
 from odradek.core.types import MS, VERSION, ConnId, Instant, Now
 from odradek.core.wire.frames import API_VERSIONS, decode_response, encode_request
 from odradek.core.wire.primitives import EncodeError, WireError
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.versions import ApiVersionsRequest
+
+if TYPE_CHECKING:
+    from odradek.core.security.sasl.proving import LoginAttempt, OwnCredentials
 
 SOFTWARE: Final = "odradek"
 
@@ -99,7 +107,8 @@ class Link:
     `queued`: requests that wait to be sent.  `sent`: requests that wait for their response.  Both are in order.
     `ranges`: the versions of each API that the other node supports.  `greeting`: the version, and `correlation_id` the
     number, of the ApiVersions in flight.  `failures`: connections in a row that brought no response; the next one is
-    not opened before `retry`.
+    not opened before `retry`.  `listener` is named if it has TLS or SASL.  From `login_at` on, the queued requests wait
+    for a login; None without SASL, or if the session has no end.
     """
 
     __slots__ = (
@@ -108,6 +117,8 @@ class Link:
         "correlation_id",
         "failures",
         "greeting",
+        "listener",
+        "login_at",
         "queued",
         "ranges",
         "retry",
@@ -116,8 +127,10 @@ class Link:
         "used",
     )
 
-    def __init__(self, address: Address) -> None:
+    def __init__(self, address: Address, listener: str) -> None:
         self.address = address
+        self.listener = listener
+        self.login_at: Instant | None = None
         self.stage = LinkStage.AWAY
         self.conn = ConnId(0)
         self.queued: deque[LinkRequest] = deque()
@@ -128,6 +141,20 @@ class Link:
         self.failures = 0
         self.retry: Instant = 0
         self.used: Instant = 0
+
+
+class LinkLogin(NamedTuple):
+    """The `Asker` of the requests of a login."""
+
+    links: "Links"
+    link: Link
+    attempt: "LoginAttempt"
+
+    def answered(self, body: Any, now: Now, out: Out) -> None:
+        self.links.login_answered(self, body, now, out)
+
+    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+        """The connection has ended, and the next one logs in again."""
 
 
 class Links:
@@ -142,19 +169,38 @@ class Links:
         self._timers = Timers()
         self._conns = 0
         self._correlation_id = 0
+        self._secured: Mapping[str, str] = {}
+        self._of_controllers = ""
+        self._credentials: Mapping[str, OwnCredentials] = {}
+        self._refusals = Repeats()
+
+    def secure(self, config: BrokerConfig, credentials: Mapping[str, "OwnCredentials"]) -> None:
+        """Use the protocols of the listeners, and log in to those with SASL."""
+        self._secured, self._credentials = config.secured, credentials
+        self._of_controllers = next(iter(config.controller_listener_names), "")
 
     # Asking ------------------------------------------------------------------------------------------------------
 
     def ask(
-        self, lane: str, host: str, port: int, body: Any, timeout_ms: int, asker: Asker, now: Now, out: Out
+        self,
+        lane: str,
+        host: str,
+        port: int,
+        body: Any,
+        timeout_ms: int,
+        asker: Asker,
+        now: Now,
+        out: Out,
+        at: str = "",
     ) -> None:
         """Send one request, in the highest version that both nodes support, and report the result to `asker`.
 
         `lane` is a constant of the code.  `timeout_ms` counts from now, connecting included.  If a request was sent and
-        not answered in time, its connection is closed.  Requests of a lane are sent and answered in order.
+        not answered in time, its connection is closed.  Requests of a lane are sent and answered in order.  `at` is the
+        name of the listener, unless that is the first of the controllers.
         """
         ask = LinkRequest(body, asker)
-        link = self._link_to(Address(lane, host, port), out)
+        link = self._link_to(Address(lane, host, port), at or self._of_controllers, out)
         if link is None or len(link.queued) >= self.limits.link_requests_waiting:
             self._refuse(ask, Unanswered.CROWDED, now)
             return
@@ -177,13 +223,13 @@ class Links:
         link = self.links.get(Address(lane, host, port))
         return {} if link is None else link.ranges
 
-    def _link_to(self, address: Address, out: Out) -> Link | None:
+    def _link_to(self, address: Address, listener: str, out: Out) -> Link | None:
         link = self.links.get(address)
         if link is None:
             if len(self.links) >= self.limits.links_max:
                 out.note("too many lanes to other nodes", level="warning", host=address.host, port=address.port)
                 return None
-            link = self.links[address] = Link(address)
+            link = self.links[address] = Link(address, listener if listener in self._secured else "")
         return link
 
     def _refuse(self, ask: LinkRequest, why: Unanswered, now: Now) -> None:
@@ -197,11 +243,17 @@ class Links:
         link.stage = LinkStage.DIALLING
         self._by_conn[link.conn] = link
         self._timers.cancel(link)
-        out.do(Dial(link.conn, link.address.host, link.address.port))
+        out.do(Dial(link.conn, link.address.host, link.address.port, link.listener))
 
     def _send(self, link: Link, now: Now, out: Out) -> None:
         """Send the queued requests, as far as the bound on requests in flight allows."""
-        queued, sent = link.queued, link.sent
+        if link.login_at is None or now.mono < link.login_at:
+            self._transmit(link, link.queued, now, out)
+        elif link.queued and not link.sent:
+            self._log_in(LinkLogin(self, link, self._credentials[link.listener].attempt(now.wall)), now, out)
+
+    def _transmit(self, link: Link, queued: deque[LinkRequest], now: Now, out: Out) -> None:
+        sent = link.sent
         while queued and len(sent) < self.limits.link_requests_in_flight:
             ask = queued.popleft()
             version = APIS[ask.key].agreed(*link.ranges.get(ask.key, (0, -1)))
@@ -223,6 +275,31 @@ class Links:
     def _next_id(self) -> int:
         self._correlation_id = (self._correlation_id + 1) & 0x7FFFFFFF
         return self._correlation_id
+
+    # Logging in --------------------------------------------------------------------------------------------------
+
+    def _log_in(self, login: LinkLogin, now: Now, out: Out) -> None:
+        """Send the next request of a login.  No other is in flight."""
+        ask = LinkRequest(login.attempt.request, login)
+        ask.link = login.link
+        self._timers.set(ask, now.mono + self.limits.dial_ms_max * MS)
+        self._transmit(login.link, deque((ask,)), now, out)
+
+    def login_answered(self, login: LinkLogin, body: Any, now: Now, out: Out) -> None:
+        """Continue a login, or send what has waited for it."""
+        _, link, attempt = login
+        try:
+            attempt.answered(body)
+        except LoginFailed as failure:
+            about = {"peer": f"{link.address.host}:{link.address.port}", "listener": link.listener, "why": failure.why}
+            out.note("cannot log in to another node", **self._refusals.fields(now.mono, **about))
+            self._drop(link, None, Unanswered.BROKEN, now, out)
+            return
+        if attempt.request is not None:
+            self._log_in(login, now, out)
+        else:
+            link.login_at = now.mono + attempt.renew_ms * MS if attempt.renew_ms else None
+            self._transmit(link, link.queued, now, out)
 
     # What comes back ---------------------------------------------------------------------------------------------
 
@@ -273,6 +350,7 @@ class Links:
 
         link.ranges = ranges
         link.stage = LinkStage.READY
+        link.login_at = now.mono if link.listener in self._credentials else None
         link.used = now.mono
         self._timers.set(link, now.mono + self.limits.link_idle_ms_max * MS)
 
@@ -291,11 +369,12 @@ class Links:
             return
 
         link.sent.popleft()
-        link.failures = 0
         link.used = now.mono
         self._timers.cancel(ask)
 
-        self._send(link, now, out)
+        if type(ask.asker) is not LinkLogin:
+            link.failures = 0
+            self._send(link, now, out)
         ask.asker.answered(body, now, out)
 
     def closed(self, conn: ConnId, now: Now, out: Out) -> None:

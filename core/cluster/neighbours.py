@@ -42,4 +42,4 @@ class Neighbour:
         if to is None:
             out.tell(Returned(asker, Unanswered.UNREACHABLE))
         else:
-            self._broker.links.ask(self._lane, to.host, to.port, body, timeout_ms, asker, now, out)
+            self._broker.links.ask(self._lane, to.host, to.port, body, timeout_ms, asker, now, out, to.name)

@@ -15,6 +15,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from odradek.core.cluster.links import Unanswered
+from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
 from odradek.core.quorum.brokers import UNWELCOME, unwelcome
@@ -212,7 +213,7 @@ def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) 
         cluster_id=broker.cluster_id,
         incarnation_id=rng.randbytes(16),
         listeners=tuple(
-            BrokerRegistrationRequestListener(name=one.name, host=one.host, port=one.port)
+            BrokerRegistrationRequestListener(**one._asdict(), security_protocol=protocol_code(config.secured, one))
             for one in (told.get(one.name, one) for one in config.listeners)
         ),
         features=tuple(

@@ -6,6 +6,7 @@ Invariant: every row is implemented; settings that Kafka has and this broker doe
 """
 
 from odradek.core.config.access import ACCESS
+from odradek.core.config.authentication import AUTHENTICATION
 from odradek.core.config.cleaner import CLEANER
 from odradek.core.config.operating import OPERATING
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
@@ -96,8 +97,7 @@ _NODE = (
     _names(
         "listener.security.protocol.map",
         None,
-        "The protocol of each listener name: NAME:PROTOCOL. A listener that is used must be PLAINTEXT; others are not "
-        "supported yet.",
+        "The protocol of each listener name: NAME:PROTOCOL, with PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.",
     ),
     _text(
         "inter.broker.listener.name",
@@ -412,7 +412,7 @@ _PRODUCERS = (
 
 ROWS = (*_NODE, *_QUORUM, *_REPLICAS, *_NETWORK, *ACCESS, *_TOPICS, *_LOG, *_GROUPS, *_PRODUCERS, *OPERATING)
 
-BROKER: dict[str, Setting] = {row.name: row for row in ROWS}
+BROKER: dict[str, Setting] = {row.name: row for row in ROWS} | AUTHENTICATION
 
 ALONE = {"offsets.topic.replication.factor": "1"}
 """Defaults that are different on a node that is a quorum of its own."""

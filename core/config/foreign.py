@@ -11,6 +11,7 @@ here too.
 
 import re
 
+from odradek.core.config.authentication import row_of, unprefixed
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
 
 _NO_EFFECT = "Accepted as in Apache Kafka, but without effect on this broker."
@@ -63,12 +64,12 @@ CHANGEABLE: dict[str, Setting] = {
 
 WITHOUT_EFFECT = frozenset(  # one text: a literal of 150 lines would hide the rest
     """
-    auto.include.jmx.reporter broker.id.generation.enable connection.failed.authentication.delay.ms
+    auto.include.jmx.reporter broker.id.generation.enable
     controlled.shutdown.max.retries controlled.shutdown.retry.backoff.ms controller.max.records.per.batch
     controller.quorum.append.linger.ms controller.quorum.auto.join.enable controller.quorum.fetch.max.bytes
     controller.quorum.fetch.snapshot.max.bytes
-    controller.socket.timeout.ms delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms
-    delegation.token.max.lifetime.ms delete.records.purgatory.purge.interval.requests early.start.listeners
+    controller.socket.timeout.ms delegation.token.expiry.check.interval.ms
+    delete.records.purgatory.purge.interval.requests early.start.listeners
     fetch.purgatory.purge.interval.requests follower.fetch.last.tiered.offset.enable
     initial.broker.registration.timeout.ms inter.broker.protocol.version leader.imbalance.per.broker.percentage
     log.dir.failure.timeout.ms log.flush.offset.checkpoint.interval.ms
@@ -78,10 +79,8 @@ WITHOUT_EFFECT = frozenset(  # one text: a literal of 150 lines would hide the r
     producer.purgatory.purge.interval.requests queued.max.requests
     replica.high.watermark.checkpoint.interval.ms replica.socket.receive.buffer.bytes replication.quota.window.num
     replication.quota.window.size.seconds request.timeout.ms reserved.broker.max.id
-    sasl.mechanism.controller.protocol sasl.mechanism.inter.broker.protocol sasl.server.max.receive.size
     server.max.startup.time.ms socket.connection.setup.timeout.max.ms socket.connection.setup.timeout.ms
-    socket.listen.backlog.size socket.receive.buffer.bytes socket.send.buffer.bytes ssl.allow.dn.changes
-    ssl.allow.san.changes ssl.cipher.suites ssl.enabled.protocols ssl.endpoint.identification.algorithm
+    socket.listen.backlog.size socket.receive.buffer.bytes socket.send.buffer.bytes
     ssl.keymanager.algorithm ssl.keystore.type ssl.protocol ssl.provider ssl.secure.random.implementation
     ssl.trustmanager.algorithm ssl.truststore.type telemetry.max.bytes
     unclean.leader.election.interval.ms unstable.api.versions.enable unstable.feature.versions.enable
@@ -111,6 +110,8 @@ WITHOUT_EFFECT_PREFIXES = (
     "sasl.login.read.",
     "sasl.login.refresh.",
     "sasl.login.retry.",
+    "sasl.oauthbearer.jwks.endpoint.retry.",
+    "sasl.oauthbearer.scope.claim.",
     "share.",
     "transaction.abort.",
     "transaction.remove.",
@@ -121,23 +122,12 @@ WITHOUT_EFFECT_PREFIXES = (
 """The same for whole families of names, which grow with every release of Kafka."""
 
 HARMLESS_VALUES = {
-    "connections.max.reauth.ms": ("0",),
     "max.connection.creation.rate": (str(INT_MAX),),
     "principal.builder.class": ("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",),
     "quota.consumer.default": (str(LONG_MAX),),
     "quota.producer.default": (str(LONG_MAX),),
     "remote.log.storage.system.enable": ("false",),
-    "sasl.enabled.mechanisms": ("GSSAPI",),
     "sasl.oauthbearer.header.urlencode": ("false",),
-    "sasl.oauthbearer.clock.skew.seconds": ("30",),
-    "sasl.oauthbearer.jwks.endpoint.refresh.ms": ("3600000",),
-    "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": ("10000",),
-    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms": ("100",),
-    "sasl.oauthbearer.scope.claim.name": ("scope",),
-    "sasl.oauthbearer.sub.claim.name": ("sub",),
-    "security.inter.broker.protocol": ("PLAINTEXT",),
-    "ssl.client.auth": ("none",),
-    "ssl.principal.mapping.rules": ("DEFAULT",),
 }
 """Values at which refused settings are accepted: they are Kafka's defaults, and also true here.  An empty value is
 always accepted: it means "not set"."""
@@ -145,7 +135,6 @@ always accepted: it means "not set"."""
 HARMLESS_AS = {"metadata.log.dir": ("log.dirs", "log.dir")}
 """Refused settings that are accepted if they repeat the value of one of these."""
 
-_SECURITY = "authentication, encryption and access control are not supported yet, so this setting would protect nothing"
 _PLUGIN = "it names a class to load, and this broker loads none"
 _LIMIT = "this limit is not supported, and ignoring it would leave the broker unprotected"
 _QUOTA = "it was removed in Kafka 3.0; use 'odradek quota set --default-client'"
@@ -153,16 +142,14 @@ _QUOTA = "it was removed in Kafka 3.0; use 'odradek quota set --default-client'"
 REFUSED = {
     "alter.config.policy.class.name": _PLUGIN,
     "client.quota.callback.class": _PLUGIN,
-    "connections.max.reauth.ms": _SECURITY,
     "control.plane.listener.name": "it was removed from Kafka with ZooKeeper; use controller.listener.names",
     "cordoned.log.dirs": "there is only one data directory, and it gets every new partition",
     "create.topic.policy.class.name": _PLUGIN,
     "max.connection.creation.rate": _LIMIT,
     "max.connections.per.ip.overrides": _LIMIT,
     "metadata.log.dir": "the metadata log is in the data directory; remove this setting",
-    "principal.builder.class": _SECURITY,
+    "principal.builder.class": _PLUGIN,
     "remote.log.storage.system.enable": "tiered storage is not supported",
-    "security.inter.broker.protocol": _SECURITY,
     "security.providers": _PLUGIN,
     "host.name": "it was removed from Kafka; use listeners",
     "port": "it was removed from Kafka; use listeners",
@@ -180,10 +167,8 @@ REFUSED = {
 
 REFUSED_PREFIXES = {
     "config.providers": "values are used as written, and not read from other sources",
-    "ssl.": _SECURITY,
-    "sasl.": _SECURITY,
-    "delegation.token.": _SECURITY,
-    "listener.name.": "settings for a single listener are not supported, and its security settings cannot be ignored",
+    **dict.fromkeys(("ssl.", "sasl.", "delegation.token."), "an unknown setting of security cannot be ignored"),
+    "listener.name.": "a single listener takes only the ssl.* and sasl.* settings that this broker knows",
 }
 """The same, by the beginning of the name."""
 
@@ -193,6 +178,7 @@ _CLASSES = (".class", ".classes", ".class.name")
 
 def has_no_effect(name: str) -> bool:
     """Whether Kafka has the setting, and no value of it has an effect here."""
+    name = unprefixed(name)
     if name in REFUSED:
         return False
     return name in WITHOUT_EFFECT or name in CHANGEABLE or name.startswith(WITHOUT_EFFECT_PREFIXES)
@@ -200,7 +186,7 @@ def has_no_effect(name: str) -> bool:
 
 def why_refused(name: str) -> str | None:
     """Why the setting cannot be ignored; None if it can."""
-    if has_no_effect(name):
+    if has_no_effect(name) or row_of(name):
         return None
     why = REFUSED.get(name)
     return why or next((REFUSED_PREFIXES[one] for one in REFUSED_PREFIXES if name.startswith(one)), None)

@@ -47,6 +47,7 @@ class Place(NamedTuple):
     controller_quorum_voters: tuple[QuorumVoter, ...]
     controller_quorum_bootstrap_servers: tuple[tuple[str, int], ...]
     alone: bool
+    secured: Mapping[str, str]
 
 
 def place(node_id: int, values: Mapping[str, Value]) -> Place:
@@ -60,14 +61,14 @@ def place(node_id: int, values: Mapping[str, Value]) -> Place:
         _address("controller.quorum.bootstrap.servers", text, text, "host:port")
         for text in _texts(values["controller.quorum.bootstrap.servers"])
     )
-    _check_protocols(values, [one.name for one in opened], names)
+    secured = _secured(values, opened, names)
     _check_advertised(told, opened)
     if not roles:
         raise ConfigError("process.roles", "set it to broker, controller, or both")
 
     clients = tuple(one for one in opened if one.name not in names)
-    quorum = tuple(one for one in opened if one.name in names)
-    quorum_told = tuple(one for one in told if one.name in names)
+    quorum = tuple(one for name in names for one in opened if one.name == name)
+    quorum_told = tuple(one for name in names for one in told if one.name == name)
     alone = CONTROLLER_ROLE in roles and _alone(node_id, voters, servers, (*quorum, *quorum_told))
     if BROKER_ROLE not in roles:
         _check_controller_only(clients)
@@ -83,11 +84,35 @@ def place(node_id: int, values: Mapping[str, Value]) -> Place:
         _check_controller(node_id, voters, names, quorum, alone)
     else:
         _check_broker_only(node_id, voters, names, quorum)
-    between = _between(values["inter.broker.listener.name"], clients, alone) if BROKER_ROLE in roles else ""
+    between = _between(values, clients, alone, secured) if BROKER_ROLE in roles else ""
     return Place(
         clients, tuple(one for one in told if one.name not in names), quorum, quorum_told, names, between, voters,
-        servers, alone,
+        servers, alone, secured,
     )  # fmt: skip
+
+
+def protocol_code(secured: Mapping[str, str], listener: Listener) -> int:
+    """The number of a listener's protocol in the metadata."""
+    return PROTOCOLS.index(secured.get(listener.name, "PLAINTEXT"))
+
+
+def listener_name(text: str) -> str:
+    """The name in `NAME://host:port` or `NAME:PROTOCOL`."""
+    return text.partition(":")[0].strip().upper()
+
+
+def first_beside_secured(properties: Mapping[str, str]) -> str:
+    """In settings that are not checked yet: the name of the first listener for clients, if any of these has TLS or
+    SASL; else empty.  The one among brokers comes last."""
+
+    def listed(setting: str) -> dict[str, str]:
+        return {listener_name(one): one for one in properties.get(setting, "").upper().split(",") if one.strip()}
+
+    names = [name for name in listed("listeners") if name not in listed("controller.listener.names")]
+    protocols = [listed("listener.security.protocol.map").get(name, name).rpartition(":")[2] for name in names]
+    if not any(one.strip() in PROTOCOLS[1:] for one in protocols):
+        return ""
+    return min(names, key=lambda name: name in listed("inter.broker.listener.name"))
 
 
 # Reading --------------------------------------------------------------------------------------------------------------
@@ -139,9 +164,9 @@ def _listeners(setting: str, values: Mapping[str, Value]) -> list[Listener]:
 # Checking -------------------------------------------------------------------------------------------------------------
 
 
-def _check_protocols(values: Mapping[str, Value], opened: Iterable[str], quorum: tuple[str, ...]) -> None:
-    """Every listener that is used, including those of other nodes, must be PLAINTEXT: other protocols are not
-    supported."""
+def _secured(values: Mapping[str, Value], opened: list[Listener], quorum: tuple[str, ...]) -> dict[str, str]:
+    """The protocols other than PLAINTEXT, by listener, including those of other nodes.  As in Kafka, a listener of the
+    quorum is PLAINTEXT by default only if all others are."""
     setting = "listener.security.protocol.map"
     protocols: dict[str, str] = {}
     for entry in _texts(values[setting]):
@@ -149,21 +174,26 @@ def _check_protocols(values: Mapping[str, Value], opened: Iterable[str], quorum:
         if not colon or not name or protocol.upper() not in PROTOCOLS:
             raise ConfigError(setting, f"'{shown(entry)}' is not NAME:PROTOCOL")
         protocols[name.upper()] = protocol.upper()
-    for name in dict.fromkeys((*opened, *quorum)):
-        unmapped = name if name in PROTOCOLS else "PLAINTEXT" if name in quorum else ""
-        protocol = protocols.get(name, "" if protocols else unmapped)
-        if not protocol:
-            raise ConfigError(
-                setting,
-                f"listener {name} has no protocol: add {name}:PLAINTEXT, or add it to controller.listener.names if it "
-                "belongs to the quorum",
+    used = [*(one.name for one in opened), *quorum]
+    if not protocols:
+        protocols = {} if any(name in PROTOCOLS[1:] for name in used) else dict.fromkeys(quorum, "PLAINTEXT")
+        protocols |= {name: name for name in PROTOCOLS}
+    for name in used:
+        if name not in protocols:
+            quorum_too = (
+                "" if name in quorum else ", or add it to controller.listener.names if it belongs to the quorum"
             )
-        if protocol != "PLAINTEXT":
             raise ConfigError(
-                "listeners",
-                f"listener {name} has the protocol {protocol}; only PLAINTEXT is supported so far: name it PLAINTEXT, "
-                f"or add {name}:PLAINTEXT to {setting}",
+                setting, f"listener {name} has no protocol: add {name}:PLAINTEXT (or SSL, SASL_SSL){quorum_too}"
             )
+    secured = {name: protocols[name] for name in used if protocols[name] != "PLAINTEXT"}
+    ports = [one.port for one in opened]
+    for one in opened:
+        if one.name in secured and one.port and ports.count(one.port) > 1:
+            raise ConfigError(
+                "listeners", f"{one.name} has TLS or SASL, and needs its own port; {one.port} is used twice"
+            )
+    return secured
 
 
 def _check_advertised(told: Iterable[Listener], opened: Iterable[Listener]) -> None:
@@ -236,10 +266,18 @@ def _check_broker_only(
         )
 
 
-def _between(named: Value, clients: tuple[Listener, ...], alone: bool) -> str:
+def _between(
+    values: Mapping[str, Value], clients: tuple[Listener, ...], alone: bool, secured: Mapping[str, str]
+) -> str:
     """The listener that brokers use among themselves."""
     known = [one.name for one in clients]
     setting = "inter.broker.listener.name"
+    named, protocol = values[setting], str(values["security.inter.broker.protocol"] or "").upper()
+    if protocol:
+        known = [name for name in known if secured.get(name, "PLAINTEXT") == protocol]
+        if not known:
+            raise ConfigError("security.inter.broker.protocol", f"no listener has the protocol {shown(protocol)}")
+        named = named or (protocol if protocol in known else None)
     if named is not None:
         if str(named).upper() not in known:
             raise ConfigError(setting, f"{named} is not one of the listeners for clients ({', '.join(known)})")

@@ -1,8 +1,8 @@
 """What one setting is, and how its text becomes a value.
 
 Knows: Kafka's types of settings and the wording of its errors.  Does not know: which settings exist, or what they mean.
-Invariant: `read` returns a value in the setting's range, or raises `ConfigError` with the setting's name.  No value is
-the name of a class, a file or a URL to load (CVE-2025-27818, CVE-2025-27819), so there is no type for one.
+Invariant: `read` returns a value in the setting's range, or raises `ConfigError` with the setting's name.  No value
+that a client can set names a class, a file or a URL to load (CVE-2025-27818, CVE-2025-27819).
 """
 
 import re

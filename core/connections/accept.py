@@ -45,6 +45,8 @@ class Acceptor:
         session.listener, among_nodes = broker.listener_at(event.local)
         session.handlers = self._for_nodes if among_nodes else self._for_clients
         broker.sessions[event.conn] = session
+        if broker.authenticator is not None:
+            broker.authenticator.opened(session, event.subject, now, out)
         broker.hosts[host] = broker.hosts.get(host, 0) + 1
         broker.accepted[session.listener] = broker.accepted.get(session.listener, 0) + 1
         if broker.access.quotas and not among_nodes and not self._is_for_brokers(session):
@@ -84,6 +86,8 @@ class Acceptor:
                 broker.unpark(call)
                 parked.abandon(out)
         session.closed(out)
+        if session.login is not None:
+            session.login.closed()
 
     def expire(self, now: Now, out: Out) -> None:
         """Close connections that have been idle for too long, and set a timer for the next check.  The time of a

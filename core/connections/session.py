@@ -16,7 +16,11 @@ from odradek.core.security.throttling import Account
 from odradek.core.types import ConnId, Instant, made
 
 if TYPE_CHECKING:
+    from odradek.core.connections.login import Login
     from odradek.core.requests.repeated import ExpectedProduce
+
+LOGGED_IN: Final = "logged in"
+"""The note after which the driver lets the connection in its field `conn` send frames of the full size."""
 
 NO_ANSWER: Chunks = ()
 """The answer to a request without a response (Produce with acks=0): nothing is sent."""
@@ -103,12 +107,14 @@ class Session:
         "closing",
         "conn",
         "expected",
+        "gate",
         "handlers",
         "held",
         "in_flight_max",
         "last_seen",
         "listener",
         "local",
+        "login",
         "muted_until",
         "opened",
         "paused",
@@ -147,6 +153,9 @@ class Session:
         self.expected: ExpectedProduce | None = None
         """The form of the client's produce requests.  `unlike` counts those that took the general way."""
         self.unlike = 0
+        self.login: Login | None = None
+        """Set on a listener with SASL.  While no login is in force it is also the `gate`, which sees each frame."""
+        self.gate: Login | None = None
         self.timed: TimedCall | None = None
         """The call that is timed now; at most one at a time."""
         self.software = ("", "")

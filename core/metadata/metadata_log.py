@@ -21,6 +21,7 @@ from odradek.core.log.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.machine import Out
 from odradek.core.machine_settings import raft_config
+from odradek.core.metadata.addresses import address_of
 from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.keeper import Keeper
 from odradek.core.metadata.loading import Loading, StoredMetadata
@@ -245,7 +246,8 @@ class MetadataLog:
         """The address of the active controller; None when it is unknown, or when this node leads the quorum."""
         if self.raft is None or self.raft.leader == self.me.key.id:
             return None
-        return next(iter(self.raft.standing.endpoints), None)
+        told = self.raft.standing.endpoints
+        return address_of(self.raft.leader, told, self.raft.voters, self._broker.config) if told else None
 
     @property
     def somebody_decides(self) -> bool:
@@ -314,7 +316,8 @@ class MetadataLog:
         if not fact.endpoints:
             self.raft.unanswered(fact.token, now, out)
             return
-        to, within_ms = fact.endpoints[0], self.raft.config.request_timeout_ms
+        to = address_of(fact.to, fact.endpoints, self.raft.voters, self._broker.config)
+        within_ms = self.raft.config.request_timeout_ms
         question = QuorumRequest(self.raft, fact.token, to, self.unled)
         self._broker.links.ask(LANE, to.host, to.port, fact.body, within_ms, question, now, out)
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import dropwhile
 from typing import Final, NamedTuple
 
+from odradek.core.config.authentication import row_of
 from odradek.core.config.broker import ALONE
 from odradek.core.config.foreign import CHANGEABLE, custom
 from odradek.core.config.setting import Setting, as_text
@@ -69,7 +70,8 @@ def effective_broker(
     them."""
     made = {**image.settings(BROKER_RESOURCE, ""), **image.settings(BROKER_RESOURCE, str(config.node_id))}
     entries = []
-    for row in _chosen({**_foreign(made), **BROKER}, names):
+    of_listeners = {name: row for name in config.properties if (row := row_of(name))}
+    for row in _chosen({**_foreign(made), **of_listeners, **BROKER}, names):
         synonyms = _from(_chain(image, config, row), row)
         source = synonyms[0].source if synonyms else DEFAULT_CONFIG
         entries.append(_entry(row, synonyms[0].value if synonyms else None, source, synonyms, not row.dynamic))

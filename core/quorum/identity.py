@@ -9,6 +9,7 @@ from collections.abc import Container
 from random import Random
 from typing import NamedTuple
 
+from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.types import TopicId
 
 
@@ -17,6 +18,10 @@ class Identity(NamedTuple):
 
     cluster_id: str
     directory_id: bytes
+    users: tuple[UserScramCredentialRecord, ...] = ()
+    """The users that a new cluster begins with (KIP-900) ..."""
+    users_at_any_start: bool = False
+    """... and an old one too, if it has none."""
 
 
 def new_topic_id(rng: Random, taken: Container[TopicId]) -> TopicId:

@@ -12,6 +12,7 @@ from odradek.core.quorum import records as r
 from odradek.core.quorum.names import collides, unified
 from odradek.core.security.access import AccessRules
 from odradek.core.security.records import AccessRecord
+from odradek.core.security.sasl.records import CredentialRecord, Credentials
 from odradek.core.types import NO_TOPIC_ID, NodeId, TopicId, TopicPartition
 
 TOPIC_RESOURCE = 2
@@ -125,6 +126,7 @@ class Image:
         "colliding",
         "configs",
         "controllers",
+        "credentials",
         "features",
         "holds",
         "leads",
@@ -146,6 +148,7 @@ class Image:
         self.configs: dict[Resource, dict[str, str]] = {}
         self.brokers: dict[NodeId, RegisteredBroker] = {}
         self.controllers: dict[NodeId, RegisteredController] = {}
+        self.credentials = Credentials()
         self.features: dict[str, int] = {}
         self.producer_ids: AssignedProducerIds | None = None
 
@@ -163,6 +166,7 @@ class Image:
         made.configs = {resource: values.copy() for resource, values in self.configs.items()}
         made.brokers = self.brokers.copy()
         made.controllers = self.controllers.copy()
+        made.credentials = self.credentials.copy()
         made.features = self.features.copy()
         made.producer_ids = self.producer_ids
         return made
@@ -179,6 +183,7 @@ class Image:
         self.configs.clear()
         self.brokers.clear()
         self.controllers.clear()
+        self.credentials = Credentials()
         self.features.clear()
         self.producer_ids = None
 
@@ -231,6 +236,8 @@ class Image:
             self.producer_ids = AssignedProducerIds(
                 NodeId(record.broker_id), record.broker_epoch, record.next_producer_id
             )
+        elif isinstance(record, CredentialRecord):
+            self.credentials.apply(record)
         elif isinstance(record, r.FeatureLevelRecord):
             self._set_feature(record)
         elif isinstance(record, r.RegisterBrokerRecord):
@@ -262,6 +269,7 @@ class Image:
                 end_points=r.endpoints(controller.endpoints),
                 features=_feature_records(controller.features),
             )
+        yield from self.credentials.records()
         for topic_name in sorted(self.topics):
             topic = self.topics[topic_name]
             yield r.TopicRecord(name=topic.name, topic_id=topic.topic_id)

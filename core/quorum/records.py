@@ -16,6 +16,7 @@ from odradek.core.security.records import (
     ClientQuotaRecord,
     RemoveAccessControlEntryRecord,
 )
+from odradek.core.security.sasl.records import CREDENTIAL_TYPES, CredentialRecord
 from odradek.core.types import Buffer
 from odradek.core.wire.primitives import WireError, read_uvarint, uvarint
 from odradek.core.wire.schema import (
@@ -214,6 +215,7 @@ Metadata = (
     | PartitionRecord
     | ConfigRecord
     | AccessRecord
+    | CredentialRecord
     | PartitionChangeRecord
     | RemoveTopicRecord
     | FeatureLevelRecord
@@ -233,6 +235,7 @@ _TYPES: Final[dict[int, tuple[Any, int]]] = {
     4: (ConfigRecord, 0),
     5: (PartitionChangeRecord, 2),
     9: (RemoveTopicRecord, 0),
+    **CREDENTIAL_TYPES,
     12: (FeatureLevelRecord, 0),
     14: (ClientQuotaRecord, 0),
     15: (ProducerIdsRecord, 0),

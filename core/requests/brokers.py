@@ -10,7 +10,10 @@ from odradek.core.cluster.controllers import INSIDE
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
+from odradek.core.quorum import level
 from odradek.core.quorum.controller import Controller
+from odradek.core.quorum.image import Image
+from odradek.core.quorum.records import Metadata
 from odradek.core.quorum.view import Decision
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.types import NodeId, Now
@@ -43,9 +46,25 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
         decision = controller.register(body, metadata.log.end, keeper.alive(node), own)
         keeper.heard(node, decision.reply.broker_epoch, call.session.conn, now)
         out.note("broker registers", broker=body.broker_id, broker_epoch=decision.reply.broker_epoch)
-        return Decision((*controller.bootstrap(body).records, *decision.records), decision.reply)
+        levels = controller.bootstrap(body).records
+        users = _first_users(broker, controller.image, levels, out)
+        return Decision((*levels, *users, *decision.records), decision.reply)
 
     respond(broker, call, decide, now, out)
+
+
+def _first_users(broker: Broker, image: Image, levels: tuple[Metadata, ...], out: Out) -> tuple[Metadata, ...]:
+    """The users of `--add-scram` are written with the first broker, so that one that is deleted does not come back."""
+    identity = broker.identity
+    if not identity.users or image.credentials.users or (image.brokers and not identity.users_at_any_start):
+        return ()
+    levelled = image.copy()
+    for record in levels:
+        levelled.apply(record)
+    if level.reached(levelled, level.SECURITY):
+        return identity.users
+    out.note("--add-scram has no effect before 'odradek cluster upgrade'", level="error")
+    return ()
 
 
 def register_controller(broker: Broker, call: Call, now: Now, out: Out) -> None:

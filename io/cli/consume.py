@@ -163,11 +163,9 @@ def _order(chosen: argparse.Namespace) -> Order:
             raise Usage("-g and -p exclude each other: a group shares its partitions out itself")
         if begin is not None and begin.kind not in (START, END):
             raise Usage("with -g, -o is start or end; `odradek group reset-offsets` moves a group anywhere")
-    isolation = chosen.isolation
-    for setting in chosen.setting:
-        name, _, isolation = setting.partition("=")
-        if name != "isolation.level" or isolation not in ISOLATION:
-            raise Usage(f"-X {setting}: only isolation.level={'|'.join(ISOLATION)} is known")
+    isolation = dict(chosen.client_properties).get("isolation.level", chosen.isolation)
+    if isolation not in ISOLATION:
+        raise Usage(f"-X isolation.level={isolation}: use {' or '.join(ISOLATION)}")
     return Order(
         topics=tuple(dict.fromkeys(chosen.topics)),
         begin=begin or Moment(START),
@@ -222,6 +220,5 @@ def _parser() -> Parser:
     add("--json", action="store_true", help="the same as -o json")
     add("--null", default="", metavar="TEXT", help="print this for a key or value that is null ('')")
     add("--isolation", choices=ISOLATION, default=ISOLATION[0], help="whether open and aborted transactions are read")
-    add("-X", dest="setting", action="append", default=[], metavar="K=V", help="isolation.level=read_committed")
-    reaching(parser)
+    reaching(parser, settings=("isolation.level",))
     return parser

@@ -22,11 +22,13 @@ from odradek.core.quorum.identity import Identity, id_bytes, new_identity
 from odradek.core.quorum.image import Image
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet, voter_set
+from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.types import NodeId
 from odradek.io.addresses import controller_endpoints
 from odradek.io.cli.configured import configuration
 from odradek.io.cli.terminal import Failed, Parser, Usage, run
 from odradek.io.datadir import DataDir, Unusable
+from odradek.io.first_users import first_users
 
 BEGINNING = SnapshotId(0, 0)
 DYNAMIC_VOTERS = 1
@@ -43,7 +45,7 @@ def format_directory(argv: list[str]) -> int:
     chosen = _options(argv)
     config = configuration(chosen.config)
     drawn = new_identity(Random(os.urandom(32)))
-    identity = drawn._replace(cluster_id=chosen.cluster_id or drawn.cluster_id)
+    identity = drawn._replace(cluster_id=chosen.cluster_id or drawn.cluster_id, users=_users(chosen))
     voters = _voters(chosen, config, identity)
     own = None if voters is None else voters.of(NodeId(config.node_id))
     if own is not None:
@@ -77,6 +79,13 @@ def _options(argv: list[str]) -> argparse.Namespace:
         "-t", "--cluster-id", metavar="ID", type=_cluster_id, help="the same for every node (a new one, which is shown)"
     )
     parser.add_argument("-g", "--ignore-formatted", action="store_true", help="leave a formatted directory as it is")
+    parser.add_argument(
+        "-S",
+        "--add-scram",
+        metavar="USER",
+        action="append",
+        help="a first user, the same for every controller: 'SCRAM-SHA-512=[name=admin,password=…]' [ODRADEK_ADD_SCRAM]",
+    )
     first = parser.add_mutually_exclusive_group()
     first.add_argument("-s", "--standalone", action="store_true", help="this controller is the first and only voter")
     first.add_argument(
@@ -87,6 +96,13 @@ def _options(argv: list[str]) -> argparse.Namespace:
     )
     first.add_argument("-N", "--no-initial-controllers", action="store_true", help="the quorum already exists")
     return parser.parse_args(argv)
+
+
+def _users(chosen: argparse.Namespace) -> tuple[UserScramCredentialRecord, ...]:
+    try:
+        return first_users(chosen.add_scram or [os.environ.get("ODRADEK_ADD_SCRAM", "")])
+    except ValueError as error:
+        raise Usage(f"--add-scram: {error}") from None
 
 
 def _cluster_id(text: str) -> str:

@@ -14,15 +14,20 @@ import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import NoReturn
 
 from odradek.io.client import Client
 from odradek.io.client_errors import ClientError
+from odradek.io.properties import BadProperties, read_properties
 from odradek.io.signals import endings
 from odradek.io.system_support import UNIX
 
 BROKERS = "localhost:9092"
 BROKERS_VARIABLE = "ODRADEK_BROKERS"
+CONFIG_VARIABLE = "ODRADEK_COMMAND_CONFIG"
+SECURITY = ("security.", "sasl.", "ssl.")
+"""How the names of the properties for TLS and SASL begin."""
 
 
 class Usage(Exception):
@@ -54,9 +59,9 @@ class Parser(argparse.ArgumentParser):
         raise Usage(f"{message} (see {self.prog} --help)")
 
 
-def reaching(parser: Parser, *, controllers: bool = False) -> None:
-    """Add the options for the cluster's address and the timeout.  `controllers`: also allow the port of a controller
-    (KIP-919), for when no broker runs."""
+def reaching(parser: Parser, *, controllers: bool = False, settings: tuple[str, ...] = ()) -> None:
+    """Add the options for the cluster's address, TLS, SASL and the timeout.  `controllers`: also allow the port of a
+    controller (KIP-919), for when no broker runs.  `settings`: further names that -X takes."""
     where = parser.add_mutually_exclusive_group()
     where.add_argument(
         "-b",
@@ -82,12 +87,49 @@ def reaching(parser: Parser, *, controllers: bool = False) -> None:
         default=30.0,
         help="for how many seconds a failing request is retried (30)",
     )
+    parser.add_argument(
+        "--command-config",
+        metavar="FILE",
+        default=os.environ.get(CONFIG_VARIABLE) or None,
+        help=f"a client.properties file with security.protocol, sasl.* and ssl.* [{CONFIG_VARIABLE}]",
+    )
+    parser.add_argument(
+        "-X",
+        dest="client_properties",
+        metavar="NAME=VALUE",
+        action="append",
+        type=partial(_client_property, settings),
+        default=[],
+        help=f"{' or '.join(('one such property', *settings))}; keep passwords in the file or in a variable "
+        "[ODRADEK_SASL_PASSWORD, ODRADEK_SSL_…]",
+    )
+
+
+def _client_property(settings: tuple[str, ...], text: str) -> tuple[str, str]:
+    """A type for argparse.  Its error does not repeat the text, which may be a password."""
+    name, equals, value = text.partition("=")
+    if not equals or not (name in settings or name.startswith(SECURITY)):
+        raise argparse.ArgumentTypeError(f"use NAME=VALUE with {', '.join((*settings, '*, '.join(SECURITY)))}*")
+    return name, value
+
+
+def security(chosen: argparse.Namespace) -> dict[str, str]:
+    """The properties for TLS and SASL: those of the file, overridden by the environment, and these by -X."""
+    try:
+        found = read_properties(chosen.command_config) if chosen.command_config else {}
+    except BadProperties as error:
+        raise Failed(str(error)) from None
+    for variable, value in os.environ.items():
+        if variable.startswith("ODRADEK_") and value:
+            found[variable.removeprefix("ODRADEK_").lower().replace("_", ".")] = value
+    found.update(chosen.client_properties)
+    return {name: value for name, value in found.items() if name.startswith(SECURITY)}
 
 
 def client(chosen: argparse.Namespace) -> Client:
     """A client for the chosen brokers.  It is not connected yet."""
     try:
-        return Client(chosen.brokers, client_id="odradek-cli", patience_s=chosen.timeout)
+        return Client(chosen.brokers, client_id="odradek-cli", patience_s=chosen.timeout, security=security(chosen))
     except ValueError as error:
         raise Usage(f"--brokers: {error}") from None
 

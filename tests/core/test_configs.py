@@ -98,7 +98,7 @@ def test_every_topic_setting_has_a_broker_setting_of_its_type_and_range_behind_i
 def test_every_setting_has_a_field_or_is_folded_into_another() -> None:
     extra = {"properties", "without_effect", "alone", "controller_listeners", "advertised_controller_listeners"}
     expected = {row.field for name, row in BROKER.items() if name not in configs._ABSORBED}
-    assert set(BrokerConfig._fields) - extra == expected
+    assert set(BrokerConfig._fields) - extra - {"secured"} == expected
     assert TopicConfig._fields == tuple(row.field for row in TOPIC.values())
 
 
@@ -125,8 +125,8 @@ def test_no_topic_setting_has_two_meanings() -> None:
     assert len({**TOPIC, **IDLE, **TOPIC_REFUSED}) == len(TOPIC) + len(IDLE) + len(TOPIC_REFUSED)
 
 
-def test_no_setting_names_a_class_or_is_a_secret() -> None:
-    for row in ROWS:
+def test_no_setting_that_a_client_can_change_names_a_class_or_is_a_secret() -> None:
+    for row in (row for row in ROWS if row.dynamic or row.name not in configs.AUTHENTICATION):
         assert row.type is not ConfigType.PASSWORD
         names = row.name.endswith((".class", ".class.name", ".classes", ".password", ".path", ".url", ".location"))
         assert row.choices or not names, "a choice of words names nothing that could be loaded"
@@ -230,15 +230,15 @@ def test_the_settings_kafka_is_shipped_with_are_accepted() -> None:
 
 def test_all_that_is_wrong_is_named_at_once() -> None:
     error = refused(
-        {"ssl.keystore.location": "k", "num.partition": "3", "num.partitions": "x", "zookeeper.connect": "z"}
+        {"ssl.crl.location": "k", "num.partition": "3", "num.partitions": "x", "zookeeper.connect": "z"}
     )
-    assert error.name == "num.partition, ssl.keystore.location, zookeeper.connect, num.partitions"
-    for text in ("did you mean num.partitions?", "would protect nothing", "no ZooKeeper", "Invalid value x"):
+    assert error.name == "num.partition, ssl.crl.location, zookeeper.connect, num.partitions"
+    for text in ("did you mean num.partitions?", "cannot be ignored", "no ZooKeeper", "Invalid value x"):
         assert text in error.message
-    error = refused({"ssl.keystore.location": "k", "ssl.truststore.location": "u", "port": "1"})
+    error = refused({"ssl.crl.location": "k", "ssl.engine": "u", "port": "1"})
     assert error.message.startswith("Configuration port is not supported: it was removed from Kafka; use listeners; ")
-    assert error.message.count("would protect nothing") == 1
-    assert "; ssl.keystore.location, ssl.truststore.location are not supported: authentication" in error.message
+    assert error.message.count("cannot be ignored") == 1
+    assert "; ssl.crl.location, ssl.engine are not supported: an unknown" in error.message
     with pytest.raises(ConfigError, match=r"cleanup.policy.*Unknown topic config name: no\.such"):
         check_topic_settings({"cleanup.policy": "shrink", "no.such": "1"}, parse_broker({}), internal=False)
     with pytest.raises(ConfigError) as caught:
@@ -258,14 +258,14 @@ def test_settings_without_effect_are_reported_by_name() -> None:
     "name",
     [
         "zookeeper.connect",
-        "ssl.keystore.location",
-        "sasl.enabled.mechanisms",
+        "ssl.crl.location",
+        "sasl.login.class",
         "create.topic.policy.class.name",
         "remote.log.storage.system.enable",
         "metadata.log.dir",
         "config.providers.file.class",
         "max.connections.per.ip.overrides",
-        "listener.name.external.ssl.keystore.location",
+        "listener.name.external.ssl.crl.location",
     ],
 )
 def test_settings_that_cannot_be_ignored_are_refused_by_name(name: str) -> None:
@@ -277,7 +277,7 @@ def test_settings_that_cannot_be_ignored_are_refused_by_name(name: str) -> None:
 
 def test_a_refused_setting_is_passed_when_it_says_what_is_true_anyway() -> None:
     broker = parse_broker({"security.inter.broker.protocol": "PLAINTEXT", "ssl.endpoint.identification.algorithm": ""})
-    assert broker.without_effect == ("security.inter.broker.protocol", "ssl.endpoint.identification.algorithm")
+    assert broker.without_effect == ("ssl.endpoint.identification.algorithm",)
 
 
 def test_an_unknown_name_is_refused_with_the_name_that_was_meant() -> None:

@@ -63,7 +63,8 @@ def test_a_value_that_may_stand_in_a_file_belongs_to_a_setting_that_is_refused()
 
 def test_all_that_kafka_knows_is_accepted_at_its_defaults() -> None:
     written = dict(line.split("=", 1) for line in DEFAULTS.split())
-    assert parse_broker({**written, "log.dirs": "/data"}).without_effect == tuple(sorted(written))
+    ignored = parse_broker({**written, "log.dirs": "/data"}).without_effect
+    assert set(ignored) - BROKER.keys() == written.keys() - BROKER.keys()
 
 
 def test_a_setting_of_a_users_own_is_accepted_from_a_file() -> None:

@@ -101,7 +101,6 @@ def test_a_broker_is_never_alone() -> None:
         (BROKER, {"node.id": "3"}, "controller.quorum.voters"),
         (BROKER, {"controller.listener.names": ""}, "controller.listener.names"),
         (BROKER, {"listeners": "PLAINTEXT://:9092,CONTROLLER://:9093"}, "controller.listener.names"),
-        (BROKER, {"controller.listener.names": "SSL"}, "listeners"),
         (BROKER, {"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT"}, "listener.security.protocol.map"),
     ],
 )
@@ -145,7 +144,6 @@ def test_brokers_must_know_which_listener_is_theirs() -> None:
         "PLAINTEXT://localhost:65536",
         "PLAINTEXT://localhost:-1",
         "PLAINTEXT://a:1,PLAINTEXT://b:2",
-        "SSL://:9093",
     ],
 )
 def test_listeners_that_cannot_be_opened_are_refused(listeners: str) -> None:
@@ -167,7 +165,7 @@ def test_a_listener_with_a_name_of_its_own_needs_a_protocol() -> None:
     mapped = {"listeners": "INSIDE://:9092", "listener.security.protocol.map": "INSIDE:PLAINTEXT"}
     assert parse_broker(mapped).listeners == (Listener("INSIDE", "", 9092),)
     secure = {"listeners": "INSIDE://:9092", "listener.security.protocol.map": "INSIDE:SASL_SSL"}
-    assert "SASL_SSL" in refused(secure).message
+    assert parse_broker(secure).secured == {"INSIDE": "SASL_SSL"}
 
 
 def test_what_is_advertised_must_be_a_listener_that_clients_can_connect_to() -> None:

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from odradek.core.quorum import records as r
 from odradek.core.security.access import acl_record, quota_record
 from odradek.core.security.acl import Acl
+from odradek.core.security.sasl import records as sasl
 from odradek.core.wire.primitives import WireError
 
 TOPIC_ID = bytes(range(16))
@@ -50,6 +51,10 @@ EXAMPLES = [
     r.ProducerIdsRecord(broker_id=1, broker_epoch=9, next_producer_id=1000),
     r.BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=9, fenced=-1, in_controlled_shutdown=1),
     r.NoOpRecord(),
+    sasl.UserScramCredentialRecord(name="a", mechanism=1, salt=b"s", stored_key=b"k", server_key=b"v", iterations=1),
+    sasl.RemoveUserScramCredentialRecord(name="a", mechanism=1),
+    sasl.DelegationTokenRecord(owner="User:a", renewers=("User:b",), max_timestamp=9, token_id="t"),
+    sasl.RemoveDelegationTokenRecord(token_id="t"),
 ]
 
 

@@ -80,6 +80,7 @@ PLAIN: dict[int, Any] = {
     14: SyncGroupRequest(group_id="g"),
     15: DescribeGroupsRequest(),
     16: ListGroupsRequest(),
+    **{key: APIS[key].request() for key in (17, 36, 38, 39, 40, 41, 50, 51)},
     18: ApiVersionsRequest(),
     19: CreateTopicsRequest(),
     20: DeleteTopicsRequest(),
@@ -136,7 +137,7 @@ def test_a_version_that_is_not_served_closes_the_connection(key: int, version: i
     assert lab.noted("request not served, connection closed")
 
 
-@pytest.mark.parametrize("key", [4, 7, 17, 69, 71, 999, -1])
+@pytest.mark.parametrize("key", [4, 7, 69, 71, 999, -1])
 def test_an_api_that_is_not_served_closes_the_connection(key: int) -> None:
     _, client = booted()
     client.raw(header(key, 0) + bytes(50))

@@ -102,9 +102,9 @@ def test_the_versions_that_features_of_librdkafka_hang_on_are_advertised() -> No
 
 
 def test_what_is_not_served_is_not_advertised() -> None:
-    """4: without mechanisms to list there is no SaslHandshake; nor telemetry."""
+    """4: there is no telemetry."""
     _, client = booted()
-    assert advertised(client).keys().isdisjoint({17, 36, 71, 72})
+    assert advertised(client).keys().isdisjoint({71, 72})
 
 
 @pytest.mark.parametrize("version", range(4, 19))

@@ -1,0 +1,163 @@
+"""The settings of TLS, SASL and delegation tokens, of a node or of a client.
+
+Knows: the rows, and how a listener overrides them.  Does not know: whether they agree (`config.secured`), the files and
+addresses that they name.
+Invariant: no row can be changed while a node runs, so no client can make it read a file or an address (CVE-2025-27817).
+"""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from odradek.core.config.setting import ConfigError, ConfigType, Setting, default, read
+
+PLAIN: Final = "PLAIN"
+SCRAM_256: Final = "SCRAM-SHA-256"
+SCRAM_512: Final = "SCRAM-SHA-512"
+OAUTHBEARER: Final = "OAUTHBEARER"
+MECHANISMS: Final = (PLAIN, SCRAM_256, SCRAM_512, OAUTHBEARER)
+
+PREFIX: Final = "listener.name."
+HOST_CHECK: Final = "ssl.endpoint.identification.algorithm"
+"""The only setting for which an empty value differs from none."""
+
+KEYS_URL: Final = "sasl.oauthbearer.jwks.endpoint.url"
+TOKEN_URL: Final = "sasl.oauthbearer.token.endpoint.url"
+UNSIGNED: Final = "sasl.oauthbearer.unsigned.tokens.for.tests"
+
+
+def _text(name: str, value: str | None, doc: str, *choices: str) -> Setting:
+    return Setting(name, ConfigType.STRING, value, doc, choices=choices)
+
+
+def _secret(name: str, doc: str) -> Setting:
+    return Setting(name, ConfigType.PASSWORD, None, doc, sensitive=True)
+
+
+def _handler(name: str, kind: str) -> Setting:
+    classes = (
+        f"org.apache.kafka.common.security.oauthbearer.{old}OAuthBearer{kind}CallbackHandler"
+        for old in ("", "secured.")
+    )
+    return _text(name, None, "Only Kafka's own handler of OAUTHBEARER is accepted; it is built in.", *classes)
+
+
+_BOOLEAN, _INT, _LONG, _LIST = ConfigType.BOOLEAN, ConfigType.INT, ConfigType.LONG, ConfigType.LIST
+
+_TLS = (
+    _text("ssl.keystore.location", None, "A PEM or PKCS#12 file with the private key and its certificate chain."),
+    _secret("ssl.keystore.password", "The password of a PKCS#12 key store."),
+    _secret("ssl.keystore.key", "The private key, as PEM text."),
+    _secret("ssl.keystore.certificate.chain", "The certificate chain, as PEM text."),
+    _text("ssl.key.location", None, "A PEM file with the private key. The name is librdkafka's."),
+    _text("ssl.certificate.location", None, "A PEM file with the certificate chain. The name is librdkafka's."),
+    _secret("ssl.key.password", "The password of an encrypted private key."),
+    _text("ssl.truststore.location", None, "A PEM or PKCS#12 file with the certificates that are trusted."),
+    _secret("ssl.truststore.password", "The password of a PKCS#12 trust store."),
+    _secret("ssl.truststore.certificates", "The certificates that are trusted, as PEM text."),
+    _text("ssl.client.auth", "none", "Whether clients show a certificate.", "none", "requested", "required"),
+    Setting("ssl.enabled.protocols", _LIST, "TLSv1.2,TLSv1.3", "The versions of TLS; none before 1.2 is ever used."),
+    Setting("ssl.cipher.suites", _LIST, None, "The cipher suites, by their standard names or those of OpenSSL."),
+    _text(HOST_CHECK, "https", "Empty: the host name of a server is not compared with its certificate."),
+    _text("ssl.principal.mapping.rules", "DEFAULT", "How the subject of a certificate becomes a user name."),
+    Setting("ssl.allow.dn.changes", _BOOLEAN, "false", "Whether a renewed certificate may have another subject."),
+    Setting("ssl.allow.san.changes", _BOOLEAN, "false", "Whether a renewed certificate may drop alternative names."),
+)
+
+_SASL = (
+    Setting(
+        "sasl.enabled.mechanisms",
+        _LIST,
+        f"{SCRAM_512},{SCRAM_256}",
+        "The mechanisms of a SASL listener. Default SCRAM (an Odradek difference: Kafka has GSSAPI).",
+    ),
+    _secret("sasl.jaas.config", "The users of PLAIN, and this node's login to others, in the syntax of JAAS."),
+    _text("sasl.username", None, "The user as which this node logs in to others. The name is librdkafka's."),
+    _secret("sasl.password", "The password of sasl.username."),
+    Setting("sasl.server.max.receive.size", _INT, "524288", "The largest request before a login, in bytes.", 1),
+    Setting("connections.max.reauth.ms", _LONG, "0", "Milliseconds after which a client logs in again; 0: never.", 0),
+    Setting("connection.failed.authentication.delay.ms", _INT, "100", "Milliseconds that a refusal is delayed.", 0),
+    _handler("sasl.server.callback.handler.class", "Validator"),
+    _handler("sasl.login.callback.handler.class", "Login"),
+    _text(KEYS_URL, None, "The https: or file: address of the keys that sign tokens, as a JSON Web Key Set."),
+    Setting("sasl.oauthbearer.jwks.endpoint.refresh.ms", _LONG, "3600000", "Milliseconds between two downloads.", 1),
+    Setting("sasl.oauthbearer.expected.audience", _LIST, None, "A token must name one of these in 'aud'."),
+    _text("sasl.oauthbearer.expected.issuer", None, "A token must name this in 'iss'."),
+    _text("sasl.oauthbearer.sub.claim.name", "sub", "The claim of a token with the name of the user."),
+    Setting("sasl.oauthbearer.clock.skew.seconds", _INT, "30", "Seconds by which the issuer's clock may differ.", 0),
+    Setting(UNSIGNED, _BOOLEAN, "false", "Accept unsigned tokens: every client can then be any user. Of Odradek."),
+    _text(TOKEN_URL, None, "The https: or file: address of the token with which this node logs in to others."),
+    _text("sasl.oauthbearer.client.credentials.client.id", None, "The client id at the token endpoint."),
+    _secret("sasl.oauthbearer.client.credentials.client.secret", "The client secret at the token endpoint."),
+    _text("sasl.oauthbearer.scope", None, "The scope that is requested at the token endpoint."),
+)
+
+_NODE = (
+    _text("security.inter.broker.protocol", None, "Brokers use the listener with this name among themselves."),
+    _text("sasl.mechanism.inter.broker.protocol", None, "The mechanism among brokers. Default: the first enabled."),
+    _text("sasl.mechanism.controller.protocol", None, "The mechanism to controllers. Default: the first enabled."),
+    _secret("delegation.token.secret.key", "Switches delegation tokens on. It must be the same on every node."),
+    Setting("delegation.token.max.lifetime.ms", _LONG, "604800000", "Milliseconds for which a token is renewable.", 1),
+    Setting("delegation.token.expiry.time.ms", _LONG, "86400000", "Milliseconds until a token must be renewed.", 1),
+)
+
+OF_A_LISTENER: Final = {row.name: row for row in (*_TLS, *_SASL)}
+AUTHENTICATION: Final = OF_A_LISTENER | {row.name: row for row in _NODE}
+
+
+def unprefixed(name: str) -> str:
+    """A name without `listener.name.NAME.` and the mechanism after it."""
+    if not name.startswith(PREFIX):
+        return name
+    rest = name.removeprefix(PREFIX).partition(".")[2]
+    mechanism, _, last = rest.partition(".")
+    return last if mechanism.upper() in MECHANISMS else rest
+
+
+def row_of(name: str) -> Setting | None:
+    """The row of one of these settings, also with the prefix of a listener; None for other names."""
+    row = OF_A_LISTENER.get(unprefixed(name))
+    return AUTHENTICATION.get(name) if row is None else row._replace(name=name)
+
+
+class ListenerSettings:
+    """The settings in force for one listener, and one mechanism on it; without a listener, for a client or a whole
+    node.  The case of a prefix does not matter."""
+
+    __slots__ = ("_prefixes", "_texts", "listener", "mechanism")
+
+    def __init__(self, texts: Mapping[str, str], listener: str = "", mechanism: str = "") -> None:
+        self._texts = {name.lower(): text for name, text in texts.items() if text.strip() or name.endswith(HOST_CHECK)}
+        self.listener = listener
+        self.mechanism = mechanism
+        own = f"{PREFIX}{listener}.".lower()
+        self._prefixes = (f"{own}{mechanism.lower()}.", own, "")
+
+    def of(self, mechanism: str) -> "ListenerSettings":
+        """The settings of a mechanism on this listener."""
+        return ListenerSettings(self._texts, self.listener, mechanism)
+
+    def source(self, name: str) -> str:
+        """The whole name under which a setting is set; empty if it is not."""
+        return next((prefix + name for prefix in self._prefixes if prefix + name in self._texts), "")
+
+    def __getitem__(self, name: str) -> Any:
+        """The value of a setting, of the type in its row.  Raises `ConfigError`."""
+        row, source = AUTHENTICATION[name], self.source(name)
+        if not source:
+            return default(row)
+        return self._texts[source] if row.sensitive else read(row._replace(name=source), self._texts[source])
+
+    def chosen(self, *names: str) -> str:
+        """The one of several alternatives that is set, where the listener's own wins; empty if none is.  Raises
+        `ConfigError` if two are."""
+        for prefix in self._prefixes:
+            found = [name for name in names if prefix + name in self._texts]
+            if len(found) > 1:
+                raise self.error(found[0], f"{prefix}{found[1]} is set too: remove one of them")
+            if found:
+                return found[0]
+        return ""
+
+    def error(self, name: str, message: str) -> ConfigError:
+        """An error about a setting, under the name that the user gave it."""
+        return ConfigError(self.source(name) or name, message)

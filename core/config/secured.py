@@ -1,0 +1,114 @@
+"""Checks that the settings of TLS and SASL agree with the listeners of a node.
+
+Knows: what each protocol and mechanism needs.  Does not know: whether the files that are named can be read.
+Invariant: a missing setting stops the start; it never switches a check off (CVE-2026-110985).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from odradek.core.config.authentication import (
+    KEYS_URL,
+    OAUTHBEARER,
+    PLAIN,
+    PREFIX,
+    TOKEN_URL,
+    UNSIGNED,
+    ListenerSettings,
+    row_of,
+    unprefixed,
+)
+from odradek.core.config.jaas import JAAS, UNSIGNED_USER, known_mechanism, options, plain_users
+from odradek.core.config.principal_rules import rules_of
+from odradek.core.config.setting import ConfigError
+
+if TYPE_CHECKING:
+    from odradek.core.configs import BrokerConfig
+
+ENABLED = "sasl.enabled.mechanisms"
+
+
+def accepting(config: BrokerConfig, layer: str) -> list[ListenerSettings]:
+    """The listeners of this node whose protocol has this layer: "SSL" or "SASL"."""
+    return _having(config, layer, [one.name for one in (*config.listeners, *config.controller_listeners)])
+
+
+def dialled(config: BrokerConfig, layer: str) -> list[ListenerSettings]:
+    """The same for the listeners of other nodes that this one connects to.  No node can join one that has no listener
+    for the quorum."""
+    names = config.controller_listener_names
+    return _having(config, layer, [config.inter_broker_listener_name, names[0]] if names else [])
+
+
+def _having(config: BrokerConfig, layer: str, names: list[str]) -> list[ListenerSettings]:
+    return [ListenerSettings(config.properties, name) for name in names if layer in config.secured.get(name, "")]
+
+
+def mechanisms(settings: ListenerSettings) -> tuple[str, ...]:
+    """The mechanisms of a listener.  Raises `ConfigError`."""
+    return tuple(known_mechanism(settings.source(ENABLED), one) for one in settings[ENABLED])
+
+
+def own_logins(config: BrokerConfig) -> list[ListenerSettings]:
+    """The settings, with their mechanisms, with which this node logs in to others.  A single node need not have any.
+    Raises `ConfigError`."""
+    found = []
+    for settings in dialled(config, "SASL"):
+        to = "inter.broker" if settings.listener == config.inter_broker_listener_name else "controller"
+        name = f"sasl.mechanism.{to}.protocol"
+        login = settings.of(known_mechanism(name, settings[name] or mechanisms(settings)[0]))
+        opened = any(one.listener == login.listener for one in accepting(config, "SASL"))
+        if opened and login.mechanism not in mechanisms(settings):
+            raise ConfigError(name, f"{login.mechanism} is not in {ENABLED} of listener {login.listener}: add it")
+        missing = missing_for_login(login)
+        if missing and not config.alone:
+            raise ConfigError(name, f"this node logs in to listener {login.listener} of other nodes, and {missing}")
+        if not missing:
+            found.append(login)
+    return found
+
+
+def missing_for_login(settings: ListenerSettings) -> str:
+    """What a client lacks to log in with the mechanism of these settings; empty if nothing."""
+    found = options(settings)
+    if settings.mechanism == OAUTHBEARER:
+        return "" if settings[TOKEN_URL] or UNSIGNED_USER in found else f"{OAUTHBEARER} needs {TOKEN_URL}"
+    if found.get("username") and found.get("password"):
+        return ""
+    return f"{settings.mechanism} needs sasl.username and sasl.password, or {JAAS}"
+
+
+def check(config: BrokerConfig) -> None:
+    """Raise `ConfigError` if a listener lacks what its protocol needs."""
+    for settings in accepting(config, "SSL"):
+        rules_of(settings)
+    for settings in accepting(config, "SASL"):
+        enabled = mechanisms(settings)
+        for mechanism in enabled:
+            options(settings.of(mechanism))
+        if PLAIN in enabled and not plain_users(settings):
+            raise ConfigError(
+                f"{PREFIX}{settings.listener.lower()}.plain.{JAAS}",
+                'PLAIN has no users: set it to PlainLoginModule required user_NAME="PASSWORD" ...;',
+            )
+        bearer = settings.of(OAUTHBEARER)
+        if OAUTHBEARER in enabled and bool(bearer[KEYS_URL]) == bearer[UNSIGNED]:
+            raise bearer.error(
+                KEYS_URL,
+                f"{OAUTHBEARER} on listener {settings.listener} needs the keys that sign tokens: set either this, or "
+                f"in tests {UNSIGNED}=true",
+            )
+    own_logins(config)
+
+
+def unused(config: BrokerConfig) -> list[str]:
+    """The settings that no listener of this node uses."""
+    found = []
+    for name in filter(row_of, config.properties):
+        own = name.removeprefix(PREFIX).partition(".")[0].upper() if name.startswith(PREFIX) else ""
+        protocols = config.secured.get(own, "") if own else " ".join(config.secured.values())
+        layer = {"ssl": "SSL", "security": "", "delegation": ""}.get(unprefixed(name).partition(".")[0], "SASL")
+        if layer not in protocols:
+            found.append(name)
+    return found

@@ -1,0 +1,182 @@
+"""The SASL login of one connection, and the logins that renew it (KIP-152, KIP-368).
+
+Knows: which request may come when, and when the session ends.  Does not know: how a mechanism works.
+Invariant: unless a login is in force, this is the `gate` of its session, and only requests of a login are decoded.
+After the first login the principal never changes.
+
+    NEW ──handshake──▶ EXCHANGING ──proven──▶ IN ──handshake──▶ EXCHANGING …
+     └──────────────────────┴──wrong──▶ REFUSED ──delay──▶ closed
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import TYPE_CHECKING, Any, Final
+
+from odradek.core.config.setting import INT_MAX, shown
+from odradek.core.connections.session import LOGGED_IN, Call, Session
+from odradek.core.effects import Send
+from odradek.core.errors import ErrorCode
+from odradek.core.machine import Out
+from odradek.core.security.sasl.exchange import LoginFailed, Proven, Verifier
+from odradek.core.types import MS, Instant, Now
+from odradek.core.wire.frames import API_VERSIONS
+from odradek.core.wire.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
+
+if TYPE_CHECKING:
+    from odradek.core.connections.authenticator import Authenticator, SaslListener
+
+HANDSHAKE, AUTHENTICATE = 17, 36
+FRAMES_MAX: Final = 8
+"""Before a login: ApiVersions up to three times, a handshake, and two messages."""
+
+GREETING_BYTES_MAX: Final = 4096
+RENEW_MS_MIN: Final = 1000
+"""Between two logins that renew a session, unless half of the session is shorter."""
+
+
+class LoginStage(Enum):
+    """What a login waits for."""
+
+    NEW = "a handshake"
+    EXCHANGING = "the next message of the mechanism"
+    IN = "the end of the session"
+    REFUSED = "the time to answer and close"
+
+
+class Login:
+    """It has one timer: for the first login, for the end of the session, or for a refusal."""
+
+    def __init__(self, owner: Authenticator, listener: SaslListener, session: Session, now: Now) -> None:
+        self._owner = owner
+        self._broker = owner.broker
+        self._listener = listener
+        self._session = session
+        self.stage = LoginStage.NEW
+        self._mechanism = ""
+        self._verifier: Verifier | None = None
+        self._raw = False
+        """After version 0 of the handshake, messages have no header."""
+        self._frames = 0
+        self._logins = 0
+        self._renew_from: Instant | None = None
+        """None while the session has no end."""
+        self._refusal: tuple[Call, Any] | None = None
+        session.login = session.gate = self
+        listener.waiting[self] = None
+        self._broker.timers.set(self, now.mono + self._broker.limits.login_ms_max * MS)
+
+    def admits(self, frame: memoryview, now: Now, out: Out) -> bool:
+        """Whether a frame may be served while no login is in force.  If not, it is dealt with here."""
+        if self.stage is LoginStage.REFUSED:
+            return False
+        self._frames += 1
+        key = AUTHENTICATE if self._raw else int.from_bytes(frame[:2])
+        expected = (AUTHENTICATE,) if self.stage is LoginStage.EXCHANGING else (API_VERSIONS, HANDSHAKE)
+        most = self._listener.frame_bytes_max if key == AUTHENTICATE else GREETING_BYTES_MAX
+        if key not in expected and self._logins:
+            out.note("session expired, connection closed", principal=self._session.principal, conn=self._session.conn)
+            self._session.close(out)
+        elif key not in expected:
+            self.end("a request came before the login: the client's security.protocol must be one with SASL", now, out)
+        elif len(frame) > most or self._frames > FRAMES_MAX:
+            self.end("too many or too large requests before the login", now, out)
+        elif self._raw:
+            self._step(None, bytes(frame), now, out)
+        else:
+            return True
+        return False
+
+    def serve(self, call: Call, now: Now, out: Out) -> bool:
+        """Serve a request of a login; False if it is out of turn."""
+        may_renew = self.stage is LoginStage.IN and self._renew_from is not None and now.mono >= self._renew_from
+        if call.api_key == AUTHENTICATE and self.stage is LoginStage.EXCHANGING:
+            self._step(call, bytes(call.body.auth_bytes), now, out)
+        elif call.api_key == HANDSHAKE and (self.stage is LoginStage.NEW or (may_renew and call.version > 0)):
+            self._handshake(call, now, out)
+        else:
+            return False
+        return True
+
+    def _handshake(self, call: Call, now: Now, out: Out) -> None:
+        wanted = call.body.mechanism
+        response = SaslHandshakeResponse(mechanisms=(self._mechanism,) if self._logins else self._listener.mechanisms)
+        if wanted not in response.mechanisms:
+            response.error_code = ErrorCode.UNSUPPORTED_SASL_MECHANISM
+            why = f"the mechanism '{shown(wanted, 40)}' is not one of {', '.join(response.mechanisms)}"
+            self._refuse(call, response, LoginFailed(why), now, out)
+            return
+
+        self.stage, self._mechanism, self._raw = LoginStage.EXCHANGING, wanted, call.version == 0
+        self._verifier = self._owner.verifier(self._listener, wanted)
+
+        self._broker.reply(call, response, out)
+
+    def _step(self, call: Call | None, message: bytes, now: Now, out: Out) -> None:
+        assert self._verifier is not None
+        session = self._session
+        try:
+            answer, proven = self._verifier.step(message, now.wall)
+            if proven and self._logins and (proven.principal, proven.by_token) != (session.principal, session.by_token):
+                raise LoginFailed("a connection cannot change its principal", user=proven.principal)
+        except LoginFailed as failure:
+            code, text = ErrorCode.SASL_AUTHENTICATION_FAILED, f"Authentication failed: {failure}"
+            self._refuse(call, SaslAuthenticateResponse(error_code=code, error_message=text), failure, now, out)
+            return
+
+        lifetime_ms = 0 if proven is None else self._enter(proven, now, out)
+
+        if call is None:
+            out.do(Send(session.conn, (len(answer).to_bytes(4) + answer,)))
+        else:
+            response = SaslAuthenticateResponse(error_message=None, auth_bytes=answer, session_lifetime_ms=lifetime_ms)
+            self._broker.reply(call, response, out)
+
+    def _enter(self, proven: Proven, now: Now, out: Out) -> int:
+        """Begin a session; returns its lifetime, 0 for no end.  Timers of JavaScript overflow after `INT_MAX`."""
+        session = self._session
+        ends = (self._listener.session_ms[self._mechanism], proven.until and max(proven.until - now.wall, 1))
+        lifetime_ms = min((min(one, INT_MAX) for one in ends if one), default=0)
+        self._stop_waiting()
+        if lifetime_ms:
+            self._broker.timers.set(self, now.mono + lifetime_ms * MS)
+            self._renew_from = now.mono + (min(RENEW_MS_MIN, lifetime_ms // 2) * MS if self._logins else 0)
+        session.principal, session.by_token, session.gate = proven.principal, proven.by_token, None
+        self.stage, self._verifier, self._raw, self._frames = LoginStage.IN, None, False, 0
+        self._logins += 1
+        text = LOGGED_IN if self._logins == 1 else "logged in again"
+        out.note(text, level="debug", conn=session.conn, principal=proven.principal, peer=session.peer[0])
+        return lifetime_ms
+
+    def _refuse(self, call: Call | None, response: Any, failure: LoginFailed, now: Now, out: Out) -> None:
+        """The answer waits as well as the close: otherwise guessing would stay cheap (KAFKA-10798)."""
+        self.stage, self._session.gate = LoginStage.REFUSED, self
+        self._refusal = None if call is None else (call, response)
+        self._broker.timers.set(self, now.mono + self._listener.delay_ms * MS)
+        self._owner.failed(self._session, failure, now, out)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """The timer is due."""
+        if self.stage is LoginStage.REFUSED:
+            if self._refusal is not None:
+                self._broker.reply(*self._refusal, out)
+            self._session.close(out)
+        elif self._logins:
+            self._session.gate = self
+        else:
+            self.end("no login in time", now, out)
+
+    def end(self, why: str, now: Now, out: Out) -> None:
+        """Close the connection without an answer."""
+        self._stop_waiting()
+        self._owner.failed(self._session, LoginFailed(why), now, out)
+        self._session.close(out)
+
+    def closed(self) -> None:
+        """The connection closed."""
+        self._stop_waiting()
+        self._session.login = self._session.gate = None
+
+    def _stop_waiting(self) -> None:
+        self._listener.waiting.pop(self, None)
+        self._broker.timers.cancel(self)

@@ -1,0 +1,97 @@
+"""What the controller decides about delegation tokens (KIP-48, KIP-373).
+
+Knows: the times of a token, who may change them, and how its HMAC is made.  Does not know: ACLs, connections.
+Invariant: no token is valid after its maximum time, and one that has expired never becomes valid again.
+"""
+
+import hmac
+from copy import copy
+from typing import Final
+
+from odradek.core.config.authentication import ListenerSettings
+from odradek.core.config.setting import LONG_MAX
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.limits import Limits
+from odradek.core.quorum import level
+from odradek.core.quorum.identity import id_text, new_topic_id
+from odradek.core.quorum.image import Image
+from odradek.core.quorum.view import Decision
+from odradek.core.security.sasl.entropy import Entropy
+from odradek.core.security.sasl.records import DelegationTokenRecord, RemoveDelegationTokenRecord
+
+SECRET: Final = "delegation.token.secret.key"
+PRINCIPAL_CHARS_MAX: Final = 4096
+"""Of the owner and all renewers of a token together."""
+
+
+def may_change(token: DelegationTokenRecord, principal: str) -> bool:
+    """Whether a principal owns the token, has requested it, or is one of its renewers."""
+    return principal in (token.owner, token.requester, *token.renewers)
+
+
+class TokenRules:
+    """For a node that has the secret.  All times are milliseconds, `wall` since 1970."""
+
+    __slots__ = ("_entropy", "_lifetime_ms", "_limits", "_period_ms", "_secret")
+
+    def __init__(self, settings: ListenerSettings, limits: Limits, entropy: Entropy) -> None:
+        self._secret: bytes = settings[SECRET].strip().encode(errors="surrogatepass")
+        self._lifetime_ms: int = settings["delegation.token.max.lifetime.ms"]
+        self._period_ms: int = settings["delegation.token.expiry.time.ms"]
+        self._limits = limits
+        self._entropy = entropy
+
+    def hmac_of(self, token_id: str) -> bytes:
+        """The secret of a token.  Its base64 is the password."""
+        return hmac.digest(self._secret, token_id.encode(), "sha512")
+
+    def create(
+        self, image: Image, owner: str, requester: str, renewers: tuple[str, ...], lifetime_ms: int, wall: int
+    ) -> Decision[DelegationTokenRecord]:
+        """A new token; those that have expired are removed with it.  Raises `Refused`."""
+        level.require(image, level.SECURITY, "A delegation token")
+        if not all(one.startswith("User:") for one in (owner, *renewers)):
+            raise Refused(ErrorCode.INVALID_PRINCIPAL_TYPE)
+        if sum(map(len, (owner, *renewers))) > PRINCIPAL_CHARS_MAX:
+            raise Refused(ErrorCode.INVALID_REQUEST)
+        tokens = image.credentials.tokens
+        expired = sorted(one.token_id for one in tokens.values() if one.expiration_timestamp <= wall)
+        live = [one.requester for one in tokens.values() if one.expiration_timestamp > wall]
+        if len(live) >= self._limits.tokens_max or live.count(requester) >= self._limits.tokens_per_user:
+            raise Refused(ErrorCode.POLICY_VIOLATION)
+
+        end = min(wall + _at_most(lifetime_ms, self._lifetime_ms), LONG_MAX)
+        token = DelegationTokenRecord(
+            owner=owner,
+            requester=requester,
+            renewers=renewers,
+            issue_timestamp=wall,
+            max_timestamp=end,
+            expiration_timestamp=min(end, wall + self._period_ms),
+            token_id=id_text(new_topic_id(self._entropy.stream(), ())),
+        )
+        return Decision((*(RemoveDelegationTokenRecord(token_id=one) for one in expired), token), token)
+
+    def renew(self, image: Image, principal: str, secret: bytes, period_ms: int, wall: int) -> Decision[int]:
+        """Let a token expire after a period, at most that of the settings; the reply is the time.  Raises `Refused`."""
+        return self.expire(image, principal, secret, _at_most(period_ms, self._period_ms), wall)
+
+    def expire(self, image: Image, principal: str, secret: bytes, period_ms: int, wall: int) -> Decision[int]:
+        """The same with any period; a negative one deletes the token."""
+        tokens = image.credentials.tokens
+        token = next((tokens[one] for one in tokens if hmac.compare_digest(self.hmac_of(one), secret)), None)
+        if token is None:
+            raise Refused(ErrorCode.DELEGATION_TOKEN_NOT_FOUND)
+        if not may_change(token, principal):
+            raise Refused(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH)
+        if period_ms < 0:
+            return Decision((RemoveDelegationTokenRecord(token_id=token.token_id),), wall)
+        if token.expiration_timestamp <= wall:
+            raise Refused(ErrorCode.DELEGATION_TOKEN_EXPIRED)
+        changed = copy(token)
+        changed.expiration_timestamp = min(token.max_timestamp, wall + period_ms)
+        return Decision((changed,), changed.expiration_timestamp)
+
+
+def _at_most(wanted: int, most: int) -> int:
+    return min(wanted, most) if wanted > 0 else most

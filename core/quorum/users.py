@@ -1,0 +1,97 @@
+"""What the controller decides about SCRAM users (KIP-554).
+
+Knows: which credentials are acceptable.  Does not know: who asks, how a login works.
+Invariant: a user is changed as a whole or not at all.  The salted password of a request is not kept.
+"""
+
+from typing import Final
+
+import attrs
+
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.limits import Limits
+from odradek.core.quorum import level
+from odradek.core.quorum.image import Image
+from odradek.core.quorum.view import Decision
+from odradek.core.security.sasl.records import RemoveUserScramCredentialRecord, UserRecord, UserScramCredentialRecord
+from odradek.core.security.sasl.scram import BY_CODE, ITERATIONS_MAX, ITERATIONS_MIN
+from odradek.core.wire.scram import (
+    AlterUserScramCredentialsRequest,
+    AlterUserScramCredentialsResult,
+    ScramCredentialDeletion,
+    ScramCredentialUpsertion,
+)
+
+NAME_CHARS_MAX: Final = 255
+SALT_BYTES_MAX: Final = 256
+CHANGES_MAX: Final = 1000
+"""Of one request: its records are one batch."""
+
+Change = ScramCredentialDeletion | ScramCredentialUpsertion
+
+
+def by_user(request: AlterUserScramCredentialsRequest) -> dict[str, list[Change]]:
+    """The changes of a request."""
+    found: dict[str, list[Change]] = {}
+    changes: list[Change] = [*request.deletions, *request.upsertions]
+    for one in changes:
+        found.setdefault(one.name, []).append(one)
+    return found
+
+
+def alter(
+    image: Image, limits: Limits, request: AlterUserScramCredentialsRequest
+) -> Decision[tuple[AlterUserScramCredentialsResult, ...]]:
+    """Decide AlterUserScramCredentials v0."""
+    records: list[UserRecord] = []
+    results = []
+    room = limits.credentials_max - len(image.credentials.users)
+    for name, changes in by_user(request).items():
+        result = AlterUserScramCredentialsResult(user=name, error_message=None)
+        results.append(result)
+        is_new = (name, changes[0].mechanism) not in image.credentials.users
+        try:
+            level.require(image, level.SECURITY, "A SCRAM user")
+            made = _record(changes, is_new)
+            if (is_new and room <= 0) or len(records) >= CHANGES_MAX:
+                why = f"A cluster has at most {limits.credentials_max} credentials, a request changes {CHANGES_MAX}."
+                raise Refused(ErrorCode.POLICY_VIOLATION, why)
+        except Refused as refused:
+            result.error_code, result.error_message = refused.code, refused.message
+            continue
+        room -= is_new
+        records.append(made)
+    return Decision(tuple(records), tuple(results))
+
+
+def _record(changes: list[Change], is_new: bool) -> UserRecord:
+    one = changes[0]
+    if len(changes) > 1:
+        raise Refused(ErrorCode.DUPLICATE_RESOURCE, "A request changes a user only once, for one mechanism.")
+    if isinstance(one, ScramCredentialUpsertion):
+        return credential(one)
+    _check(one)
+    if is_new:
+        raise Refused(ErrorCode.RESOURCE_NOT_FOUND, f"The user has no credential for {BY_CODE[one.mechanism].name}.")
+    return RemoveUserScramCredentialRecord(name=one.name, mechanism=one.mechanism)
+
+
+def _check(one: Change) -> None:
+    if not 0 < len(one.name) <= NAME_CHARS_MAX or not one.name.isprintable():
+        raise Refused(ErrorCode.UNACCEPTABLE_CREDENTIAL, f"A user name has 1 to {NAME_CHARS_MAX} printable characters.")
+    if one.mechanism not in BY_CODE:
+        raise Refused(ErrorCode.UNSUPPORTED_SASL_MECHANISM, f"Unknown SCRAM mechanism {one.mechanism}.")
+
+
+def credential(one: ScramCredentialUpsertion) -> UserScramCredentialRecord:
+    """The record of a new credential.  Raises UNACCEPTABLE_CREDENTIAL, UNSUPPORTED_SASL_MECHANISM."""
+    _check(one)
+    scram = BY_CODE[one.mechanism]
+    if not ITERATIONS_MIN <= one.iterations <= ITERATIONS_MAX:
+        why = f"Use {ITERATIONS_MIN} to {ITERATIONS_MAX} iterations, not {one.iterations}."
+        raise Refused(ErrorCode.UNACCEPTABLE_CREDENTIAL, why)
+    if not 0 < len(one.salt) <= SALT_BYTES_MAX or len(one.salted_password) != scram.size:
+        why = f"A salt has 1 to {SALT_BYTES_MAX} bytes, and a salted password for {scram.name} has {scram.size}."
+        raise Refused(ErrorCode.UNACCEPTABLE_CREDENTIAL, why)
+    keys = scram.keys(bytes(one.salted_password), bytes(one.salt), one.iterations)
+    return UserScramCredentialRecord(name=one.name, mechanism=one.mechanism, **attrs.asdict(keys))

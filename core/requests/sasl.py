@@ -1,0 +1,19 @@
+"""SaslHandshake and SaslAuthenticate.
+
+Knows: that only a listener with SASL has logins.  Does not know: their steps (`connections.login`).
+Invariant: on any other listener both get ILLEGAL_SASL_STATE, so that a client can tell its user what is wrong.
+"""
+
+from odradek.core.broker import Broker
+from odradek.core.connections.session import Call
+from odradek.core.errors import ErrorCode
+from odradek.core.machine import Out
+from odradek.core.types import Now
+from odradek.core.wire.registry import APIS
+
+
+def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer a SaslHandshake (key 17) or SaslAuthenticate (key 36) request."""
+    login = call.session.login
+    if login is None or not login.serve(call, now, out):
+        broker.reply(call, APIS[call.api_key].response(error_code=ErrorCode.ILLEGAL_SASL_STATE), out)

@@ -1,0 +1,121 @@
+"""The requests that create, renew, expire and describe delegation tokens.
+
+Knows: who may ask, and who may see a token.  Does not know: the rules of its times (`quorum.tokens`).
+Invariant: a client that has not proven who it is, or did so with a token, gets and changes no token.
+"""
+
+from typing import Any
+
+from odradek.core.broker import Broker
+from odradek.core.connections.session import ANONYMOUS, Call, Session
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.machine import Out
+from odradek.core.quorum.controller import Controller
+from odradek.core.quorum.tokens import TokenRules, may_change
+from odradek.core.quorum.view import Decision
+from odradek.core.requests.decisions import SPREAD_MS, respond
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.security.sasl.records import DelegationTokenRecord
+from odradek.core.types import Now
+from odradek.core.wire import tokens as w
+
+
+def create(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer a CreateDelegationToken request (key 38)."""
+    body, requester = call.body, call.session.principal
+    owner = f"{body.owner_principal_type}:{body.owner_principal_name}" if body.owner_principal_name else requester
+
+    def decide(controller: Controller) -> Decision[w.CreateDelegationTokenResponse]:
+        rules, admits = _rules(broker, call.session), broker.authorizer.admits
+        if owner != requester and not admits(call, Operation.CREATE_TOKENS, ResourceType.USER, owner, out):
+            raise Refused(ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED)
+        renewers = _principals(body.renewers)
+        records, token = rules.create(controller.image, owner, requester, renewers, body.max_lifetime_ms, now.wall)
+        response = w.CreateDelegationTokenResponse(
+            issue_timestamp_ms=token.issue_timestamp,
+            expiry_timestamp_ms=token.expiration_timestamp,
+            max_timestamp_ms=token.max_timestamp,
+            **_identity(token, rules, call.version),
+        )
+        return Decision(records, response)
+
+    respond(broker, call, decide, now, out, SPREAD_MS)
+
+
+def renew(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer a RenewDelegationToken request (key 39)."""
+    body, session = call.body, call.session
+
+    def decide(controller: Controller) -> Decision[w.RenewDelegationTokenResponse]:
+        rules = _rules(broker, session)
+        records, end = rules.renew(controller.image, session.principal, body.hmac, body.renew_period_ms, now.wall)
+        return Decision(records, w.RenewDelegationTokenResponse(expiry_timestamp_ms=end))
+
+    respond(broker, call, decide, now, out, SPREAD_MS)
+
+
+def expire(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer an ExpireDelegationToken request (key 40)."""
+    body, session = call.body, call.session
+
+    def decide(controller: Controller) -> Decision[w.ExpireDelegationTokenResponse]:
+        rules, period_ms = _rules(broker, session), body.expiry_time_period_ms
+        records, end = rules.expire(controller.image, session.principal, body.hmac, period_ms, now.wall)
+        return Decision(records, w.ExpireDelegationTokenResponse(expiry_timestamp_ms=end))
+
+    respond(broker, call, decide, now, out, SPREAD_MS)
+
+
+def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer a DescribeDelegationToken request (key 41): the valid tokens that the client may see."""
+    try:
+        rules = _rules(broker, call.session)
+    except Refused as refused:
+        broker.reply(call, w.DescribeDelegationTokenResponse(error_code=refused.code), out)
+        return
+    named = None if call.body.owners is None else frozenset(_principals(call.body.owners))
+    tokens = tuple(
+        w.DescribedDelegationToken(
+            issue_timestamp=one.issue_timestamp,
+            expiry_timestamp=one.expiration_timestamp,
+            max_timestamp=one.max_timestamp,
+            renewers=tuple(w.DescribedDelegationTokenRenewer(**_parts(renewer)) for renewer in one.renewers),
+            **_identity(one, rules, call.version),
+        )
+        for one in broker.metadata.image.credentials.tokens.values()
+        if one.expiration_timestamp > now.wall
+        and (named is None or not named.isdisjoint((one.owner, one.requester, *one.renewers)))
+        and _may_see(broker, call.session, one)
+    )
+    broker.reply(call, w.DescribeDelegationTokenResponse(tokens=tokens), out)
+
+
+def _rules(broker: Broker, session: Session) -> TokenRules:
+    if session.by_token or session.principal == ANONYMOUS:
+        raise Refused(ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
+    if broker.authenticator is None or broker.authenticator.tokens is None:
+        raise Refused(ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED)
+    return broker.authenticator.tokens
+
+
+def _may_see(broker: Broker, session: Session, token: DelegationTokenRecord) -> bool:
+    return (
+        may_change(token, session.principal)
+        or broker.authorizer.allows(session, Operation.DESCRIBE, ResourceType.DELEGATION_TOKEN, token.token_id)
+        or broker.authorizer.allows(session, Operation.DESCRIBE_TOKENS, ResourceType.USER, token.owner)
+    )
+
+
+def _principals(named: tuple[Any, ...]) -> tuple[str, ...]:
+    return tuple(f"{one.principal_type}:{one.principal_name}" for one in named)
+
+
+def _parts(principal: str, prefix: str = "") -> dict[str, str]:
+    kind, _, name = principal.partition(":")
+    return {f"{prefix}principal_type": kind, f"{prefix}principal_name": name}
+
+
+def _identity(token: DelegationTokenRecord, rules: TokenRules, version: int) -> dict[str, Any]:
+    """The fields that both responses with a token have."""
+    requester = _parts(token.requester, "token_requester_") if version >= 3 else {}
+    return {"token_id": token.token_id, "hmac": rules.hmac_of(token.token_id), **_parts(token.owner), **requester}

@@ -1,0 +1,69 @@
+"""The mechanism OAUTHBEARER (RFC 7628, KIP-255): the client shows a token.
+
+Knows: the message around a token.  Does not know: what makes a token valid (`web_tokens`).
+Invariant: a refusal is an error code at once.  Kafka first answers with code 0 and a JSON object, which aiokafka and
+kafkajs take for success.
+"""
+
+import json
+import re
+from base64 import urlsafe_b64encode
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from odradek.core.security.sasl.exchange import OTHER_USER, LoginFailed, Proven, text_of, unescaped
+
+UNSIGNED_S: Final = 3600
+
+KEY_WANTED: Final = "a token names an unknown key"
+"""The note after which the driver reads the issuer's keys again."""
+
+_MESSAGE: Final = re.compile(r"n,(?:a=([^,]*+))?,(\x01(?:[A-Za-z]++=[^\x01]*+\x01){1,64})\x01")
+_TOKEN: Final = re.compile(r"\x01auth=(?i:bearer) ++([\w.~+/=-]++)\x01", re.ASCII)
+
+
+class UnknownKey(LoginFailed):
+    """The token names a key that is not known: the issuer may have a new one."""
+
+
+class BearerVerifier:
+    """See `Verifier`.  `check(token, wall)` gives the identity in a token, or raises `LoginFailed`."""
+
+    __slots__ = ("_check",)
+
+    def __init__(self, check: Callable[[str, int], Proven]) -> None:
+        self._check = check
+
+    def step(self, message: bytes, wall: int) -> tuple[bytes, Proven | None]:
+        found = _MESSAGE.fullmatch(text_of(message))
+        token = _TOKEN.search(found[2]) if found else None
+        if found is None or token is None:
+            raise LoginFailed("the OAUTHBEARER message is invalid, or has no bearer token")
+        proven = self._check(token[1], wall)
+        user = proven.principal.removeprefix("User:")
+        if found[1] and unescaped(found[1]) != user:
+            raise LoginFailed(OTHER_USER, user=user)
+        return b"", proven
+
+
+class BearerProver:
+    """See `Prover`.  `extensions`: KIP-342."""
+
+    __slots__ = ("_pairs",)
+
+    def __init__(self, token: str, extensions: Mapping[str, str]) -> None:
+        self._pairs = "".join(f"{key}={value}\x01" for key, value in {"auth": f"Bearer {token}", **extensions}.items())
+
+    def first(self) -> bytes:
+        return f"n,,\x01{self._pairs}\x01".encode(errors="replace")
+
+    def step(self, answer: bytes) -> bytes | None:
+        if answer:
+            raise LoginFailed(f"the token is refused: {text_of(answer)[:200]!a}")
+        return None
+
+
+def unsigned_token(user: str, wall: int) -> str:
+    """A token for brokers in tests, valid for an hour."""
+    parts = ({"alg": "none"}, {"sub": user, "iat": wall // 1000, "exp": wall // 1000 + UNSIGNED_S})
+    return "".join(urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") + "." for part in parts)

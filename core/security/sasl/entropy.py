@@ -1,0 +1,32 @@
+"""Bytes that no client can predict, for nonces and the ids of tokens.
+
+Knows: a key.  Does not know: where it is from: the operating system in production, a seed in the simulator.
+Invariant: without the key, no output says anything about another.  That is not true of `random.Random`.
+"""
+
+import hmac
+from random import Random
+
+
+class Entropy:
+    """HMAC-SHA-256 of a counter."""
+
+    __slots__ = ("_count", "_key")
+
+    def __init__(self, key: bytes) -> None:
+        assert len(key) >= 32, "the key is too short"
+        self._key = key
+        self._count = 0
+
+    def draw(self) -> bytes:
+        """The next 32 bytes."""
+        self._count += 1
+        return hmac.digest(self._key, b"%d" % self._count, "sha256")
+
+    def nonce(self) -> str:
+        """192 bits as printable text."""
+        return self.draw()[:24].hex()
+
+    def stream(self) -> Random:
+        """A stream for one draw only."""
+        return Random(self.draw())

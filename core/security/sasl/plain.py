@@ -1,0 +1,52 @@
+"""The mechanism PLAIN (RFC 4616): the client sends its password.
+
+Knows: the one message.  Does not know: where the users come from.
+Invariant: an unknown user and a wrong password take the same work and get the same answer.
+"""
+
+from collections.abc import Mapping
+from hashlib import sha256
+from hmac import compare_digest
+
+from odradek.core.security.sasl.exchange import OTHER_USER, LoginFailed, Proven, text_of
+
+
+class PlainVerifier:
+    """See `Verifier`.  It has no state of an exchange, so one serves all connections."""
+
+    __slots__ = ("_digests",)
+
+    def __init__(self, passwords: Mapping[str, str]) -> None:
+        self._digests = {user: _digest(password) for user, password in passwords.items()}
+
+    def step(self, message: bytes, wall: int) -> tuple[bytes, Proven | None]:
+        parts = text_of(message).split("\0", 3)
+        if len(parts) != 3 or not all(parts[1:]):
+            raise LoginFailed("a PLAIN message needs a user name and a password")
+        acting, user, password = parts
+        if acting not in ("", user):
+            raise LoginFailed(OTHER_USER, user=user)
+        if not compare_digest(_digest(password), self._digests.get(user, bytes(32))):
+            why = "wrong password" if user in self._digests else "unknown user"
+            raise LoginFailed("invalid user name or password", why, user)
+        return b"", Proven(f"User:{user}")
+
+
+def _digest(password: str) -> bytes:
+    """Digests have one length, so the time of a comparison does not show that of the password."""
+    return sha256(password.encode(errors="surrogatepass")).digest()
+
+
+class PlainProver:
+    """See `Prover`."""
+
+    __slots__ = ("_message",)
+
+    def __init__(self, user: str, password: str) -> None:
+        self._message = f"\0{user}\0{password}".encode(errors="surrogatepass")
+
+    def first(self) -> bytes:
+        return self._message
+
+    def step(self, answer: bytes) -> bytes | None:
+        return None

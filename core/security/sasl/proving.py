@@ -1,0 +1,75 @@
+"""The client's side of a login, as requests and responses: for nodes, commands and simulated clients alike.
+
+Knows: a client's credentials, the order of SaslHandshake and SaslAuthenticate.  Does not know: connections.
+Invariant: a login is complete only when the mechanism says so; with SCRAM, after the server has proven itself too.
+"""
+
+from functools import lru_cache, partial
+from typing import Any, Final
+
+from odradek.core.config.authentication import OAUTHBEARER, PLAIN, ListenerSettings
+from odradek.core.config.jaas import UNSIGNED_USER, options
+from odradek.core.config.setting import shown
+from odradek.core.errors import ErrorCode
+from odradek.core.security.sasl.bearer import BearerProver, unsigned_token
+from odradek.core.security.sasl.entropy import Entropy
+from odradek.core.security.sasl.exchange import LoginFailed, Prover
+from odradek.core.security.sasl.plain import PlainProver
+from odradek.core.security.sasl.scram import SCRAMS, ScramProver
+from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest, SaslHandshakeResponse
+
+RENEW_PERCENT: Final = 80
+"""A client logs in again after this part of its session (KIP-368)."""
+
+
+class LoginAttempt:
+    """One login.  `request` is to be sent next; None when the login is complete.  Then `renew_ms` is the time after
+    which the client must log in again; 0 for never."""
+
+    __slots__ = ("_prover", "renew_ms", "request")
+
+    def __init__(self, mechanism: str, prover: Prover) -> None:
+        self._prover = prover
+        self.request: Any = SaslHandshakeRequest(mechanism=mechanism)
+        self.renew_ms = 0
+
+    def answered(self, body: Any) -> None:
+        """The response to `request`.  Raises `LoginFailed`."""
+        if isinstance(body, SaslHandshakeResponse):
+            if body.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
+                raise LoginFailed(f"{self.request.mechanism} is not enabled: use {shown(', '.join(body.mechanisms))}")
+            if body.error_code:
+                raise LoginFailed("the listener expects no SASL login: check security.protocol and the port")
+            message: bytes | None = self._prover.first()
+        elif body.error_code:
+            raise LoginFailed(shown(body.error_message or f"error code {body.error_code}", 500))
+        else:
+            message = self._prover.step(bytes(body.auth_bytes))
+            self.renew_ms = (max(body.session_lifetime_ms, 0) * RENEW_PERCENT + 99) // 100
+        self.request = None if message is None else SaslAuthenticateRequest(auth_bytes=message)
+
+
+class OwnCredentials:
+    """What a client logs in with.  `token` is its current token for OAUTHBEARER, which its owner sets."""
+
+    def __init__(self, settings: ListenerSettings, entropy: Entropy) -> None:
+        self.mechanism = settings.mechanism
+        self.token = ""
+        self._options = options(settings)
+        self._entropy = entropy
+        if self.mechanism in SCRAMS:
+            self._salted = lru_cache(4)(partial(SCRAMS[self.mechanism].salted, self._options["password"]))
+
+    def attempt(self, wall: int) -> LoginAttempt:
+        """Begin a login."""
+        return LoginAttempt(self.mechanism, self._prover(wall))
+
+    def _prover(self, wall: int) -> Prover:
+        given = self._options
+        if self.mechanism == OAUTHBEARER:
+            more = {key.removeprefix("extension_"): given[key] for key in given if key.startswith("extension_")}
+            return BearerProver(self.token or unsigned_token(given.get(UNSIGNED_USER, ""), wall), more)
+        if self.mechanism == PLAIN:
+            return PlainProver(given["username"], given["password"])
+        is_token = given.get("tokenauth", "").lower() == "true"
+        return ScramProver(SCRAMS[self.mechanism], self._entropy.nonce(), given["username"], self._salted, is_token)

@@ -1,0 +1,161 @@
+"""The mechanisms SCRAM-SHA-256 and -512 (RFC 5802, KIP-84): both sides prove that they know a password.
+
+Knows: the four messages, and the keys made from a password.  Does not know: where credentials are kept.
+Invariant: an exchange for an unknown user looks like one with a wrong password, up to its last message.
+"""
+
+import hashlib
+import hmac
+import re
+from base64 import b64decode, b64encode
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+import attrs
+
+from odradek.core.config.authentication import SCRAM_256, SCRAM_512
+from odradek.core.security.sasl.exchange import OTHER_USER, LoginFailed, Proven, escaped, text_of, unescaped
+
+ITERATIONS_MIN: Final = 4096
+ITERATIONS_MAX: Final = 16384
+SALT_BYTES: Final = 32
+
+_NONCE: Final = r"r=([!-+\--~]{1,1024})"
+_MORE: Final = r"((?:,[A-Za-z]++=[^,]*+){0,16}?)"
+_CLIENT_FIRST: Final = re.compile(rf"(n,(?:a=([^,]*+))?,)(n=([^,\0]++),{_NONCE}{_MORE})")
+_SERVER_FIRST: Final = re.compile(rf"{_NONCE},s=([^,]++),i=([0-9]{{1,10}}){_MORE}")
+_CLIENT_FINAL: Final = re.compile(rf"(c=([^,]++),r=([^,]++){_MORE}),p=([^,]++)")
+
+
+@attrs.frozen(repr=False)
+class ScramKeys:
+    """What a server keeps of a password.  It is not enough to log in."""
+
+    salt: bytes
+    stored_key: bytes
+    server_key: bytes
+    iterations: int
+
+
+class Scram(NamedTuple):
+    """One of the mechanisms: its name, its number in the protocol, its hash function and the bytes of a hash."""
+
+    name: str
+    code: int
+    digest: str
+    size: int
+
+    def salted(self, password: str, salt: bytes, iterations: int) -> bytes:
+        """The slow hash of a password: some milliseconds.  As in Kafka, the password is not normalised."""
+        return hashlib.pbkdf2_hmac(self.digest, password.encode(errors="surrogatepass"), salt, iterations)
+
+    def keys(self, salted: bytes, salt: bytes, iterations: int) -> ScramKeys:
+        """The keys for a salted password."""
+        stored = self.hashed(self.signed(salted, "Client Key"))
+        return ScramKeys(salt, stored, self.signed(salted, "Server Key"), iterations)
+
+    def signed(self, key: bytes, text: str) -> bytes:
+        return hmac.digest(key, text.encode(errors="surrogatepass"), self.digest)
+
+    def hashed(self, data: bytes) -> bytes:
+        return hashlib.new(self.digest, data).digest()
+
+
+SCRAMS: Final = {one.name: one for one in (Scram(SCRAM_256, 1, "sha256", 32), Scram(SCRAM_512, 2, "sha512", 64))}
+BY_CODE: Final = {one.code: one for one in SCRAMS.values()}
+
+Account = tuple[ScramKeys, Proven | None]
+"""The keys of a name, and the identity that they prove.  An unknown name has keys too, and no identity."""
+
+
+class ScramVerifier:
+    """See `Verifier`.  `find(name, is_token, wall)` gives the account of a user or of a delegation token."""
+
+    __slots__ = ("_challenge", "_find", "_first", "_nonce", "_scram")
+
+    def __init__(self, scram: Scram, nonce: str, find: Callable[[str, bool, int], Account]) -> None:
+        self._scram = scram
+        self._nonce = nonce
+        self._find = find
+        self._first: re.Match[str] | None = None
+        self._challenge = ""
+
+    def step(self, message: bytes, wall: int) -> tuple[bytes, Proven | None]:
+        text = text_of(message)
+        first = self._first or _CLIENT_FIRST.fullmatch(text)
+        if first is None:
+            raise LoginFailed("the first SCRAM message is invalid, or asks for channel binding")
+        _, acting, _, name, theirs, more = first.groups()
+        user = unescaped(name)
+        if acting and unescaped(acting) != user:
+            raise LoginFailed(OTHER_USER, user=user)
+        # Found for each message: a credential that was changed or deleted between the two no longer counts.
+        account = self._find(user, "tokenauth=true" in more.lower().split(","), wall)
+        if self._first is not None:
+            return self._verify(first, text, account)
+        self._first, keys = first, account[0]
+        self._challenge = f"r={theirs}{self._nonce},s={b64encode(keys.salt).decode()},i={keys.iterations}"
+        return self._challenge.encode(), None
+
+    def _verify(self, first: re.Match[str], text: str, account: Account) -> tuple[bytes, Proven]:
+        header, _, bare, name, theirs, _ = first.groups()
+        scram, user, (keys, proven) = self._scram, unescaped(name), account
+        final = _CLIENT_FINAL.fullmatch(text)
+        if final is None or _decoded(final[2]) != header.encode():
+            raise LoginFailed("the last SCRAM message is invalid, or has another channel binding", user=user)
+        # librdkafka before 2.6.1 sends its own part twice.  Nothing else is accepted (CVE-2024-56128).
+        if final[3] not in (theirs + self._nonce, theirs + theirs + self._nonce):
+            raise LoginFailed("the last SCRAM message has another nonce", user=user)
+        said = f"{bare},{self._challenge},{final[1]}"
+        client_key = _xor(_decoded(final[5]), scram.signed(keys.stored_key, said))
+        if not hmac.compare_digest(scram.hashed(client_key), keys.stored_key) or proven is None:
+            why = "wrong password" if proven else "no such user or token for this mechanism"
+            raise LoginFailed(f"invalid user name or password for {scram.name}", why, user)
+        return b"v=" + b64encode(scram.signed(keys.server_key, said)), proven
+
+
+class ScramProver:
+    """See `Prover`.  `salted(salt, iterations)` gives the salted password."""
+
+    __slots__ = ("_bare", "_nonce", "_salted", "_scram", "_signature")
+
+    def __init__(
+        self, scram: Scram, nonce: str, user: str, salted: Callable[[bytes, int], bytes], is_token: bool = False
+    ) -> None:
+        self._scram = scram
+        self._nonce = nonce
+        self._salted = salted
+        self._bare = f"n={escaped(user)},r={nonce}{',tokenauth=true' if is_token else ''}"
+        self._signature = b""
+
+    def first(self) -> bytes:
+        return f"n,,{self._bare}".encode(errors="surrogatepass")
+
+    def step(self, answer: bytes) -> bytes | None:
+        if self._signature:
+            if not hmac.compare_digest(answer.partition(b",")[0], self._signature):
+                raise LoginFailed("the server does not know the password: it may be an impostor")
+            return None
+        scram, found = self._scram, _SERVER_FIRST.fullmatch(text_of(answer))
+        if found is None or not found[1].startswith(self._nonce):
+            raise LoginFailed("the server's SCRAM message is invalid, or has another nonce")
+        salt, iterations = _decoded(found[2]), int(found[3])
+        if not ITERATIONS_MIN <= iterations <= ITERATIONS_MAX:
+            raise LoginFailed(f"the server asks for {iterations} iterations, not {ITERATIONS_MIN} to {ITERATIONS_MAX}")
+        salted = self._salted(salt, iterations)
+        keys, final = scram.keys(salted, salt, iterations), f"c=biws,r={found[1]}"
+        said = f"{self._bare},{found[0]},{final}"
+        self._signature = b"v=" + b64encode(scram.signed(keys.server_key, said))
+        proof = _xor(scram.signed(salted, "Client Key"), scram.signed(keys.stored_key, said))
+        return f"{final},p=".encode() + b64encode(proof)
+
+
+def _decoded(text: str) -> bytes:
+    try:
+        return b64decode(text, validate=True)
+    except ValueError:
+        raise LoginFailed("a SCRAM message has invalid base64") from None
+
+
+def _xor(one: bytes, other: bytes) -> bytes:
+    return (int.from_bytes(one) ^ int.from_bytes(other)).to_bytes(max(len(one), len(other)))

@@ -1,0 +1,110 @@
+"""Checks JSON Web Tokens (KIP-768).  PyJWT checks signatures, issuer and audience; times are checked here, because the
+core has no clock of its own.
+
+Knows: the public keys of the issuer, the claims that a listener expects.  Does not know: where the keys come from.
+Invariant: a token counts only with a signature by one of these keys, unless the setting for tests says otherwise.
+Nothing in a token names a key or an address to load (CVE-2026-33557).
+"""
+
+import json
+from contextlib import suppress
+from typing import Any, Final
+
+import jwt
+
+from odradek.core.config.authentication import UNSIGNED, ListenerSettings
+from odradek.core.security.sasl.bearer import UnknownKey
+from odradek.core.security.sasl.exchange import LoginFailed, Proven
+
+KEYS_MAX: Final = 100
+USER_CHARS_MAX: Final = 1000
+SECONDS_MAX: Final = 10**15
+
+_ALGORITHMS: Final = {
+    "RSA": ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"],
+    "EC": ["ES256", "ES384", "ES512"],
+    "OKP": ["EdDSA"],
+}
+"""No shared secrets: a set of keys is public."""
+
+_REASONS: Final[dict[type, str]] = {
+    jwt.InvalidSignatureError: "its signature is wrong",
+    jwt.InvalidAlgorithmError: "its algorithm is not that of its key",
+    jwt.InvalidAudienceError: "its audience is not in sasl.oauthbearer.expected.audience",
+    jwt.InvalidIssuerError: "its issuer is not sasl.oauthbearer.expected.issuer",
+    jwt.MissingRequiredClaimError: "it names no audience or no issuer",
+}
+_INVALID: Final = (jwt.PyJWTError, ValueError, TypeError, LookupError, AttributeError, RecursionError)
+
+SigningKeys = dict[str | None, tuple[Any, list[str]]]
+"""By id: a public key, and the algorithms that it may be used with."""
+
+
+def signing_keys(text: str) -> SigningKeys:
+    """The keys for signatures in a JSON Web Key Set.  Raises ValueError if there is none."""
+    found: SigningKeys = {}
+    with suppress(*_INVALID):
+        for one in json.loads(text)["keys"][:KEYS_MAX]:
+            with suppress(*_INVALID):
+                algorithms = [name for name in _ALGORITHMS[one["kty"]] if one.get("alg", name) == name]
+                if algorithms and one.get("use", "sig") == "sig" and "d" not in one:
+                    found[one.get("kid")] = jwt.PyJWK(one).key, algorithms
+    if not found:
+        raise ValueError('it is not a JSON Web Key Set {"keys": [...]} with a public RSA, EC or OKP key for signatures')
+    return found
+
+
+class WebTokens:
+    """The rules of one listener.  Before `trust`, no signed token is valid."""
+
+    def __init__(self, settings: ListenerSettings) -> None:
+        self.keys: SigningKeys = {}
+        self._unsigned: bool = settings[UNSIGNED]
+        self._audience: tuple[str, ...] | None = settings["sasl.oauthbearer.expected.audience"]
+        self._issuer: str | None = settings["sasl.oauthbearer.expected.issuer"]
+        self._claim: str = settings["sasl.oauthbearer.sub.claim.name"]
+        self._skew_ms: int = settings["sasl.oauthbearer.clock.skew.seconds"] * 1000
+
+    def trust(self, key_set: str) -> None:
+        """Replace the keys by those of a valid JSON Web Key Set."""
+        self.keys = signing_keys(key_set)
+
+    def check(self, token: str, wall: int) -> Proven:
+        """The identity in a token.  Raises `LoginFailed`."""
+        try:
+            claims = self._claims(token)
+        except _INVALID as error:
+            raise _refused(_REASONS.get(type(error), "it is not a JSON Web Token")) from None
+        user, end, begin = claims.get(self._claim), _ms(claims.get("exp")), _ms(claims.get("nbf", 0))
+        if not (isinstance(user, str) and 0 < len(user) <= USER_CHARS_MAX and user.isprintable()):
+            raise _refused(f"its claim '{self._claim}' names no user")
+        if end is None or begin is None:
+            raise _refused("its claim 'exp' or 'nbf' is not a time", user)
+        if wall >= end + self._skew_ms:
+            raise _refused("it has expired", user)
+        if wall < begin - self._skew_ms:
+            raise _refused("it is not valid yet", user)
+        return Proven(f"User:{user}", end if wall < end else end + self._skew_ms)
+
+    def _claims(self, token: str) -> dict[str, Any]:
+        key, algorithms = ("", []) if self._unsigned else self._key(jwt.get_unverified_header(token))
+        checks: Any = dict.fromkeys(("verify_exp", "verify_nbf", "verify_iat"), False)
+        checks |= {"verify_signature": not self._unsigned, "verify_aud": True, "verify_iss": True}
+        return jwt.decode(token, key, algorithms, checks, audience=self._audience, issuer=self._issuer)
+
+    def _key(self, header: dict[str, Any]) -> tuple[Any, list[str]]:
+        if str(header.get("alg")).lower() == "none":
+            raise _refused("it is not signed")
+        if "kid" not in header and len(self.keys) == 1:
+            return next(iter(self.keys.values()))
+        if header.get("kid") not in self.keys:
+            raise UnknownKey("the token is refused: its key is not one of the issuer's keys")
+        return self.keys[header.get("kid")]
+
+
+def _ms(seconds: Any) -> int | None:
+    return int(seconds * 1000) if type(seconds) in (int, float) and 0 <= seconds < SECONDS_MAX else None
+
+
+def _refused(why: str, user: str = "") -> LoginFailed:
+    return LoginFailed(f"the token is refused: {why}", user=user)

@@ -1,0 +1,35 @@
+"""The subject of a certificate as Java writes it (RFC 2253), so that rules and ACLs made for Kafka match.
+
+Knows: the attributes that Java has names for, and what it escapes.  Does not know: what becomes of the text.
+Invariant: no value can pose as a further attribute.
+"""
+
+import re
+from typing import Any
+
+from cryptography import x509
+
+_NAMED = ("CN", "C", "L", "ST", "STREET", "O", "OU", "DC", "UID")
+_SPECIAL = re.compile(r'[,=+<>#;"\\]|\A | \Z')
+
+
+def subject_of(certificate: bytes) -> str:
+    """The subject in a certificate in DER.  Raises ValueError."""
+    try:
+        parts = x509.load_der_x509_certificate(certificate).subject.rdns
+    except (x509.InvalidVersion, TypeError, KeyError) as error:
+        raise ValueError(str(error)) from None
+    return ",".join("+".join(map(_attribute, part)) for part in reversed(parts))
+
+
+def _attribute(one: Any) -> str:
+    if one.rfc4514_attribute_name in _NAMED:
+        value = _SPECIAL.sub(r"\\\g<0>", one.value).replace("\0", "\\00")
+        return f"{one.rfc4514_attribute_name}={value}"
+    pair = _inside(_inside(_inside(x509.Name([one]).public_bytes())))  # A sequence of sets of (type, value).
+    return f"{one.oid.dotted_string}=#{pair[2 + pair[1] :].hex()}"
+
+
+def _inside(element: bytes) -> bytes:
+    """An element of DER without its tag and length."""
+    return element[2 + (element[1] - 0x80 if element[1] > 0x80 else 0) :]

@@ -1,0 +1,85 @@
+"""Principals from certificates, and nodes that log in to one another."""
+
+from functools import partial
+from random import Random
+
+import pytest
+import town as towns
+from lab import ADDRESS, IDENTITY, Lab
+from logins import PLAIN_USERS, SASL, SCRAM, USERS, log_in
+from talk import creation
+from town import Town
+
+from odradek.core import events as ev
+from odradek.core.config.authentication import MECHANISMS
+from odradek.core.configs import parse_broker
+from odradek.core.limits import Limits
+from odradek.core.node import Node
+from odradek.core.quorum.identity import Identity
+from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
+
+AMONG_NODES = {
+    "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+    "sasl.jaas.config": PLAIN_USERS[:-1] + " unsecuredLoginStringClaim_sub=alice;",
+    "sasl.username": "alice",
+    "sasl.password": "alice-secret",
+    "sasl.oauthbearer.unsigned.tokens.for.tests": "true",
+    "connections.max.reauth.ms": "3000",
+}
+
+
+@pytest.fixture(autouse=True)
+def _formatted_with_users(monkeypatch):
+    monkeypatch.setattr(towns, "Identity", partial(Identity, users=USERS))
+
+
+def test_a_certificate_names_the_principal_and_one_without_a_rule_is_refused():
+    lab = Lab(config={"listeners": "SSL://:9092", "ssl.principal.mapping.rules": "RULE:CN=(.*)/$1/L"}).boot()
+    lab.feed(*(ev.Opened(n, ADDRESS, ADDRESS, subject) for n, subject in enumerate(("CN=Alice", None, "O=x"), 1)))
+    lab.feed(ev.Opened(4, ADDRESS, ("127.0.0.1", 1)))
+    assert [one.principal for one in lab.node.broker.sessions.values()] == ["User:alice", "User:ANONYMOUS"]
+
+
+def test_nonces_come_from_the_secret_and_not_from_the_random_stream():
+    def challenge(seed, secret):
+        lab = Lab()
+        lab.node = Node(parse_broker(SASL), Limits(), Random(seed), IDENTITY, secret)
+        client = lab.boot().connect()
+        client.ask(SaslHandshakeRequest(mechanism=SCRAM))
+        return client.ask(SaslAuthenticateRequest(auth_bytes=b"n,,n=a,r=x")).auth_bytes
+
+    assert challenge(1, b"a" * 32) == challenge(2, b"a" * 32) != challenge(2, b"b" * 32)
+
+
+@pytest.mark.parametrize("mechanism", MECHANISMS)
+def test_nodes_log_in_to_one_another_and_renew_their_sessions_in_time(mechanism):
+    town = Town(4, roles={4: "broker"}, **AMONG_NODES, sasl_enabled_mechanisms=mechanism)
+    assert town.run(20_000, lambda: town.ready)
+    request, client = creation("t", 4), log_in(town.client(4), mechanism)
+    request.topics[0].replication_factor = 3
+    client.send(request)
+    assert town.run(2000, client.answers)
+    town.run(1000)
+    before = set(town.pairs)
+
+    town.run(12_000)
+
+    assert client.take().topics[0].error_code == 0
+    assert before <= set(town.pairs)
+    assert all(lab.noted("logged in again") for lab in town.labs.values())
+
+
+def test_with_scram_a_whole_cluster_starts_again_from_its_logs():
+    town = Town(**AMONG_NODES)
+    assert town.run(20_000, lambda: town.ready)
+    for act in (town.kill, town.up):
+        for node in (1, 2, 3):
+            act(node)
+    assert town.run(20_000, lambda: town.ready)
+
+
+def test_nodes_with_a_wrong_password_elect_no_controller_and_are_reported_once():
+    town = Town(**AMONG_NODES | {"sasl.password": "wrong"})
+    assert not town.run(10_000, lambda: town.controller)
+    notes = [note.fields for note in town.labs[1].notes if note.text == "login failed"]
+    assert [one["level"] for one in notes].count("warning") == 1 < len(notes)

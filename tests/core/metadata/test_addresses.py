@@ -1,0 +1,56 @@
+"""A quorum moves to a listener with another protocol, node by node."""
+
+import pytest
+import town as towns
+from logins import PLAIN_USERS
+from talk import creation
+from town import Town
+
+from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
+
+PORTS = {"CONTROLLER": 9190, "SAFE": 9290}
+
+
+@pytest.mark.parametrize("dynamic", [False, True])
+def test_the_quorum_decides_after_each_restart(dynamic, monkeypatch):
+    names = ["CONTROLLER"]
+
+    def settings(node, roles, dynamic):
+        quorum = [f"127.0.0.1:{PORTS[names[0]] + n}" for n in (1, 2, 3)]
+        own = [f"{name}://127.0.0.1:{PORTS[name] + node}" for name in sorted(names) if node < 4]
+        found = {
+            "node.id": str(node),
+            "process.roles": roles[node],
+            "listeners": ",".join((f"PLAINTEXT://127.0.0.1:{9090 + node}", *own)),
+            "controller.listener.names": ",".join(names),
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SAFE:SASL_PLAINTEXT",
+            "sasl.enabled.mechanisms": "PLAIN",
+            "sasl.jaas.config": PLAIN_USERS[:-1] + " username=bob password=bob-secret;",
+        }
+        if dynamic:
+            return found | {"controller.quorum.bootstrap.servers": ",".join(quorum if "SAFE" in names else quorum[:1])}
+        return found | {"controller.quorum.voters": ",".join(f"{n}@{one}" for n, one in enumerate(quorum, 1))}
+
+    monkeypatch.setattr(towns, "settings", settings)
+    town = Town(4, roles={4: "broker"}, dynamic=dynamic)
+    assert town.run(20_000, lambda: town.ready)
+    for node in (2, 3) if dynamic else ():
+        end = AddRaftVoterRequestListener(name="CONTROLLER", host="127.0.0.1", port=9190 + node)
+        key = {"voter_id": node, "voter_directory_id": b"directory of %3d" % node}
+        assert not town.ask(
+            1, AddRaftVoterRequest(cluster_id="town", timeout_ms=5000, listeners=(end,), **key)
+        ).error_code
+    for lab in town.labs.values():
+        lab.act(lambda now, out, lab=lab: lab.node.broker.metadata._snapshot(out))  # It keeps the old addresses.
+
+    for step, chosen in enumerate((["CONTROLLER", "SAFE"], ["SAFE", "CONTROLLER"], ["SAFE"])):
+        names[:] = chosen
+        for node in (1, 2, 3, 4):
+            town.kill(node)
+            assert town.run(20_000, lambda: town.controller)
+            town.up(node)
+            assert town.run(20_000, lambda: town.ready)
+            town.run(8000)  # A voter tells its new addresses after six seconds.
+            assert town.ask(node, creation(f"t{step}{node}")).topics[0].error_code == 0
+            wrong = ("login failed", "cannot log in to another node")
+            assert not [(step, node, n, one) for n, lab in town.labs.items() for one in lab.notes if one.text in wrong]

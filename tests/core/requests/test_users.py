@@ -1,0 +1,96 @@
+"""SCRAM users: their requests, their records, and the first ones."""
+
+import pytest
+from lab import IDENTITY
+from logins import SCRAM, USERS, guarded, is_served, log_in
+
+from odradek.core.errors import ErrorCode
+from odradek.core.limits import Limits
+from odradek.core.quorum.image import Image
+from odradek.core.security.sasl.exchange import LoginFailed
+from odradek.core.wire import scram as w
+from odradek.io.client_users import upsertion
+
+
+def alter(client, *upsertions, deleted=()):
+    deletions = tuple(w.ScramCredentialDeletion(name=name, mechanism=code) for name, code in deleted)
+    answer = client.ask(w.AlterUserScramCredentialsRequest(upsertions=upsertions, deletions=deletions))
+    return [one.error_code for one in answer.results]
+
+
+def described(client, *names):
+    answer = client.ask(w.DescribeUserScramCredentialsRequest(users=tuple(w.UserName(name=one) for one in names)))
+    return {one.user: one.error_code or [it.iterations for it in one.credential_infos] for one in answer.results}
+
+
+def admin(**more):
+    return log_in(guarded(**more).connect(), "PLAIN")
+
+
+@pytest.mark.parametrize("snapshot_bytes", [1, 1 << 20])
+def test_a_user_outlives_a_restart_and_its_password_is_not_on_the_disk(snapshot_bytes):
+    client, new = (
+        admin(limits=Limits(metadata_snapshot_bytes=snapshot_bytes)),
+        upsertion("c=,ü", "pässword", SCRAM, 5000),
+    )
+    assert alter(client, new) == [0]
+    files = client.lab.stop()
+
+    client = log_in(guarded(files=files).connect(), SCRAM, "c=,ü", "pässword")
+
+    assert described(client) == {"alice": [4096, 4096], "bob": [4096, 4096], "c=,ü": [5000]}
+    assert not any(new.salted_password in data for data in files.values())
+    image, rebuilt = client.lab.node.broker.metadata.image, Image("lab")
+    for record in image.records():
+        rebuilt.apply(record)
+    assert rebuilt == image == image.copy()
+
+
+def test_a_changed_or_deleted_password_no_longer_counts():
+    client = admin()
+    assert alter(client, upsertion("alice", "new", SCRAM), deleted=[("bob", 1)]) == [0, 0]
+    for user in ("alice", "bob"):
+        with pytest.raises(LoginFailed):
+            log_in(client.lab.connect(), SCRAM, user)
+    assert is_served(log_in(client.lab.connect(), SCRAM, "alice", "new"))
+
+
+@pytest.mark.parametrize(
+    ("field", "value", "code"),
+    [
+        ("name", "", 93),
+        ("iterations", 4095, 93),
+        ("iterations", 16385, 93),
+        ("salted_password", b"", 93),
+        ("mechanism", 3, 33),
+    ],
+)
+def test_a_bad_credential_is_refused_alone(field, value, code):
+    bad = upsertion("c", "p", SCRAM)
+    setattr(bad, field, value)
+    assert alter(admin(), bad, upsertion("d", "p", SCRAM)) == [code, 0]
+
+
+def test_unknown_and_repeated_users_have_their_errors():
+    client = admin()
+    assert alter(client, deleted=[("c", 1), ("bob", 1), ("bob", 2)]) == [91, 92]
+    assert described(client, "c", "alice", "alice", "bob") == {"c": 91, "alice": 92, "bob": [4096, 4096]}
+
+
+def test_users_are_bounded():
+    users = [upsertion(name, "p", SCRAM) for name in ("c", "d", "alice")]
+    assert alter(admin(limits=Limits(credentials_max=5)), *users) == [0, ErrorCode.POLICY_VIOLATION, 0]
+
+
+def test_users_wait_for_the_feature_level():
+    client = admin(limits=Limits(level_max=1))
+    assert (alter(client, upsertion("c", "p", SCRAM)), described(client)) == ([ErrorCode.UNSUPPORTED_VERSION], {})
+
+
+@pytest.mark.parametrize("asked_again", [False, True])
+def test_first_users_that_were_deleted_come_back_only_if_the_start_asks_for_them(asked_again):
+    client = admin()
+    for one in USERS:
+        alter(client, deleted=[(one.name, one.mechanism)])
+    identity = IDENTITY._replace(users=USERS, users_at_any_start=asked_again)
+    assert bool(described(admin(files=client.lab.stop(), identity=identity))) == asked_again

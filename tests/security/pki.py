@@ -1,0 +1,52 @@
+"""Certificates for tests, made anew in each run."""
+
+from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
+
+class Authority:
+    """A certificate authority with its files in a folder; `file` has its own certificate."""
+
+    def __init__(self, folder, name="ca"):
+        self.folder = Path(folder)
+        self.name = x509.Name.from_rfc4514_string(f"CN={name}")
+        self.key = ec.generate_private_key(ec.SECP256R1())
+        usage = x509.KeyUsage(*[False] * 5, True, True, False, False)
+        self.certificate = self._signed(self.name, self.key, 30, x509.BasicConstraints(True, None), usage)
+        self.file = self._written(name, self.certificate.public_bytes(Encoding.PEM))
+
+    def pair(self, subject, days=30, host="127.0.0.1"):
+        """A key and its certificate."""
+        key = ec.generate_private_key(ec.SECP256R1())
+        names = x509.SubjectAlternativeName([x509.IPAddress(ip_address(host))])
+        return key, self._signed(x509.Name.from_rfc4514_string(subject), key, days, names)
+
+    def issue(self, name, subject="", **more):
+        """The path of a PEM file with a new key and its certificate."""
+        key, certificate = self.pair(subject or f"CN={name}", **more)
+        private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+        return self._written(name, private + certificate.public_bytes(Encoding.PEM))
+
+    def settings(self, name, **more):
+        """Those of a node or a client with a new certificate."""
+        return {"ssl.keystore.location": self.issue(name, **more), "ssl.truststore.location": self.file}
+
+    def _written(self, name, data):
+        fresh = self.folder / "fresh"
+        fresh.write_bytes(data)
+        return str(fresh.replace(self.folder / f"{name}.pem"))
+
+    def _signed(self, subject, key, days, *extensions):
+        now = datetime.now(UTC)
+        made = x509.CertificateBuilder().issuer_name(self.name).subject_name(subject).public_key(key.public_key())
+        made = made.not_valid_before(now - timedelta(2)).not_valid_after(now + timedelta(days))
+        own = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
+        for one in (*extensions, own, x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key())):
+            made = made.add_extension(one, critical=isinstance(one, x509.BasicConstraints))
+        return made.serial_number(x509.random_serial_number()).sign(self.key, SHA256())

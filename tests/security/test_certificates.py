@@ -1,0 +1,117 @@
+"""Keys and certificates in the forms that people have them in."""
+
+import ssl
+from pathlib import Path
+
+import pytest
+from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, PrivateFormat, pkcs12
+from pki import Authority
+
+from odradek.core.config.authentication import ListenerSettings
+from odradek.core.configs import ConfigError
+from odradek.io.tls.certificates import Certificates
+
+STORE, TRUST = "ssl.keystore.location", "ssl.truststore.location"
+
+
+@pytest.fixture
+def ca(tmp_path):
+    return Authority(tmp_path)
+
+
+def loaded(texts, with_sasl=False):
+    """This includes a handshake with both certificates."""
+    settings = ListenerSettings({"ssl.client.auth": "required"} | texts, "X")
+    return Certificates(settings, accepts=True, dials=True, with_sasl=with_sasl, alone=False)
+
+
+def saved(ca, name, data):
+    (ca.folder / name).write_bytes(data)
+    return str(ca.folder / name)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_pem_may_be_in_any_order_with_text_around_it_as_an_editor_saves_it(ca, encoding):
+    text = f"Bag Attributes: ü\n{Path(ca.file).read_text()}\n{Path(ca.issue('n')).read_text()}".replace("\n", "\r\n")
+    assert loaded({STORE: saved(ca, "all", text.encode(encoding)), TRUST: ca.file}).ending is None
+
+
+@pytest.mark.parametrize("line_end", ["", " "])
+def test_pem_may_be_in_the_settings_without_its_line_ends(ca, line_end):
+    own, trust = (Path(one).read_text().replace("\n", line_end) for one in (ca.issue("n"), ca.file))
+    assert loaded(
+        {"ssl.keystore.key": own, "ssl.keystore.certificate.chain": own, "ssl.truststore.certificates": trust}
+    )
+
+
+@pytest.mark.parametrize("form", [PrivateFormat.PKCS8, PrivateFormat.TraditionalOpenSSL])
+def test_a_key_may_be_encrypted_and_in_a_file_of_its_own(ca, form):
+    key, certificate = ca.pair("CN=n")
+    texts = {
+        "ssl.key.location": saved(ca, "key", key.private_bytes(Encoding.PEM, form, BestAvailableEncryption(b"pw"))),
+        "ssl.certificate.location": saved(ca, "crt", certificate.public_bytes(Encoding.PEM)),
+        TRUST: saved(ca, "der", ca.certificate.public_bytes(Encoding.DER)),
+    }
+    assert loaded(texts | {"ssl.key.password": "pw"})
+    for wrong in ("", "x"):
+        with pytest.raises(ConfigError, match="password is missing or wrong"):
+            loaded(texts | {"ssl.key.password": wrong})
+
+
+def test_stores_may_be_pkcs12(ca):
+    locked = BestAvailableEncryption(b"pw")
+    own = pkcs12.serialize_key_and_certificates(b"n", *ca.pair("CN=n"), [ca.certificate], locked)
+    trust = pkcs12.serialize_key_and_certificates(None, None, None, [ca.certificate], locked)
+    texts = {STORE: saved(ca, "own.jks", own), TRUST: saved(ca, "trust", trust), "ssl.keystore.password": "pw"}
+    assert loaded(texts | {"ssl.truststore.password": "pw"})
+    with pytest.raises(ConfigError, match=r"ssl\.truststore\.password is missing"):
+        loaded(texts)
+
+
+def test_what_cannot_be_used_is_refused_with_what_to_do(ca):
+    good = ca.settings("n")
+    for why, texts in {
+        "keytool -importkeystore": {STORE: saved(ca, "jks", b"\xfe\xed\xfe\xed\0\0\0\2")},
+        "No such file": {STORE: str(ca.folder / "none")},
+        "name of a file": {STORE: Path(good[STORE]).read_text()},
+        "no private key": {STORE: ca.file},
+        "name its key": {STORE: ""},
+        "belongs to the private key": {STORE: "", "ssl.key.location": good[STORE], "ssl.certificate.location": ca.file},
+        "name their issuers": {TRUST: ""},
+        "no PEM block": {TRUST: saved(ca, "empty", b"")},
+        "own certificate is refused": {TRUST: Authority(ca.folder, "other").file},
+        "must contain TLSv1.2 or": {"ssl.enabled.protocols": "TLSv1.1"},
+        "none of them": {"ssl.cipher.suites": "TLS_RSA_WITH_NULL_SHA"},
+    }.items():
+        with pytest.raises(ConfigError, match=why):
+            loaded(good | texts)
+
+
+def test_cipher_suites_have_their_standard_names(ca):
+    suites = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"
+    server = loaded(ca.settings("n") | {"ssl.cipher.suites": suites}).server
+    names = [one["name"] for one in server.get_ciphers() if one["protocol"] == "TLSv1.2"]
+    assert names == ["ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-RSA-CHACHA20-POLY1305"]
+    assert server.maximum_version == ssl.TLSVersion.TLSv1_2
+    assert server.options & ssl.OP_NO_RENEGOTIATION
+
+
+def test_with_sasl_only_the_listener_itself_can_ask_for_certificates(ca):
+    assert loaded(ca.settings("n"), True).server.verify_mode == ssl.CERT_NONE
+    own = {"listener.name.x.ssl.client.auth": "requested"}
+    assert loaded(ca.settings("n") | own, True).server.verify_mode == ssl.CERT_OPTIONAL
+
+
+@pytest.mark.parametrize(("kind", "change"), [("dn", {"subject": "CN=other"}), ("san", {"host": "127.0.0.2"})])
+def test_a_renewed_certificate_keeps_its_names_unless_a_setting_allows_otherwise(ca, kind, change):
+    texts = ca.settings("n")
+    strict, lenient = loaded(texts), loaded(texts | {f"ssl.allow.{kind}.changes": "true"})
+    assert not strict.is_due()
+    ca.issue("n", days=0.1, **change)
+    assert strict.is_due()
+
+    lenient.load()
+    with pytest.raises(ConfigError, match=f"ssl.allow.{kind}"):
+        strict.load()
+
+    assert (strict.ending is None, lenient.ending is None) == (True, False)

@@ -1,0 +1,168 @@
+"""SASL on a real broker, with our client and an identity provider of the test."""
+
+import json
+import threading
+import time
+from base64 import b64encode
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+from logins import ADD_SCRAM, PLAIN_USERS, SCRAM, Issuer
+from outside import PATIENCE_S, Peer, resident
+from talk import batch, creation, produced, production
+
+from odradek.core.config.authentication import KEYS_URL, MECHANISMS, TOKEN_URL
+from odradek.core.limits import KIB, MIB
+from odradek.core.wire.metadata import MetadataRequest
+from odradek.core.wire.scram import AlterUserScramCredentialsRequest
+from odradek.io.client import Client
+from odradek.io.client_errors import NotAuthenticated
+from odradek.io.client_tokens import create_token
+from odradek.io.client_users import upsertion
+from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster
+
+
+class Page(BaseHTTPRequestHandler):
+    """The keys, a redirection to them, and tokens for the client alice."""
+
+    def do_GET(self):
+        self.answer(200 if self.path == "/keys" else 302, self.server.issuer.key_set)
+
+    def do_POST(self):
+        asked = self.rfile.read(int(self.headers["Content-Length"])), self.headers["Authorization"]
+        self.server.issued.append(self.server.issuer.token())
+        good = asked == (b"grant_type=client_credentials", "Basic " + b64encode(b"alice:alice-secret").decode())
+        self.answer(200 if good else 401, json.dumps({"access_token": self.server.issued[-1]}))
+
+    def answer(self, status, text):
+        self.wfile.write(f"HTTP/1.0 {status} -\r\nLocation: /keys\r\n\r\n{text}".encode())
+
+
+@pytest.fixture(scope="module")
+def provider():
+    with HTTPServer(("127.0.0.1", 0), Page) as server, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("no_proxy", "127.0.0.1")
+        server.issuer, server.issued, server.url = Issuer(), [], f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.fixture(scope="module")
+def broker(provider):
+    config = {
+        "listeners": "SASL_PLAINTEXT://127.0.0.1:0",
+        "sasl.enabled.mechanisms": ",".join(MECHANISMS),
+        "sasl.jaas.config": PLAIN_USERS,
+        "delegation.token.secret.key": "token-secret",
+        "connections.max.reauth.ms": "600000",
+        "connection.failed.authentication.delay.ms": "1",
+        "sasl.oauthbearer.jwks.endpoint.refresh.ms": "1",
+        KEYS_URL: f"{provider.url}/keys",
+    }
+    with Broker(config=config, command=(*SERVE, "--add-scram", " ".join(ADD_SCRAM)), log_level="debug") as running:
+        yield running
+
+
+def of_alice(provider, password="alice-secret"):
+    jaas = f"OAuthBearerLoginModule required clientId=alice clientSecret={password} username=alice password={password};"
+    return {"sasl.jaas.config": jaas, TOKEN_URL: f"{provider.url}/token"}
+
+
+def connect(broker, mechanism, texts):
+    security = {"security.protocol": "sasl_plaintext", "sasl.mechanism": mechanism} | texts
+    return Client(broker.bootstrap_servers, security=security)
+
+
+@pytest.mark.parametrize("mechanism", MECHANISMS)
+def test_a_client_logs_in_sends_large_frames_and_logs_in_again_between_its_requests(broker, provider, mechanism):
+    with connect(broker, mechanism, of_alice(provider)) as client:
+        link, before = client.any(), broker.log().count("logged in again")
+        link.ask(creation(mechanism))
+        first = link.send(production(mechanism, batch(bytes(900 * KIB)), timeout_ms=60_000), highest=12)
+        assert link._log_in_at < time.monotonic() + 600
+        link._log_in_at = 0
+        second = link.send(MetadataRequest(topics=()))
+        assert (produced(link.receive(first)).error_code, len(link.receive(second).brokers)) == (0, 1)
+    assert broker.log().count("logged in again") == before + 1
+
+
+def test_no_secret_is_in_the_log_or_in_an_error(broker, provider):
+    new, errors = upsertion("carol", "carol-secret", SCRAM), []
+    for mechanism in MECHANISMS:
+        with connect(broker, mechanism, of_alice(provider)) as client:
+            client.any().ask(AlterUserScramCredentialsRequest(upsertions=(new,)))
+            token = create_token(client)
+        with pytest.raises(NotAuthenticated, match=r"invalid user name or password|HTTP status 401") as refused:
+            connect(broker, mechanism, of_alice(provider, "wrong-secret")).any()
+        errors.append(str(refused.value))
+    connect(broker, SCRAM, {"sasl.jaas.config": token.jaas}).any().close()
+
+    shown = broker.log() + repr((errors, token, new))
+
+    assert "wrong password" in shown
+    for secret in (b"-secret", new.salt, new.salted_password, token.hmac, *(t[-30:].encode() for t in provider.issued)):
+        assert not [form for form in (secret.hex(), b64encode(secret).decode(), repr(secret)[2:-1]) if form in shown]
+
+
+def test_a_client_without_a_login_is_told_that_it_needs_one(broker):
+    with pytest.raises(NotAuthenticated, match="requires a login with 'PLAIN or SCRAM"):
+        Client(broker.bootstrap_servers).nodes()
+
+
+def test_a_large_frame_before_the_login_is_refused_at_its_size(broker):
+    peer = Peer(broker)
+    peer.send((512 * KIB + 1).to_bytes(4))
+    assert peer.frame() is None
+    assert "a frame of 524289 bytes" in broker.log()
+
+
+def test_unfinished_frames_before_the_login_share_a_small_budget(broker, provider):
+    before, peers = resident(broker), [Peer(broker) for _ in range(150)]
+    for peer in peers:
+        peer.sock.setblocking(False)
+        with suppress(OSError):
+            peer.sock.send((512 * KIB).to_bytes(4) + bytes(500 * KIB))
+    with connect(broker, SCRAM, of_alice(provider)) as client:
+        assert all(client.nodes() for _ in range(30))
+    assert resident(broker) - before < 20 * MIB
+    for peer in peers:
+        peer.close()
+
+
+def test_new_keys_of_the_issuer_replace_the_old_ones(broker, provider, tmp_path):
+    (tmp_path / "token").write_text(provider.issuer.token() + "\n")
+    old = {TOKEN_URL: (tmp_path / "token").as_uri()}
+    connect(broker, "", old).any().close()
+    provider.issuer = Issuer("two")
+    with pytest.raises(NotAuthenticated, match="not one of the issuer's keys"):
+        for _ in range(10 * PATIENCE_S):
+            connect(broker, "", old).any().close()
+            time.sleep(0.1)
+    connect(broker, "", of_alice(provider)).any().close()
+
+
+def test_only_the_named_address_is_read_and_only_a_token_is_sent(broker, provider, tmp_path):
+    (tmp_path / "private").write_text("a line of text\n")
+    for url, why in (
+        ((tmp_path / "private").as_uri(), "gives is not a JSON Web Token$"),
+        ("data:,a.b.c", "must begin"),
+    ):
+        with pytest.raises(NotAuthenticated, match=why):
+            connect(broker, "", of_alice(provider) | {TOKEN_URL: url}).any()
+    with pytest.raises(BrokerFailed, match="HTTP status 302"):
+        Broker(config=broker.config | {KEYS_URL: f"{provider.url}/moved"}).start()
+
+
+def test_nodes_log_in_to_one_another_with_tokens_of_the_provider(provider):
+    config = of_alice(provider) | {
+        "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms": "OAUTHBEARER",
+        "delegation.token.secret.key": "token-secret",
+        KEYS_URL: f"{provider.url}/keys",
+    }
+    with Cluster(2, config=config) as cluster:
+        for node in cluster.nodes:  # One of them forwards the request, with its principal.
+            with connect(node, "", of_alice(provider)) as client:
+                assert create_token(client).owner == "User:alice"

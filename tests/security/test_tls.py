@@ -1,0 +1,151 @@
+"""TLS on a real broker: who gets in, what each side is told, renewal, and bounds."""
+
+import os
+import socket
+import ssl
+import time
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from random import Random
+
+import pytest
+from outside import ALIVE, PATIENCE_S, Peer, request, resident
+from pki import Authority
+from talk import batch, creation, fetched, fetching, produced, production, values
+
+from odradek.core.limits import KIB, MIB, Limits
+from odradek.io.client import Client
+from odradek.io.client_errors import ClientError, NotAuthenticated
+from odradek.io.client_tokens import create_token
+from odradek.io.testing import Broker, BrokerFailed
+
+LISTENER = {"listeners": "SSL://127.0.0.1:0"}
+
+
+@pytest.fixture(scope="module")
+def ca(tmp_path_factory):
+    return Authority(tmp_path_factory.mktemp("tls"))
+
+
+@pytest.fixture(scope="module")
+def broker(ca):
+    config = LISTENER | ca.settings("node") | {"ssl.client.auth": "required", "delegation.token.secret.key": "k"}
+    with Broker(config=config, log_level="info") as running:
+        yield running
+
+
+def connect(broker, ca):
+    context, peer = ssl.create_default_context(cafile=ca.file), Peer(broker)
+    context.load_cert_chain(ca.issue("peer"))
+    peer.sock = context.wrap_socket(peer.sock, server_hostname=broker.host)
+    return peer
+
+
+def logged(broker, text):
+    by = time.monotonic() + PATIENCE_S
+    while text not in broker.log():
+        assert time.monotonic() < by, broker.log()
+        time.sleep(0.02)
+    return broker.log().count(text)
+
+
+@pytest.mark.parametrize("version", ["TLSv1.2", "TLSv1.3"])
+def test_batches_of_any_size_are_written_and_read_with_many_requests_in_flight(broker, ca, version):
+    chance = Random(1)
+    written = [chance.randbytes(chance.choice((1, 100, 16_300, 40_000, 66_000, 900_000))) for _ in range(100)]
+    with Client(broker.bootstrap_servers, security=ca.settings("c") | {"ssl.enabled.protocols": version}) as client:
+        link = client.any()
+        link.ask(creation(version, retention_ms="-1"))
+        tickets = [link.send(production(version, batch(one), timeout_ms=60_000), highest=12) for one in written]
+        assert [produced(link.receive(one)).base_offset for one in tickets] == list(range(100))
+        whole = fetching(version, (0, 0), max_bytes=50 * MIB, part_bytes=50 * MIB)
+        tickets = [link.send(fetching(version, (0, n), part_bytes=1), highest=12) for n in range(100)]
+        assert [values(fetched(link.receive(one)))[0] for one in tickets] == written
+        found = values(fetched(link.ask(whole, highest=12)))
+        assert found == written[: max(2, len(found))]
+        assert link._socket.version() == version
+
+
+def test_the_principal_is_the_subject_as_java_writes_it(broker, ca):
+    security = ca.settings("c", subject=r"1.2.840.113549.1.9.1=a@b,CN=a\,O=b,OU=Größe,C=DE")
+    with Client(broker.bootstrap_servers, security=security) as client:
+        assert create_token(client).owner == r"User:1.2.840.113549.1.9.1=#1603614062,CN=a\,O\=b,OU=Größe,C=DE"
+
+
+def test_each_side_is_told_why_a_handshake_failed_and_the_log_says_it_once(broker, ca):
+    other, trust = Authority(ca.folder, "other"), {"ssl.truststore.location": ca.file}
+    for security, told, noted in (
+        (trust, "requires a client certificate", "the client has no certificate"),
+        (other.settings("c") | trust, "does not trust the issuer", "unable to get local issuer"),
+        ({"ssl.ca.location": other.file}, "add its issuer to ssl.truststore.location", "does not trust the issuer"),
+        ({}, "security.protocol must match", "does not speak TLS"),
+    ):
+        for _ in range(3):
+            with pytest.raises(ClientError, match=told):
+                Client(broker.bootstrap_servers, security=security).any()
+        assert logged(broker, noted) in (1, 2)  # A new minute may have begun.
+
+
+def test_an_expired_certificate_is_refused(broker, ca):
+    context = ssl.create_default_context(cafile=ca.file)
+    context.load_cert_chain(ca.issue("old", days=-1))
+    with pytest.raises(ssl.SSLError, match="EXPIRED"):
+        context.wrap_socket(Peer(broker).sock, server_hostname=broker.host).recv(1)
+    assert logged(broker, "certificate has expired")
+
+
+def test_the_host_name_is_checked_unless_that_is_switched_off(broker, ca):
+    address, security = f"localhost:{broker.port}", ca.settings("c")
+    with pytest.raises(NotAuthenticated, match="not valid for 'localhost'"):
+        Client(address, security=security).any()
+    with Client(address, security=security | {"ssl.endpoint.identification.algorithm": ""}) as client:
+        assert client.nodes()
+
+
+def test_damaged_bytes_end_only_their_connection(broker, ca):
+    healthy, chance = connect(broker, ca), Random(1)
+    for size in (0, 5, 500, 200_000):
+        for peer in (Peer(broker), connect(broker, ca)):
+            with suppress(OSError):
+                os.write(peer.sock.fileno(), b"\x16\x03\x03" + chance.randbytes(size))
+            peer.close()
+    assert healthy.is_served()
+
+
+def test_a_client_that_ends_tls_in_order_is_answered_first(broker, ca):
+    peer = connect(broker, ca)
+    peer.send(request(18, ALIVE, 3) * 2)
+    assert peer.frame() == peer.frame()
+    assert peer.sock.unwrap().recv(1) == b""
+
+
+def test_handshakes_that_stall_are_bounded_and_keep_no_client_out(broker, ca):
+    before, most = resident(broker), Limits().handshakes_max
+    with ExitStack() as stack:
+        stalled = [stack.enter_context(Peer(broker).sock) for _ in range(most + 50)]
+        for sock in stalled:
+            with suppress(OSError):
+                sock.send(b"\x16\x03\x01\x3f\xff\x01")
+        assert connect(broker, ca).is_served()
+        with suppress(ConnectionError):
+            assert stalled[0].recv(1, socket.MSG_PEEK) == b""
+        assert len(os.listdir(f"/proc/{broker.pid}/fd")) < most + 45
+        assert resident(broker) - before < most * 128 * KIB
+
+
+def test_a_certificate_is_renewed_without_a_restart_and_a_bad_one_is_not_taken(broker, ca):
+    old = connect(broker, ca)
+    Path(broker.config["ssl.keystore.location"]).write_text("half a file")
+    logged(broker, "not renewed")
+    assert connect(broker, ca).sock.getpeercert() == old.sock.getpeercert()
+
+    ca.issue("node")
+    logged(broker, "certificates renewed")
+
+    assert connect(broker, ca).sock.getpeercert() != old.sock.getpeercert()
+    assert old.is_served()
+
+
+def test_a_broker_does_not_start_with_an_expired_certificate(ca):
+    with pytest.raises(BrokerFailed, match=r"odradek: ssl.keystore.location: the certificate expired at .*: renew it$"):
+        Broker(config=LISTENER | ca.settings("old", days=-1)).start()
