@@ -4,9 +4,9 @@ Knows: the group requests and the range strategy.  Does not know: records, outpu
 Invariant: offsets are committed only in the generation in which their partitions were assigned.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from time import monotonic
-from typing import Any
+from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.embedded import (
@@ -40,14 +40,28 @@ AGAIN = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION, ErrorCod
 """The errors that require the member to join again."""
 
 
+class Role(NamedTuple):
+    """What a member joins as; a consumer by default.  `assign` makes all assignments from the members' metadata."""
+
+    protocol_type: str
+    name: str
+    metadata: bytes
+    assign: Callable[[Mapping[str, bytes]], Mapping[str, bytes]]
+    session_timeout_ms: int
+    heartbeat_s: float
+
+
 class GroupMember:
     """One membership.  `assigned` is valid from `join` until `beat` or `commit` returns False."""
 
-    def __init__(self, client: Client, group: str, topics: tuple[str, ...]) -> None:
+    def __init__(self, client: Client, group: str, topics: tuple[str, ...], role: Role | None = None) -> None:
+        metadata = encode_versioned(ConsumerProtocolSubscription(topics=topics), PROTOCOL_VERSION)
+        self._role = role or Role(PROTOCOL_TYPE, STRATEGY, metadata, self._share_out, SESSION_TIMEOUT_MS, HEARTBEAT_S)
+        self.synced = (-1, "", b"")
+        """The generation, the member's id and its encoded assignment, after `join`."""
         self.assigned: tuple[Place, ...] = ()
         self._client = client
         self._group = group
-        self._topics = topics
         self._id = ""
         self._generation = -1
         self._beat_at = 0.0
@@ -61,7 +75,7 @@ class GroupMember:
         while True:
             try:
                 self.assigned = self._join()
-                self._beat_at = monotonic() + HEARTBEAT_S
+                self._beat_at = monotonic() + self._role.heartbeat_s
                 return self.assigned
             except ServerError as error:
                 if error.code == ErrorCode.UNKNOWN_MEMBER_ID:
@@ -74,15 +88,13 @@ class GroupMember:
                 self._client.forget()
 
     def _join(self) -> tuple[Place, ...]:
-        subscription = ConsumerProtocolSubscription(topics=self._topics)
-        metadata = encode_versioned(subscription, PROTOCOL_VERSION)
         request = JoinGroupRequest(
             group_id=self._group,
-            session_timeout_ms=SESSION_TIMEOUT_MS,
+            session_timeout_ms=self._role.session_timeout_ms,
             rebalance_timeout_ms=REBALANCE_TIMEOUT_MS,
             member_id=self._id,
-            protocol_type=PROTOCOL_TYPE,
-            protocols=(JoinGroupRequestProtocol(name=STRATEGY, metadata=metadata),),
+            protocol_type=self._role.protocol_type,
+            protocols=(JoinGroupRequestProtocol(name=self._role.name, metadata=self._role.metadata),),
         )
         link = self._client.coordinator(self._group)
         joined = link.ask(request, timeout_s=REBALANCE_TIMEOUT_MS / 1000 + 30)
@@ -92,31 +104,33 @@ class GroupMember:
         self._id = joined.member_id
         self._generation = joined.generation_id
         leads = joined.leader == joined.member_id and not joined.skip_assignment
-        return self._sync(joined, self._share_out(joined.members) if leads else {})
+        members = {member.member_id: bytes(member.metadata) for member in joined.members}
+        return self._sync(joined, self._role.assign(members) if leads else {})
 
     def _sync(self, joined: Any, shares: Mapping[str, bytes]) -> tuple[Place, ...]:
         request = SyncGroupRequest(
             group_id=self._group,
             generation_id=self._generation,
             member_id=self._id,
-            protocol_type=PROTOCOL_TYPE,
+            protocol_type=self._role.protocol_type,
             protocol_name=joined.protocol_name,
             assignments=tuple([SyncGroupRequestAssignment(member_id=m, assignment=a) for m, a in shares.items()]),
         )
         link = self._client.coordinator(self._group)
         answer = link.ask(request, timeout_s=REBALANCE_TIMEOUT_MS / 1000 + 30)
         check(answer.error_code, f"join group {self._group}")
-        if not answer.assignment:
+        self.synced = (self._generation, self._id, bytes(answer.assignment or b""))
+        if not answer.assignment or self._role.protocol_type != PROTOCOL_TYPE:
             return ()
         assignment, _ = decode_versioned(ConsumerProtocolAssignment, bytes(answer.assignment))
         places = [Place(topic.topic, index) for topic in assignment.assigned_partitions for index in topic.partitions]
         return tuple(sorted(places))
 
-    def _share_out(self, members: Any) -> dict[str, bytes]:
+    def _share_out(self, members: Mapping[str, bytes]) -> dict[str, bytes]:
         wishes: dict[str, tuple[str, ...]] = {}
-        for member in members:
-            subscription, _ = decode_versioned(ConsumerProtocolSubscription, bytes(member.metadata))
-            wishes[member.member_id] = tuple(subscription.topics)
+        for member, metadata in members.items():
+            subscription, _ = decode_versioned(ConsumerProtocolSubscription, metadata)
+            wishes[member] = tuple(subscription.topics)
         names = sorted({name for topics in wishes.values() for name in topics})
         found = self._client.cluster(names).topics
         counts = {name: len(found[name].partitions) for name in names if name in found and not found[name].error}
@@ -143,7 +157,7 @@ class GroupMember:
                 raise
             self._client.forget()
             return True
-        self._beat_at = monotonic() + HEARTBEAT_S
+        self._beat_at = monotonic() + self._role.heartbeat_s
         return True
 
     def commit(self, offsets: Mapping[Place, int]) -> bool:

@@ -81,12 +81,13 @@ class Producer:
         acks: int = ACKS_ALL,
         compression: int = NONE,
         idempotent: bool = True,
+        identity: tuple[int, int] = (NO_PRODUCER, NO_EPOCH),
         told: Callable[[Delivery], None],
     ) -> None:
         self._client = client
         self._acks = acks
         self._compression = compression
-        self._identity = (NO_PRODUCER, NO_EPOCH)
+        self._identity = identity
         self._idempotent = idempotent and acks == ACKS_ALL
         self._told = told
         self._lanes: dict[Place, _Lane] = {}
@@ -121,7 +122,7 @@ class Producer:
         patience = Patience(self._client.patience_s)
         while waiting := [place for place, lane in self._lanes.items() if lane.batches]:
             if self._idempotent and self._identity[0] == NO_PRODUCER:
-                self._identity = self._client.persist(self._introduced)
+                self._identity = self._client.persist(self.new_identity)
             try:
                 error = self._round(waiting)
             except ClientError as why:
@@ -132,7 +133,7 @@ class Producer:
                 patience.wait(error)
                 self._client.forget()
 
-    def _introduced(self) -> tuple[int, int]:
+    def new_identity(self) -> tuple[int, int]:
         """Request a producer id and epoch."""
         from odradek.core.wire.producers import InitProducerIdRequest  # noqa: PLC0415 - start-up time
 

@@ -22,6 +22,8 @@ COMMANDS = {
     "partition": ("odradek.io.cli.partition", "show and change the replicas and leaders of partitions"),
     "acl": ("odradek.io.cli.acl", "grant, list and remove the rights of principals"),
     "quota": ("odradek.io.cli.quota", "set, list and remove the quotas of users, clients and addresses"),
+    "schema": ("odradek.io.cli.schema", "list, show, register and check schemas"),
+    "registry": ("odradek.io.cli.registry", "run a schema registry"),
     "produce": ("odradek.io.cli.produce", "write records"),
     "consume": ("odradek.io.cli.consume", "read records"),
     "group": ("odradek.io.cli.group", "list, describe, reset and delete consumer groups"),

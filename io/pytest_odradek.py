@@ -1,7 +1,7 @@
-"""Fixtures for tests that need a broker: `kafka_broker` and `kafka_topic`.
+"""Fixtures for tests that need a broker: `kafka_broker`, `kafka_topic` and `schema_registry`.
 
 Knows: pytest.  Does not know: other modules, until a test uses a fixture.
-Invariant: a test run that uses neither fixture imports only this file.
+Invariant: a test run that uses none of them imports only this file.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
+    from odradek.io.registry.service import SchemaRegistry
     from odradek.io.testing import Broker
 
 TOPIC_CHARS_MAX = 100
@@ -47,3 +48,20 @@ def kafka_topic(kafka_broker: Broker, request: pytest.FixtureRequest) -> str:
     if error is not None:
         raise error
     return name
+
+
+@pytest.fixture(scope="session")
+def schema_registry(kafka_broker: Broker) -> Iterator[SchemaRegistry]:
+    """One schema registry for the whole run, on `kafka_broker`.  `schema_registry.url` is its address."""
+    from odradek.io.cli.terminal import Failed  # noqa: PLC0415 - see the invariant
+    from odradek.io.client import Client  # noqa: PLC0415 - see the invariant
+    from odradek.io.web.extras import require  # noqa: PLC0415 - see the invariant
+
+    try:
+        require("registry", "schema_registry")
+    except Failed as error:
+        raise pytest.fail.Exception(f"odradek: {error}", pytrace=False) from None
+    from odradek.io.registry.service import SchemaRegistry  # noqa: PLC0415 - needs the extra
+
+    with SchemaRegistry(lambda: Client(kafka_broker.bootstrap_servers, client_id="odradek-registry")) as registry:
+        yield registry

@@ -8,7 +8,7 @@ from importlib.util import find_spec
 from odradek.io.cli.terminal import Failed
 
 REGISTRY = (
-    *("bcrypt", "fastavro", "google", "google.protobuf", "google.type", "jsonschema", "referencing"),
+    *("avro", "bcrypt", "google", "google.protobuf", "google.type", "jsonschema", "re2", "referencing"),
     *("starlette", "uvicorn"),
 )
 MODULES = {"registry": REGISTRY, "console": (*REGISTRY, "jinja2")}

@@ -1,0 +1,78 @@
+"""The command `odradek registry`: one instance of the schema registry.
+
+Knows: its options and its messages.  Does not know: the API.
+"""
+
+import signal
+import sys
+from contextlib import suppress
+
+from odradek.io.cli.terminal import Parser, Usage, client, counted, reaching, run
+from odradek.io.registry.client import split_url
+from odradek.io.registry.election import SESSION_TIMEOUT_MS
+from odradek.io.registry.formats.parsing import LEVELS
+from odradek.io.web.extras import require
+from odradek.io.web.site import serving, site
+
+PASSED_ON = ("topic", "group", "compatibility", "advertise", "follower", "peer_ca", "session_timeout_ms")
+
+
+def main(argv: list[str]) -> int:
+    """`odradek registry`."""
+    return run(_serve, argv)
+
+
+def _serve(argv: list[str]) -> int:
+    chosen = _parser().parse_args(argv)
+    require("registry", "odradek registry")
+    from odradek.io.registry.service import SchemaRegistry  # noqa: PLC0415 - needs the extra
+
+    if chosen.advertise is not None:
+        scheme = "" if "://" in chosen.advertise else "https://" if chosen.https_cert else "http://"
+        try:
+            chosen.advertise = split_url(scheme + chosen.advertise).geturl()
+        except ValueError as error:
+            raise Usage(f"--advertise: {error}") from None
+    where = site(chosen)
+    if not where.loopback and where.users is None:
+        print("registry: every client that can connect may change and delete schemas: see --users", file=sys.stderr)
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
+    options = {name: getattr(chosen, name) for name in PASSED_ON}
+    with SchemaRegistry(lambda: client(chosen), where, **options) as registry, suppress(KeyboardInterrupt, SystemExit):
+        print(f"schema registry ready on {registry.url}, topic {chosen.topic}", flush=True)
+        registry.wait()
+    return 0
+
+
+def _parser() -> Parser:
+    parser = Parser(
+        "odradek registry",
+        "Run a schema registry with Confluent's API, for any Kafka-compatible cluster, until ^C.",
+        "examples:\n"
+        "  odradek registry\n"
+        "  odradek registry -b kafka:9092 --listen :8081 --https-cert registry.pem --users users.txt",
+    )
+    reaching(parser)
+    parser.add_argument("--topic", default="_schemas", help="the compacted topic that has the schemas (_schemas)")
+    parser.add_argument(
+        "--compatibility",
+        metavar="LEVEL",
+        type=str.upper,
+        choices=LEVELS,
+        default="BACKWARD",
+        help=f"the level where no config names one: {', '.join(LEVELS)} (BACKWARD)",
+    )
+    serving(parser, "127.0.0.1:8081")
+    add = parser.add_argument_group("several instances").add_argument
+    add("--group", default="schema-registry", help="the group in which they elect their leader (schema-registry)")
+    add("--advertise", metavar="URL", help="where the others reach this one (the address of --listen)")
+    add("--follower", action="store_true", help="never become the leader")
+    add("--peer-ca", metavar="FILE", help="the certificates to trust when forwarding (those of the system)")
+    add(
+        "--session-timeout-ms",
+        metavar="MS",
+        type=counted(100, 300_000),
+        default=SESSION_TIMEOUT_MS,
+        help=f"when the group drops this instance if it is silent ({SESSION_TIMEOUT_MS})",
+    )
+    return parser

@@ -1,0 +1,219 @@
+"""The command `odradek schema`: list, show, register and check the schemas of a registry.
+
+Knows: its options and its output.  Does not know: any rule of compatibility.
+Invariant: `check` changes nothing, and ends with 0 only if the schema is valid and compatible.
+"""
+
+import argparse
+import json
+import os
+import re
+
+from odradek.io.cli.schema_files import read_source, reference
+from odradek.io.cli.tables import shown, table
+from odradek.io.cli.terminal import Failed, Parser, Usage, counted, positive, put, run, verbs
+from odradek.io.registry.client import NoAnswer, RegistryClient, Version
+from odradek.io.registry.errors import Code, InvalidSchema, RegistryError
+from odradek.io.registry.formats.parsing import LEVELS, bounded_depth, incompatibilities, parse
+from odradek.io.registry.jsontext import INT_MAX
+from odradek.io.registry.source import AVRO, KINDS, Source, pretty
+from odradek.io.web.extras import require
+
+REGISTRY = "http://localhost:8081"
+REGISTRY_VARIABLE = "ODRADEK_REGISTRY"
+ADVICE = {
+    401: f"put USER:PASSWORD@ into the URL, best in {REGISTRY_VARIABLE}",
+    Code.NO_SUBJECT: "`odradek schema list` shows the subjects",
+    Code.NO_VERSION: "`odradek schema list SUBJECT` shows the versions",
+}
+
+
+def main(argv: list[str]) -> int:
+    """`odradek schema`."""
+    return run(_verb, argv)
+
+
+def naming_registry(parser: Parser, default: str | None = None) -> None:
+    """Add the options that name a registry."""
+    parser.add_argument(
+        "--registry",
+        metavar="URL",
+        default=os.environ.get(REGISTRY_VARIABLE) or default,
+        help=f"the schema registry; may have USER:PASSWORD@ ({default or 'none'}) [{REGISTRY_VARIABLE}]",
+    )
+    parser.add_argument("--registry-ca", metavar="FILE", help="the certificates to trust for it (those of the system)")
+
+
+def registry_client(chosen: argparse.Namespace) -> RegistryClient:
+    """A client for the chosen registry, with the chosen `--timeout`."""
+    try:
+        return RegistryClient(chosen.registry, ca=chosen.registry_ca, timeout_s=chosen.timeout)
+    except ValueError as error:
+        raise Usage(f"--registry: {error}") from None
+
+
+def _verb(argv: list[str]) -> int:
+    known = {
+        "list": (_list, "list the subjects, or the versions of one"),
+        "show": (_show, "print a schema"),
+        "register": (_register, "add a schema to a subject"),
+        "check": (_check, "find out whether a schema would break readers"),
+    }
+    try:
+        return verbs("odradek schema", "Work with the schemas of a registry.", known, argv)
+    except NoAnswer as error:
+        raise Failed(f"{error} (see --registry{'' if error.passing else ' and --registry-ca'})") from None
+    except RegistryError as error:
+        text = shown(str(error))
+        raise Failed(f"{text.rstrip('.')}: {ADVICE[error.code]}" if error.code in ADVICE else text) from None
+
+
+def _list(argv: list[str]) -> int:
+    parser = _parser("list", "List the newest version of each subject, or all versions of one.", "", "orders-value")
+    parser.add_argument("subject", nargs="?", metavar="SUBJECT")
+    chosen = parser.parse_args(argv)
+    client = registry_client(chosen)
+    if chosen.subject is None:
+        found = client.latest()
+    else:
+        found = [client.version(chosen.subject, number) for number in client.versions(chosen.subject)]
+    rows = [(one.subject, one.version, one.id, one.source.kind) for one in found]
+    put(_json([_place(one) for one in found]) if chosen.json else table(("SUBJECT", "VERSION", "ID", "TYPE"), rows))
+    return 0
+
+
+def _show(argv: list[str]) -> int:
+    parser = _parser("show", "Print a schema.", "orders-value > order.avsc", "orders-value --version 2", "--id 7")
+    parser.add_argument("subject", nargs="?", metavar="SUBJECT")
+    parser.add_argument("--version", metavar="N", type=_version, help="which version (latest)")
+    parser.add_argument("--id", metavar="N", type=counted(0, INT_MAX), help="the schema with this id")
+    chosen = parser.parse_args(argv)
+    if (chosen.subject is None) == (chosen.id is None) or (chosen.version and chosen.subject is None):
+        parser.error("name either a subject, with or without --version, or an --id")
+    client = registry_client(chosen)
+    if chosen.subject is None:
+        place, source = {"id": chosen.id}, client.source(chosen.id)
+    else:
+        found = client.version(chosen.subject, chosen.version or "latest")
+        place, source = _place(found), found.source
+    text = re.sub(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]", lambda control: f"\\u{ord(control[0]):04x}", pretty(source))
+    put(_json(place | source.fields()) if chosen.json else f"{text}\n")
+    return 0
+
+
+def _register(argv: list[str]) -> int:
+    examples = ("orders-value order.avsc", "orders-value order.proto --reference money.proto=money:1")
+    parser = _parser("register", "Add a schema to a subject, unless the subject has it.", *examples)
+    parser.add_argument("subject", metavar="SUBJECT")
+    parser.add_argument("file", metavar="FILE", help="the schema; - is standard input")
+    parser.add_argument("--normalize", action="store_true", help="sort what has no order before comparing and storing")
+    _describing(parser)
+    chosen = parser.parse_args(argv)
+    client, source = registry_client(chosen), read_source(chosen.file, chosen.type, chosen.reference)
+    known = client.find(chosen.subject, source, normalize=chosen.normalize)
+    try:
+        client.register(chosen.subject, source, normalize=chosen.normalize)
+    except RegistryError as error:
+        if error.status != Code.INCOMPATIBLE:
+            raise
+        reasons = client.objections(chosen.subject, source) or [str(error)]
+        return _verdict(chosen, chosen.subject, client.level(chosen.subject), reasons)
+    found = known or client.find(chosen.subject, source, normalize=chosen.normalize)
+    if found is None:
+        raise Failed("the schema was registered, but the registry does not find it now")
+    text = f"{shown(found.subject)}: {'already ' * bool(known)}registered as version {found.version}, id {found.id}\n"
+    put(_json(_place(found) | {"new": not known}) if chosen.json else text)
+    return 0
+
+
+def _check(argv: list[str]) -> int:
+    summary = "Check a schema against a subject, or against files without a registry.  Exit code 1 lists what breaks."
+    parser = _parser("check", summary, "orders-value order.avsc", "order.avsc --against old.avsc --level FULL")
+    parser.add_argument("names", nargs="+", metavar="[SUBJECT] FILE", help="the subject, and the file or -")
+    parser.add_argument("--version", metavar="N", type=_version, help="only against this version of the subject")
+    parser.add_argument("--against", metavar="FILE", action="append", help="an earlier schema; may be repeated")
+    parser.add_argument("--level", metavar="LEVEL", type=str.upper, choices=LEVELS, help="with --against (BACKWARD)")
+    _describing(parser)
+    chosen = parser.parse_args(argv)
+    if len(chosen.names) != (1 if chosen.against else 2):
+        parser.error("name a subject and a file, or a file and --against")
+    if (chosen.version or chosen.reference) if chosen.against else chosen.level:
+        parser.error("--level goes with --against; --version and --reference go with a subject")
+    subject, chosen.file = chosen.names[0], chosen.names[-1]
+    source = read_source(chosen.file, chosen.type, chosen.reference)
+    if chosen.against:
+        return _check_files(chosen, source)
+    client = registry_client(chosen)
+    reasons = client.objections(subject, source, chosen.version)
+    against = f"version {chosen.version} of {subject}" if chosen.version else subject
+    try:
+        client.versions(subject)
+    except RegistryError as error:
+        if error.code != Code.NO_SUBJECT:
+            raise
+        against += ", which has no versions yet"
+    return _verdict(chosen, against, client.level(subject), reasons)
+
+
+def _check_files(chosen: argparse.Namespace, source: Source) -> int:
+    sources = [(chosen.file, source), *((path, read_source(path, chosen.type, ())) for path in chosen.against)]
+    if any(one.kind != AVRO for _, one in sources):
+        require("registry", "odradek schema check --against")
+    level = chosen.level or "BACKWARD"
+    parsed = []
+    for path, one in sources:
+        try:
+            parsed.append(parse(one.kind, one.text))
+            if one is source:
+                with bounded_depth():
+                    parsed[0].validate()
+        except InvalidSchema as error:
+            raise Failed(shown(f"{path}: {error}")) from None
+    pairs = zip(chosen.against, parsed[1:], strict=True)
+    reasons = [reason for path, old in pairs for reason in incompatibilities(level, parsed[0], old, path)]
+    return _verdict(chosen, ", ".join(chosen.against), level, reasons)
+
+
+def _verdict(chosen: argparse.Namespace, against: str, level: str, reasons: list[str]) -> int:
+    name = "the schema" if chosen.file == "-" else chosen.file
+    head = (
+        f"{name} is not compatible with {against} ({level}):"
+        if reasons
+        else f"{name} is compatible with {against} ({level})"
+    )
+    text = "\n  - ".join(map(shown, [head, *reasons])) + "\n"
+    put(_json({"is_compatible": not reasons, "level": level, "messages": reasons}) if chosen.json else text)
+    return 1 if reasons else 0
+
+
+def _parser(verb: str, summary: str, *examples: str) -> Parser:
+    prog = f"odradek schema {verb}"
+    parser = Parser(prog, summary, "\n".join(["examples:", *(f"  {prog} {one}".rstrip() for one in examples)]))
+    naming_registry(parser, REGISTRY)
+    parser.add_argument("--timeout", metavar="S", type=positive, default=30.0, help="how long to wait for it (30)")
+    parser.add_argument("--json", action="store_true", help="print JSON")
+    return parser
+
+
+def _describing(parser: Parser) -> None:
+    parser.add_argument("--type", type=str.upper, choices=KINDS, help="the format (from the file's name and content)")
+    parser.add_argument(
+        "--reference",
+        metavar="NAME=SUBJECT[:N]",
+        type=reference,
+        action="append",
+        default=[],
+        help="the type, $ref or import NAME is version N (latest) of SUBJECT; may be repeated",
+    )
+
+
+def _version(text: str) -> int | str:
+    return text if text == "latest" else counted(1, INT_MAX)(text)
+
+
+def _place(one: Version) -> dict[str, object]:
+    return {"subject": one.subject, "version": one.version, "id": one.id, "schemaType": one.source.kind}
+
+
+def _json(value: object) -> str:
+    return json.dumps(value, indent=2) + "\n"

@@ -1,0 +1,64 @@
+"""A schema from a file that the command line names.
+
+Knows: how a file's name and content show its format.  Does not know: whether the schema is valid.
+"""
+
+import argparse
+import re
+import sys
+from collections.abc import Iterable
+from contextlib import nullcontext
+
+from odradek.io.cli.terminal import Failed
+from odradek.io.encodings import text_of
+from odradek.io.registry.errors import InvalidSchema
+from odradek.io.registry.jsontext import read_json
+from odradek.io.registry.source import AVRO, JSON, PROTOBUF, SCHEMA_BYTES_MAX, Reference, Source
+
+ENDINGS = {".avsc": AVRO, ".proto": PROTOBUF}
+AVRO_TYPES = ("record", "error", "enum", "fixed", "map", "int", "long", "float", "double", "bytes")
+JSON_WORDS = ("$schema", "$ref", "$id", "properties", "oneOf", "anyOf", "allOf", "enum", "const")
+
+
+def read_source(path: str, kind: str | None, references: Iterable[Reference]) -> Source:
+    """`-` is standard input.  Raises `Failed` and OSError."""
+    with nullcontext(sys.stdin.buffer) if path == "-" else open(path, "rb") as file:
+        data = file.read(SCHEMA_BYTES_MAX + 1)
+    if len(data) > SCHEMA_BYTES_MAX:
+        raise Failed(f"{path} is larger than {SCHEMA_BYTES_MAX} bytes, the limit for a schema")
+    try:
+        text = re.sub(r"\r\n?", "\n", text_of(data))
+    except UnicodeError:
+        text = "\0"
+    if "\0" in text:
+        raise Failed(f"{path} is not text in UTF-8 or UTF-16: save the schema as UTF-8")
+    if not text.strip():
+        raise Failed(f"{path} is empty")
+    return Source(kind or _kind(path, text), text, tuple(references))
+
+
+def reference(text: str) -> Reference:
+    """A type for argparse: NAME=SUBJECT[:VERSION].  Version -1 is the latest."""
+    found = re.fullmatch(r"(.+?)=(.+?)(?::([0-9]{1,9})|:latest)?", text)
+    if found is None:
+        raise argparse.ArgumentTypeError(f"{text!r} is not of the form NAME=SUBJECT or NAME=SUBJECT:VERSION")
+    return Reference(found[1], found[2], int(found[3] or -1))
+
+
+def _kind(path: str, text: str) -> str:
+    for ending, kind in ENDINGS.items():
+        if path.lower().endswith(ending):
+            return kind
+    try:
+        document = read_json(text)
+    except InvalidSchema as error:
+        if not text.lstrip().startswith(("{", "[")) and re.search(r"\b(syntax|edition|message|enum)\b", text):
+            return PROTOBUF
+        raise Failed(f"{path}: {error}") from None
+    if not isinstance(document, dict):
+        return JSON if isinstance(document, bool) else AVRO
+    if document.get("type") in AVRO_TYPES:
+        return AVRO
+    if document.get("type") in ("object", "number", "integer") or document.keys() & JSON_WORDS:
+        return JSON
+    raise Failed(f"{path} could be an Avro schema or a JSON Schema: say which with --type")
