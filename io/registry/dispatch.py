@@ -163,6 +163,8 @@ class Dispatcher:
             return exchange(term.url, asked.method, asked.target, asked.body, headers, self._trust, LEADER_WAIT_S)
 
         reply = await self._forwarding.run(job)
+        if reply.status == 500 and b'"error_code":%d' % Code.NO_LEADER in reply.body:
+            raise NoAnswer("it has changed", sent=False, passing=True)
         await self._catch_up()  # The client may read its own change here next.
         return reply
 

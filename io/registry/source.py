@@ -6,11 +6,14 @@ Knows: the JSON form of both in the API and in the topic.  Does not know: the gr
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from odradek.io.registry.errors import InvalidSchema
+from odradek.io.registry.errors import InvalidSchema, brief
 from odradek.io.registry.jsontext import Document, filled, member, read_json, write_json
 
 AVRO, JSON, PROTOBUF = KINDS = ("AVRO", "JSON", "PROTOBUF")
 SCHEMA_BYTES_MAX = 1_000_000
+FULL_NAME_CHARS_MAX = 1024
+"""A scope is written once, and repeated in the full name of all that it has."""
+
 IMPORTS_MAX = 500
 IMPORTS_CHARS_MAX = 4 * SCHEMA_BYTES_MAX
 
@@ -70,6 +73,13 @@ def imports_of(source: Source, subject: str, find: Callable[[Reference, str], tu
     if sum(len(text) for _, text in found) > IMPORTS_CHARS_MAX:
         raise InvalidSchema(f"the schemas that it refers to have more than {IMPORTS_CHARS_MAX} characters")
     return tuple(found)
+
+
+def bounded_name(name: str) -> str:
+    """The full name of a type or an `$id`.  Raises `InvalidSchema` if it is too long."""
+    if len(name) > FULL_NAME_CHARS_MAX:
+        raise InvalidSchema(f"the full name '{brief(name)}' has more than {FULL_NAME_CHARS_MAX} characters")
+    return name
 
 
 def pretty(source: Source) -> str:

@@ -76,8 +76,7 @@ class Tail:
         except ClientError:
             self._client.forget()
             raise
-        if self._fetcher.skipped or self._client.id_of(self.place.topic) != self._topic_id:
-            raise ClientError(f"topic {self.place.topic} was replaced or has lost records: start the registry again")
+        self.check_intact(self._client)
         for chunk in chunks:
             with self.deciding, self.glancing:
                 whys = [(one.offset, self.state.apply(one.key, one.value, one.timestamp)) for one in chunk.records]
@@ -87,6 +86,11 @@ class Tail:
                 if why is not None and self._skips < SKIPS_REPORTED_MAX:
                     self._skips += 1
                     self._say(f"skipped the record at offset {offset} of {self.place.topic}: {why}")
+
+    def check_intact(self, client: Client) -> None:
+        """Raises `ClientError` unless the topic that this client sees is the one that the state was read from."""
+        if self._fetcher.skipped or client.id_of(self.place.topic) != self._topic_id:
+            raise ClientError(f"topic {self.place.topic} was replaced or has lost records: start the registry again")
 
     def wait_for(self, offset: int, timeout_s: float) -> None:
         """Block until all records before the offset are applied.  Raises `RegistryError`."""

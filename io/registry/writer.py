@@ -96,6 +96,7 @@ class Writer:
             for entry in entries:
                 producer.put(*self._tail.place, Record(0, time.time_ns() // 1_000_000, entry.key, entry.value))
             producer.flush()
+            self._tail.check_intact(self._client)
             self._tail.wait_for(self._end or self._tail.end(self._client), READ_BACK_S)
         except BaseException:
             self._producer = None

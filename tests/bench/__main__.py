@@ -32,6 +32,7 @@ from tests.bench import (
     metrics,
     plan,
     profiled,
+    registry,
     sides,
     small,
     startup,
@@ -55,6 +56,7 @@ MEASURES = (
     "cores",
     "cluster",
     "controller",
+    "registry",
     "metrics",
     "lag",
 )
@@ -172,6 +174,7 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
         "manypartitions": lambda: manypartitions.measure(made, tally),
         "cores": lambda: cores.measure(made, tally),
         "cluster": lambda: cluster.measure(made, tally),
+        "registry": lambda: registry.measure(made, tally),
         "controller": lambda: controller.measure(made, tally),
         "lag": lambda: lag.measure(made, tally),
         "metrics": lambda: metrics.measure(made, tally),

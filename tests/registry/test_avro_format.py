@@ -139,6 +139,7 @@ def test_the_canonical_text_has_javas_order_and_loses_nothing():
         (record(field("a", ["int", "int"])), "the branch 'int'"),
         (record(doc="\ud800"), "not valid Unicode"),
         (enum("X", default="Y"), "its default"),
+        (record(namespace="n" * 2000), "more than 1024 characters"),
         (fixed(-1), "size"),
     ],
 )

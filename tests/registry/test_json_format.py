@@ -115,6 +115,11 @@ def test_a_change_inside_a_reference_is_found(head):
     assert verdict(with_money(INT), with_money(N)) == "B"
 
 
+def test_a_meta_schema_needs_no_reference_and_dependencies_may_be_mixed():
+    schema = obj(a={"$ref": "http://json-schema.org/draft-07/schema#"}) | {"dependencies": {"a": {}, "b": ["a"]}}
+    assert verdict(parsed("JSON", schema), parsed("JSON", schema)) == "BF"
+
+
 def test_a_url_is_never_fetched():
     with socket.create_server(("127.0.0.1", 0)) as server:
         url = f"http://127.0.0.1:{server.getsockname()[1]}/a.json"
@@ -138,7 +143,13 @@ def test_a_check_ends_after_a_bounded_number_of_steps(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("schema", "why"), [([], "an object"), (obj(a={"type": "text"}), "#/properties/a/type"), (ref("x"), "resolved")]
+    ("schema", "why"),
+    [
+        ([], "an object"),
+        (obj(a={"type": "text"}), "#/properties/a/type"),
+        (ref("x"), "resolved"),
+        ({"type": [[]] * 5000}, "too complex"),
+    ],
 )
 def test_an_invalid_schema_is_explained(schema, why):
     with pytest.raises(InvalidSchema, match=why):

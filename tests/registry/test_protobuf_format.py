@@ -158,6 +158,11 @@ def test_extensions_can_be_left_out():
     assert [word in text for word in ("exten", "(own)", "PII")] == [False, False, True]
 
 
+def test_confluents_tags_reach_the_descriptor_without_an_import():
+    tagged = parsed("PROTOBUF", m('string a = 1 [(confluent.field_meta).tags = "PII"];'))
+    assert b"PII" in descriptor(tagged).SerializeToString()
+
+
 def test_a_map_that_is_spelled_as_its_entry_is_the_same_map():
     spelled = "repeated .M.AEntry a = 1; message AEntry { option map_entry = true; string key = 1; int32 value = 2; }"
     assert parsed("PROTOBUF", m(spelled)).text == parsed("PROTOBUF", m("map<string, int32> a = 1;")).text

@@ -10,6 +10,7 @@ from attrs import Factory, define
 
 from odradek.io.registry.errors import InvalidSchema, brief
 from odradek.io.registry.jsontext import TYPE_NAMES, Document
+from odradek.io.registry.source import bounded_name
 
 PRIMITIVES = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 NAMED = ("record", "error", "enum", "fixed")
@@ -103,7 +104,7 @@ class Declarations:
 
 
 def _full(name: str, space: str) -> str:
-    return (name if "." in name else f"{space}.{name}").lstrip(".")
+    return bounded_name(name if "." in name else f"{space}.{name}").lstrip(".")
 
 
 def _needed(json: Any, key: str, kind: type, where: str) -> Any:

@@ -3,8 +3,9 @@
 Knows: drafts 4, 6, 7 (the default), 2019-09 and 2020-12.  Does not know: the registry.
 """
 
+import re
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cached_property
 from typing import Any
 from urllib.parse import urljoin
@@ -14,11 +15,11 @@ from referencing import Registry, Specification
 from referencing import jsonschema as drafts
 
 from odradek.io.registry.errors import InvalidSchema, brief
-from odradek.io.registry.formats.comparison import Finding, Sides
+from odradek.io.registry.formats.comparison import Finding, Sides, Steps
 from odradek.io.registry.formats.json_rules import JsonRules
 from odradek.io.registry.formats.json_shapes import Scope, Shape
 from odradek.io.registry.jsontext import read_json, write_json
-from odradek.io.registry.source import Imports
+from odradek.io.registry.source import Imports, bounded_name
 
 DRAFTS: dict[str, tuple[Any, Specification[Any]]] = {
     "draft-04": (jsonschema.Draft4Validator, drafts.DRAFT4),
@@ -27,6 +28,7 @@ DRAFTS: dict[str, tuple[Any, Specification[Any]]] = {
     "2019-09": (jsonschema.Draft201909Validator, drafts.DRAFT201909),
     "2020-12": (jsonschema.Draft202012Validator, drafts.DRAFT202012),
 }
+META_REFERENCE = re.compile(r'"\$ref":"https?://json-schema\.org/')
 
 
 class JsonSchema:
@@ -40,6 +42,7 @@ class JsonSchema:
         named = str(self._json.get("$schema")) if isinstance(self._json, dict) else ""
         self._draft = next((name for name in DRAFTS if name in named), "draft-07")
         self.text = write_json(self._json)
+        _check_size(self._json, "", Steps())
 
     def normalized(self) -> str:
         return write_json(self._json, sort=True)
@@ -87,11 +90,26 @@ class JsonSchema:
         documents = {name: draft.create_resource(read_json(text)) for name, text in self._imports}
         homes = dict.fromkeys(urljoin(one.id() or name, "_") for name, one in [*documents.items(), ("", root)])
         known = {urljoin(home, name): one for home in [*homes][-20:] for name, one in documents.items()}
-        for validator, other in DRAFTS.values():
+        for validator, other in DRAFTS.values() if META_REFERENCE.search(self.text) else ():
             meta = other.create_resource(validator.META_SCHEMA)
             known[meta.id() or ""] = meta
         registry: Registry[Any] = Registry().with_resources((known | documents | {base: root}).items())
+        with suppress(AttributeError, TypeError):  # It fails on `dependencies` that has both schemas and arrays.
+            registry = registry.crawl()  # Once, and not for each `$ref` to an `$id`.
         return Scope(registry.resolver(base), draft, not self._draft.startswith("draft"), {})
+
+
+def _check_size(json: Any, base: str, steps: Steps) -> None:
+    """The libraries repeat an `$id` in those below it, and compare each pair of items in an array they cannot sort."""
+    if isinstance(json, dict):
+        if isinstance(own := json.get("$id", json.get("id")), str):
+            base = bounded_name(own if "://" in own else base.partition("#")[0] + own)
+        for value in json.values():
+            _check_size(value, base, steps)
+    elif isinstance(json, list) and set(map(type, json)) not in ({str}, {int}):
+        steps.take(len(json) ** 2 // 20)
+        for value in json:
+            _check_size(value, base, steps)
 
 
 @contextmanager

@@ -8,9 +8,11 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from odradek.io.registry.formats.proto_parser import parse_proto
 
 GOOGLE = re.compile(r"google/(protobuf|type)/([a-z_]{1,40})\.proto")
+META = "confluent/meta.proto"
+META_OPTION = re.compile(r"\(\.?confluent\.[a-z_]+_meta\)")
 META_OPTIONS = {"File": "file", "Message": "message", "Field": "field", "Enum": "enum", "EnumValue": "enum_value"}
 CONFLUENT = {
-    "confluent/meta.proto": (
+    META: (
         'package confluent; import "google/protobuf/descriptor.proto";'
         "message Meta {string doc=1; map<string,string> params=2; repeated string tags=3; repeated Rule rules=4;}"
         "message Rule {string name=1; string doc=2; string expr=3; string sql=4;}"

@@ -13,6 +13,8 @@ from typing import Any
 from google.protobuf import message_factory, text_format
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
+from odradek.io.registry.source import bounded_name
+
 CHILDREN = {
     "FileDescriptorProto": ("message_type", "enum_type", "extension", "service"),
     "DescriptorProto": ("field", "oneof_decl", "nested_type", "enum_type", "extension", "extension_range"),
@@ -23,11 +25,11 @@ CHILDREN = {
 
 def elements(file: FileDescriptorProto) -> Iterator[tuple[str, Any]]:
     """The file and all that it declares, each with the full name of its scope: empty, or beginning with a dot."""
-    waiting: list[tuple[str, Any]] = [(f".{file.package}".rstrip("."), file)]
+    waiting: list[tuple[str, Any]] = [(bounded_name(f".{file.package}").rstrip("."), file)]
     for scope, element in waiting:
         yield scope, element
         for group in CHILDREN.get(type(element).__name__, ()):
-            inner = scope if element is file else f"{scope}.{element.name}"
+            inner = scope if element is file else bounded_name(f"{scope}.{element.name}")
             waiting.extend([(inner, child) for child in getattr(element, group)])
 
 

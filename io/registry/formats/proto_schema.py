@@ -23,7 +23,7 @@ from google.protobuf.message import DecodeError
 
 from odradek.io.registry.errors import InvalidSchema
 from odradek.io.registry.formats.comparison import Finding, Sides
-from odradek.io.registry.formats.proto_builtin import builtin
+from odradek.io.registry.formats.proto_builtin import META, META_OPTION, builtin
 from odradek.io.registry.formats.proto_options import elements, meanings, set_options, without_written, write_options
 from odradek.io.registry.formats.proto_parser import parse_proto
 from odradek.io.registry.formats.proto_printer import ProtoPrinter
@@ -54,6 +54,9 @@ class ProtoSchema:
         if BASE64.fullmatch(text):
             file = parse_proto(self._text_of_descriptor(file))
         self.text = ProtoPrinter(file).text()
+        if META not in self._seen and META_OPTION.search(self.text):  # Confluent's registry needs no import for these.
+            file.dependency.append(META)
+            self._import(file)
         self._link(file, OWN_NAME)
         self._file = file
 
