@@ -1,7 +1,10 @@
-"""Short ways to write schemas, and the registry's machine on a list in place of a topic."""
+"""Short ways to write schemas, to start a registry, and to run its machine on a list in place of a topic."""
 
 import json
+import subprocess
+import sys
 import time
+from contextlib import contextmanager
 
 import pytest
 
@@ -48,6 +51,17 @@ def until(condition, seconds=60):
     while not condition():
         assert time.monotonic() < deadline, "the condition never held"
         time.sleep(0.02)
+
+
+@contextmanager
+def process(*options):
+    """The URL and the process of an `odradek registry`."""
+    command = [sys.executable, "-P", "-m", "odradek.io.main", "registry", "--listen=127.0.0.1:0", *options]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as running:
+        try:
+            yield running.stdout.readline().split()[4].rstrip(","), running
+        finally:
+            running.kill()
 
 
 class Machine:

@@ -1,8 +1,6 @@
 """Real instances on a real broker: elections, fencing, compaction, outages."""
 
 import json
-import subprocess
-import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -10,7 +8,7 @@ from contextlib import contextmanager, suppress
 from uuid import uuid4
 
 import pytest
-from schema_kit import numbered, until
+from schema_kit import numbered, process, until
 
 from odradek.io.cli.terminal import Failed
 from odradek.io.client import Client, Place
@@ -23,8 +21,6 @@ from odradek.io.registry.errors import RegistryError
 from odradek.io.registry.service import SchemaRegistry
 from odradek.io.registry.writer import Writer
 from odradek.io.testing import Broker
-
-SESSION_MS = 2000
 
 
 @pytest.fixture(scope="module")
@@ -55,17 +51,6 @@ def instance(broker, topic):
     return start
 
 
-@contextmanager
-def process(broker, topic):
-    command = [sys.executable, "-P", "-m", "odradek.io.main", "registry", "-b", broker.bootstrap_servers]
-    command += ["--listen=127.0.0.1:0", f"--topic={topic}", f"--group={topic}", f"--session-timeout-ms={SESSION_MS}"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as running:
-        try:
-            yield running.stdout.readline().split()[4].rstrip(","), running
-        finally:
-            running.kill()
-
-
 def stored(client, topic):
     """(key, value) of the SCHEMA records that the topic has now."""
     fetcher, found = Fetcher(client, {Place(topic, 0): 0}, wait_ms=1), []
@@ -94,7 +79,8 @@ def test_no_id_is_given_twice_when_the_leader_is_killed_while_clients_register(b
                     given[n] = RegistryClient(url).register(f"s{n % 7}", numbered(n))
                     break
 
-    with process(broker, topic) as one, process(broker, topic) as two, ThreadPoolExecutor(4) as pool:
+    options = ["-b", broker.bootstrap_servers, f"--topic={topic}", f"--group={topic}", "--session-timeout-ms=2000"]
+    with process(*options) as one, process(*options) as two, ThreadPoolExecutor(4) as pool:
         urls, (leader, follower) = zip(*sorted([one, two]), strict=True)
         until(lambda: code_of(RegistryClient(two[0]).ask, dict, "PUT", "/config", {}) == 200)  # Both have joined.
         loads = [pool.submit(register, first) for first in range(4)]
