@@ -32,6 +32,7 @@ STEP_BYTES_MIN: Final = 4 * KIB
 BYTES_PER_S_MIN: Final = MIB
 """A node with little data ends its pass early, and is idle for the rest of the period."""
 
+INTERVAL_MS_MIN: Final = 1_000
 SAVES_PER_PERIOD: Final = 1_000
 SAVE_MS_MIN: Final = 100
 
@@ -89,6 +90,8 @@ class Scrub:
     def configure(self, now: Now) -> None:
         """The node serves, or its settings may have changed.  Nothing is read at once: a start has other work."""
         interval_ms = self._broker.config.log_scrub_interval_ms
+        if interval_ms > 0:
+            interval_ms = max(interval_ms, INTERVAL_MS_MIN)
         if interval_ms != self._interval_ms:
             self._interval_ms = interval_ms
             self._save_at = now.mono + self._save_ms * MS
@@ -193,7 +196,8 @@ class Scrub:
             if isinstance(asked, Unchecked) and asked.generation == log.generation and asked.offset >= log.start:
                 self.bytes += len(data)
                 self.state = self.state._replace(offset=asked.next)
-        self._pause(len(data), now)
+        # Probes of a segment without an index overlap, and their bytes are counted when they are checked.
+        self._pause(0 if isinstance(asked, Probe) and not asked.is_index else len(data), now)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """The bytes cannot be read (see `FileReader`)."""

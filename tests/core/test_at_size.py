@@ -42,7 +42,7 @@ def test_an_idle_partition_takes_less_than_6_kb() -> None:
     create(client, "t", count)
     for index in range(count):
         produce(client, "t", batch(b"v"), index)
-    Lab({name: data.copy() for name, data in first.files.items()}).boot()  # Loads the code that a start needs.
+    Lab({name: data[:] for name, data in first.files.items()}).boot()  # Loads the code that a start needs.
 
     tracemalloc.start()
     try:

@@ -63,7 +63,7 @@ def test_a_flip_in_any_field_of_a_header_is_found_by_a_process_that_knows_no_bou
     limits = Limits(recovery_read_bytes=read_bytes, disk_reserve_bytes=1)
     for at in (0, 3, 7, 8, 11, 12, 15, 16, 17, 22, 24, 26, 60):
         for number in range(3):
-            copy = {name: bytearray(data) for name, data in files.items()}
+            copy = {name: data[:] for name, data in files.items()}
             copy[log.segments[1].file][number * log.size // 7 + at] ^= 1 << rng.randrange(8)
             lab = Lab(copy, CONFIG, limits).boot()
             lab.sleep(PERIOD_MS)
@@ -173,3 +173,15 @@ def test_a_damaged_replica_is_copied_again(leads: bool) -> None:
 
     assert town.run(60_000, lambda: lab.files.get(file) == intact and len(topics["t"].partitions[0].isr) == 3)
     assert lab.noted(COPIED)
+
+
+def test_a_segment_without_an_index_is_checked_at_about_the_same_rate() -> None:
+    first, client = booted()
+    create(client, "t")
+    for _ in range(2000):
+        produce(client, "t", batch(bytes(200)))
+    lab = Lab({name: data for name, data in first.stop().items() if not name.endswith(".index")}, CONFIG).boot()
+
+    lab.sleep(2 * 1000 * lab.node.broker.leader_of("t", 0).log.size // scrub.BYTES_PER_S_MIN)
+
+    assert passes(lab) == 1
