@@ -66,6 +66,12 @@ def record_line(place: Place, record: Record) -> bytes:
         "offset": record.offset,
         "timestamp": record.timestamp,
     }
+    return (_write(fields | record_content(record)) + "\n").encode()
+
+
+def record_content(record: Record) -> dict[str, object]:
+    """The fields for key, value and headers."""
+    fields: dict[str, object] = {}
     _put(fields, "key", record.key)
     _put(fields, "value", record.value)
     headers = []
@@ -75,7 +81,7 @@ def record_line(place: Place, record: Record) -> bytes:
         _put(header, "value", value)
         headers.append(header)
     fields["headers"] = headers
-    return (_write(fields) + "\n").encode()
+    return fields
 
 
 def record_from(text: bytes) -> Wanted:

@@ -16,6 +16,7 @@ ONE_OF_THREE = {
     "broker.rack": "east",
     "http.listener": "9404",
 }
+WITH_SASL = {"listeners": "SASL_PLAINTEXT://:9092", "sasl.enabled.mechanisms": "SCRAM-SHA-256"}
 
 
 def laid_out(given, step=10):
@@ -45,6 +46,7 @@ def test_a_machine_of_a_cluster_has_one_voter_and_is_one_failure_domain():
     ("given", "step", "words"),
     [
         ({}, 1, "nodes 0 and 1000 would both use port 9093"),
+        (WITH_SASL, 10, "choose how the nodes reach their controller"),
         ({"broker.id": "1000"}, 10, "1000 is too large"),
         ({"listeners": "PLAINTEXT://:65520"}, 10, "above 65535"),
         (ONE_OF_THREE | {"controller.quorum.voters": "2@127.0.0.2:1,1002@127.0.0.2:2"}, 10, "cannot vote"),

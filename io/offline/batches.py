@@ -1,0 +1,65 @@
+"""Reads the batches of a segment file one by one, and says what is wrong with each.
+
+Knows: the bytes of one file.  Does not know: the journal, so not whether a missing tail was ever acknowledged.
+Invariant: it reads no further than the size that the file had when it was opened, and holds one batch at a time.
+"""
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
+
+BATCH_BYTES_MAX = 256 << 20
+
+
+class StoredBatch(NamedTuple):
+    """The batch at byte `at`.  `damage` is empty if it is intact and in its place."""
+
+    at: int
+    header: Header
+    data: bytes
+    damage: str
+
+
+class Remainder(NamedTuple):
+    """The `size` bytes from `at` on are no batch.  Without `damage` they are the beginning of one: an append may be in
+    progress."""
+
+    at: int
+    size: int
+    damage: str
+
+
+def batches(path: Path) -> Iterator[StoredBatch | Remainder]:
+    """A `Remainder` can only be the last.  Raises OSError."""
+    with path.open("rb") as file:
+        size, at = os.fstat(file.fileno()).st_size, 0
+        before: Header | None = None
+        while at < size:
+            data = file.read(min(HEADER_BYTES, size - at))
+            header = parse(data) if len(data) == HEADER_BYTES else None
+            if header is not None and (header.magic != MAGIC or not LENGTH_MIN <= header.length <= BATCH_BYTES_MAX):
+                yield Remainder(at, size - at, f"no batch: magic {header.magic}, length {header.length}")
+                return
+            if header is not None and header.size <= size - at:
+                data += file.read(header.size - HEADER_BYTES)
+            if header is None or len(data) < header.size:
+                yield Remainder(at, size - at, "")
+                return
+            damage = _damage(data, header, before)
+            yield StoredBatch(at, header, data, damage)
+            before = None if damage else header
+            at += header.size
+
+
+def _damage(data: bytes, header: Header, before: Header | None) -> str:
+    """Compaction leaves no gap between batches: an empty batch stands for those that it dropped."""
+    if not check_crc(data):
+        return f"the checksum of the batch at offset {header.base_offset} is wrong"
+    if before is not None and header.base_offset != before.next_offset:
+        return f"a batch at offset {header.base_offset} follows offset {before.last_offset}"
+    if before is not None and header.leader_epoch < before.leader_epoch:
+        return f"a batch of epoch {header.leader_epoch} follows one of epoch {before.leader_epoch}"
+    return ""
