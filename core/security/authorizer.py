@@ -26,17 +26,13 @@ from odradek.core.security.acl import (
     ResourceType,
     address,
 )
-from odradek.core.types import MS, Instant
+from odradek.core.security.repeats import Repeats
 
 if TYPE_CHECKING:
     from odradek.core.connections.session import Call, Session
 
 DENIED: Final = "access denied"
 NOT_LOADED: Final = "this node does not have the ACLs yet: the principals of nodes belong into super.users"
-
-TOLD_MS: Final = 600_000
-TOLD_MAX: Final = 200
-"""In each period of `TOLD_MS`, this many different denials are logged, each once."""
 
 REMEMBERED_CHARS_MAX: Final = 256
 """Decisions about longer names are not remembered."""
@@ -54,11 +50,10 @@ class Authorizer:
         "_decided_max",
         "_default",
         "_loaded",
+        "_repeats",
         "_rules",
         "_seen",
         "_super_users",
-        "_told",
-        "_told_until",
         "denials",
         "enabled",
         "is_current",
@@ -76,8 +71,7 @@ class Authorizer:
         """Operations by principal, host and resource, as of the change `_seen` of the rules."""
         self._decided_max = limits.access_decisions
         self._seen = 0
-        self._told: dict[tuple[str, str, int, int, str], None] = {}
-        self._told_until: Instant = 0
+        self._repeats = Repeats()
 
     def allows(self, session: Session, operation: int, resource_type: int, name: str | None) -> bool:
         """Whether the session may do this.  The name None asks for at least one resource of the type (KIP-679)."""
@@ -101,15 +95,9 @@ class Authorizer:
         if self.allows(call.session, operation, resource_type, name):
             return True
         self.denials += 1
-        if call.received >= self._told_until:
-            self._told.clear()
-            self._told_until = call.received + TOLD_MS * MS
         who, host, short = call.session.principal, call.session.peer[0], (name or WILDCARD)[:REMEMBERED_CHARS_MAX]
-        denial = (who, host, operation, resource_type, short)
-        if denial not in self._told and len(self._told) < TOLD_MAX:
-            self._told[denial] = None
-            why = f"needs {right(operation, resource_type)}" if self._loaded else NOT_LOADED
-            out.note(DENIED, level="warning", principal=who, peer=host, resource=short, why=why)
+        why = f"needs {right(operation, resource_type)}" if self._loaded else NOT_LOADED
+        out.note(DENIED, **self._repeats.fields(call.received, principal=who, peer=host, resource=short, why=why))
         return False
 
     def _remember(self, key: tuple[str, str, int, str | None]) -> int:

@@ -19,7 +19,8 @@ from talk import (
 )
 from town import Town
 
-from odradek.core.security.authorizer import DENIED, NOT_LOADED, TOLD_MAX
+from odradek.core.security.authorizer import DENIED, NOT_LOADED
+from odradek.core.security.repeats import WARNINGS_MAX
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.groups import DescribeGroupsRequest, ListGroupsRequest
 from odradek.core.wire.metadata import DescribeTopicPartitionsRequest, MetadataRequest, MetadataRequestTopic
@@ -113,11 +114,12 @@ def test_authorized_operations_are_those_of_the_client():
 
 def test_a_denial_is_logged_once_and_a_flood_is_cut():
     lab, _, app = secured("t")
-    for name in ["t"] * 5 + [f"t{number}" for number in range(2 * TOLD_MAX)]:
+    for name in ["t"] * 5 + [f"t{number}" for number in range(2 * WARNINGS_MAX)]:
         fetch(app, name, 0)
-    first, *others = [list(note.fields.values()) for note in lab.notes if note.text == DENIED]
+    denials = [list(note.fields.values()) for note in lab.notes if note.text == DENIED]
+    first, *others = [one for one in denials if one[0] == "warning"]
     assert first == ["warning", "User:app", "127.0.0.1", "t", "needs READ on TOPIC"]
-    assert (first in others, len(others)) == (False, TOLD_MAX - 1)
+    assert (first in others, len(others)) == (False, WARNINGS_MAX - 1)
 
 
 def test_a_forwarded_request_is_judged_as_its_client_on_every_node():

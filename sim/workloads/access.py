@@ -1,0 +1,127 @@
+"""The workload `access`: nodes have an authorizer, and rights and quotas change while faults go on.
+
+Knows: which rights the warden asked for, and which were acknowledged.  Does not know: how a node decides.
+Invariant: a guest never has a right before it was granted, nor again at a node that has denied it since.  At the end
+every node enforces what was acknowledged.
+"""
+
+from collections.abc import Generator
+from random import Random
+from typing import TYPE_CHECKING, Any, Final
+
+import attrs
+
+from odradek.core import effects as ef
+from odradek.core import events as ev
+from odradek.core.config.access import STANDARD_AUTHORIZER
+from odradek.core.connections.session import ANONYMOUS
+from odradek.core.errors import ErrorCode
+from odradek.core.security import quota
+from odradek.core.security.acl import CREATION, Acl, Operation, PatternType, Permission, ResourceType, as_fields
+from odradek.core.wire import quotas
+from odradek.core.wire.acls import AclCreation, CreateAclsRequest
+from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.sim.chance import chosen
+from odradek.sim.clients.client import Client, Program, Sleep, Wish
+from odradek.sim.host import Host
+from odradek.sim.plan import ClientPlan, Plan
+from odradek.sim.world import Violation
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+TOPICS: Final = 12
+GUEST: Final = "guest"
+JUDGED: Final = "rights judged"
+SETTINGS: Final = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": ANONYMOUS, "quota.window.num": "1"}
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """All other clients, and the nodes, are super users; quotas bind those clients too."""
+    nodes = tuple(
+        attrs.evolve(node, lives=tuple(attrs.evolve(life, config=life.config | SETTINGS) for life in node.lives))
+        for node in plan.nodes
+    )
+    clients = [
+        ClientPlan(name=kind, kind=kind, start_ms=0, ops=ops, gap_ms=plan.safety_ms // ops, options={})
+        for kind, ops in (("warden", 2 * TOPICS - 1), (GUEST, 150))
+    ]
+    return attrs.evolve(plan, nodes=nodes, clients=(*plan.clients, *clients))
+
+
+def attach(run: "Run") -> None:
+    """Beyond the fault budget metadata may be lost, so only rights that were never granted are judged."""
+    rights = GuestRights(lasting=not run.plan.beyond)
+    run.watch.others.append(rights)
+    run.programs |= {"warden": rights.warden, GUEST: rights.guest}
+    run.finals[f"{GUEST}-last"] = rights.last
+
+
+class GuestRights:
+    """Step 2n of the warden allows the guest to describe topic n, and step 2n + 1 denies it for good.  This is also the
+    `Watcher` that gives the guest's connections their principal."""
+
+    def __init__(self, lasting: bool) -> None:
+        self.lasting = lasting
+        self.asked = self.acked = -1
+        self.reached: dict[str, int] = {}
+        """By node, the last step that it is known to have enforced."""
+
+    def began(self, host: Host) -> None: ...
+
+    def dies(self, host: Host, power: bool) -> None: ...
+
+    def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        if type(event) is ev.Opened and event.peer[0].startswith(GUEST) and host.node is not None:
+            session = host.node.broker.sessions.get(event.conn)
+            if session is not None:
+                session.principal = f"User:{GUEST}"
+
+    def warden(self, client: Client) -> Program:
+        """Each step is repeated until it is acknowledged."""
+        while client.more():
+            yield client.gap()
+            self.asked = self.acked + 1
+            topic, denies = divmod(self.asked, 2)
+            what = (ResourceType.TOPIC, _name(topic), PatternType.LITERAL)
+            acl = Acl(*what, f"User:{GUEST}", "*", Operation.ALL, Permission.DENY if denies else Permission.ALLOW)
+            told = yield from client.one(CreateAclsRequest(creations=(AclCreation(**as_fields(acl, CREATION)),)))
+            if told is not None and not told.results[0].error_code:
+                self.acked = self.asked
+            yield from client.one(_quotas(10**9 if client.final or not client.left else chosen(client.rng, (2e4, 1e5))))
+
+    def guest(self, client: Client) -> Program:
+        while client.more():
+            yield client.gap()
+            yield from self._look(client, chosen(client.rng, client.nodes))
+
+    def last(self, client: Client) -> Program:
+        yield Sleep(2_000)
+        for node in client.nodes:
+            self.reached[node] = self.acked
+            yield from self._look(client, node)
+
+    def _look(self, client: Client, node: str) -> Generator[Wish, Any, None]:
+        if not (yield from client.reached(node)):
+            return
+        topics = tuple(MetadataRequestTopic(name=_name(topic)) for topic in range(TOPICS))
+        told = yield from client.one(MetadataRequest(topics=topics, allow_auto_topic_creation=False), at=node)
+        if told is None:
+            return
+        allowed = [at for at, one in enumerate(told.topics) if one.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED]
+        steps = range(self.reached.get(node, -1), self.asked + 1)
+        fitting = [step for step in steps if allowed == ([] if step % 2 else [step // 2])]
+        if any(2 * topic > self.asked for topic in allowed) or (self.lasting and not fitting):
+            raise Violation("RightsAsGranted", f"{node} lets the guest see {allowed}, which fits no step in {steps}")
+        self.reached[node] = min(fitting, default=-1)
+        client.world.count(JUDGED)
+
+
+def _name(topic: int) -> str:
+    return f"guarded-{topic}"
+
+
+def _quotas(rate: float) -> quotas.AlterClientQuotasRequest:
+    entity = (quotas.AlterClientQuotasRequestEntityData(entity_type=quota.CLIENT_ID, entity_name=None),)
+    ops = tuple(quotas.OpData(key=key, value=rate) for key in (quota.PRODUCE_RATE, quota.FETCH_RATE))
+    return quotas.AlterClientQuotasRequest(entries=(quotas.AlterClientQuotasRequestEntryData(entity=entity, ops=ops),))
