@@ -14,7 +14,7 @@ from odradek.core.log.config import Durability
 from odradek.core.log.log import Log
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image
-from odradek.core.records.batch import Header, check_crc, scan
+from odradek.core.records.batch import ATTRIBUTES_AT, Header, check_crc, scan
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.disk import Disk
@@ -57,6 +57,8 @@ class Reading:
             for at, header in scan(data):
                 if header.next_offset > upto or not check_crc(data[at : at + header.size]):
                     return
+                if any(start + at <= place < start + at + ATTRIBUTES_AT for place in file.scars):
+                    return  # A fault changed the offset or the epoch, which the CRC does not cover.
                 self.segment, self.at, self.next = segment.base, start + at + header.size, header.next_offset
                 yield header
 
