@@ -129,6 +129,7 @@ def _register(argv: list[str]) -> int:
 def _check(argv: list[str]) -> int:
     summary = "Check a schema against a subject, or against files without a registry.  Exit code 1 lists what breaks."
     parser = _parser("check", summary, "orders-value order.avsc", "order.avsc --against old.avsc --level FULL")
+    parser.usage = "%(prog)s SUBJECT FILE [OPTIONS]\n       %(prog)s FILE --against FILE [OPTIONS]"
     parser.add_argument("names", nargs="+", metavar="[SUBJECT] FILE", help="the subject, and the file or -")
     parser.add_argument("--version", metavar="N", type=_version, help="only against this version of the subject")
     parser.add_argument("--against", metavar="FILE", action="append", help="an earlier schema; may be repeated")

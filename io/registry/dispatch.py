@@ -32,6 +32,7 @@ LEADER_WAIT_S = 15.0
 
 CATCH_UP_S = 3.0
 PAUSE_S = 0.05
+SUCCESSOR_CHECK_S = 0.5
 FORWARDED, TOPIC = "x-forward", "x-odradek-topic"
 
 
@@ -66,6 +67,7 @@ class Dispatcher:
         self._writer = Writer(producer, tail)
         self._deciding, self._forwarding = Lane("decisions"), Lane("forwarding")
         self._writing, self._probing = Lane("writer", producer.close), Lane("catch-up", self._prober.close)
+        self._forwarding_to = ""
         self._caught_up_at = 0.0
 
     def close(self) -> None:
@@ -158,15 +160,27 @@ class Dispatcher:
             headers["authorization"] = asked.headers["authorization"]
 
         def job() -> Reply:
-            if self._election.term != term:
-                raise NoAnswer("it has changed", sent=False, passing=True)
             return exchange(term.url, asked.method, asked.target, asked.body, headers, self._trust, LEADER_WAIT_S)
 
-        reply = await self._forwarding.run(job)
+        reply = await self._while_leading(term.url, job)
         if reply.status == 500 and b'"error_code":%d' % Code.NO_LEADER in reply.body:
             raise NoAnswer("it has changed", sent=False, passing=True)
         await self._catch_up()  # The client may read its own change here next.
         return reply
+
+    async def _while_leading(self, url: str, job: Callable[[], Reply]) -> Reply:
+        """A leader that hangs is given up when it has a successor, which gets a lane of its own."""
+        if url != self._forwarding_to:
+            self._forwarding.close()
+            self._forwarding, self._forwarding_to = Lane("forwarding"), url
+        pending = self._forwarding.run(job)
+        try:
+            while not (await asyncio.wait([pending], timeout=SUCCESSOR_CHECK_S))[0]:
+                if (term := self._election.term) is not None and term.url != url:
+                    raise NoAnswer("it was replaced before it answered", sent=True, passing=True)
+            return pending.result()
+        finally:
+            pending.cancel()
 
 
 def _reply(answer: object) -> Reply:

@@ -25,13 +25,13 @@ class Lane:
         self._jobs: SimpleQueue[tuple[Callable[[], Any], Future[Any]] | None] = SimpleQueue()
         threading.Thread(target=self._work, args=(last,), name=f"registry {name}", daemon=True).start()
 
-    async def run(self, job: Callable[[], T]) -> T:
+    def run(self, job: Callable[[], T]) -> asyncio.Future[T]:
         """The job's result, or its exception."""
         if self._jobs.qsize() >= JOBS_MAX:
             raise RegistryError(Code.UNAVAILABLE, "Too many requests are waiting: try again")
         future: Future[T] = Future()
         self._jobs.put((job, future))
-        return await asyncio.wrap_future(future)
+        return asyncio.wrap_future(future)
 
     def close(self) -> None:
         self._jobs.put(None)

@@ -10,6 +10,11 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 
+from odradek.core.records.read import Record
+from odradek.io.client import Client
+from odradek.io.client_producer import Producer
+from odradek.io.registry.machine.content import content_of
+from odradek.io.registry.machine.records import Stored, schema_entry
 from tests.bench import gauge, sides
 from tests.bench.plan import Plan
 from tests.bench.table import Tally
@@ -20,15 +25,18 @@ VERSIONS = 5
 
 def measure(plan: Plan, tally: Tally) -> None:
     count = min(SCHEMAS, 4 * plan.requests)
+    timed = range(count - plan.requests // 3, count)
     loads = {
-        "registrations": [(f"/subjects/s{n // VERSIONS}/versions", body(n)) for n in range(count)],
-        "look-ups by id": [(f"/schemas/ids/{n + 1}", None) for n in range(count)],
-        "look-ups by schema": [(f"/subjects/s{n // VERSIONS}", body(n)) for n in range(0, count, 3)],
+        "registrations": [(f"/subjects/s{n // VERSIONS}/versions", body(n)) for n in timed],
+        "look-ups by id": [(f"/schemas/ids/{n + 1}", None) for n in timed],
+        "look-ups by schema": [(f"/subjects/s{n // VERSIONS}", body(n)) for n in timed],
     }
     for side in (side for side in plan.one_of_each() if side.kind == "odradek"):
         with sides.running(side, plan.place, {}, warmed=False) as broker:
             with running(plan, broker.bootstrap) as (pid, connection):
                 tally.add("registry: memory, empty", "MB", side, gauge.memory_mb(pid))
+            fill(broker.bootstrap, timed.start)
+            with running(plan, broker.bootstrap) as (pid, connection):
                 for name, requests in loads.items():
                     began, used = time.perf_counter(), gauge.cpu_s(pid)
                     for request in requests:
@@ -44,10 +52,21 @@ def measure(plan: Plan, tally: Tally) -> None:
                     tally.add(f"registry: start with {count:,} schemas, CPU", "s", side, gauge.cpu_s(pid))
 
 
+def fill(bootstrap: str, count: int) -> None:
+    """Write the records of the first registrations directly, each as a batch of its own, as a registry does."""
+    with Client(bootstrap) as client:
+        producer = Producer(client, told=lambda delivery: None)
+        for n in range(count):
+            content = content_of(json.loads(body(n)))
+            entry = schema_entry(Stored(f"s{n // VERSIONS}", n % VERSIONS + 1, n + 1, content))
+            producer.put("_schemas", 0, Record(0, time.time_ns() // 10**6, *entry))
+            producer.flush()
+
+
 def body(n: int) -> bytes:
     fields = [{"name": f"field_{k}", "type": ["null", "string"], "default": None} for k in range(8 + n % VERSIONS)]
     schema = {"type": "record", "name": f"Event{n // VERSIONS}", "namespace": "bench", "fields": fields}
-    return json.dumps({"schema": json.dumps(schema)}).encode()
+    return json.dumps({"schema": json.dumps(schema, separators=(",", ":"))}).encode()
 
 
 def ask(connection: HTTPConnection, path: str, sent: bytes | None) -> None:

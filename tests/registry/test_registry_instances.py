@@ -1,10 +1,11 @@
 """Real instances on a real broker: elections, fencing, compaction, outages."""
 
 import json
+import socket
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from uuid import uuid4
 
 import pytest
@@ -130,6 +131,19 @@ def test_a_follower_forwards_changes_and_never_misses_what_the_leader_acknowledg
                 assert f"f{n}" in follower.source(leader.register("s", numbered(n))).text
                 assert follower.register("s", numbered(n + 1)) == follower.version("s").id
         assert follower.register("s", numbered(0)) == 1
+
+
+def test_a_change_that_was_forwarded_to_a_silent_leader_goes_to_its_successor(instance, monkeypatch):
+    monkeypatch.setattr(dispatch, "LEADER_WAIT_S", 600)
+    with socket.create_server(("127.0.0.1", 0)) as silent, ThreadPoolExecutor(1) as pool, ExitStack() as first:
+        silent.settimeout(60)
+        leader = first.enter_context(instance(advertise=f"http://127.0.0.1:{silent.getsockname()[1]}"))
+        assert leader.register("s", numbered(1)) == 1
+        with instance(advertise="http://127.0.0.2:1") as successor:  # The higher URL; nothing is sent there.
+            late = pool.submit(successor.register, "s", numbered(2))
+            with silent.accept()[0]:
+                first.close()
+                assert late.result() == 2
 
 
 def test_two_registries_in_one_group_do_not_write_to_each_others_topic(instance, topic):
