@@ -61,4 +61,6 @@ def _kind(path: str, text: str) -> str:
         return AVRO
     if document.get("type") in ("object", "number", "integer") or document.keys() & JSON_WORDS:
         return JSON
+    if document.keys() & ("fields", "symbols"):
+        return AVRO
     raise Failed(f"{path} could be an Avro schema or a JSON Schema: say which with --type")
