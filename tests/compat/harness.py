@@ -176,8 +176,9 @@ class ClientFailed(AssertionError):
 class Worker:
     """One client library in a process of its own, asked one thing at a time: `worker.produce(topic=…, …)`."""
 
-    def __init__(self, client: Client, servers: str) -> None:
+    def __init__(self, client: Client, servers: str, answer_s: float = ANSWER_S) -> None:
         self.client = client
+        self.answer_s = answer_s
         self.process = subprocess.Popen(
             [*interpreter(client), str(WORKERS / client.program), servers],
             stdin=subprocess.PIPE,
@@ -200,9 +201,9 @@ class Worker:
         self.process.stdin.write(json.dumps({"do": name} | arguments) + "\n")
         self.process.stdin.flush()
         try:
-            line = self.answers.get(timeout=ANSWER_S)
+            line = self.answers.get(timeout=self.answer_s)
         except queue.Empty:
-            raise ClientFailed(f"{self.client.name} did not finish {name} in {ANSWER_S} s") from None
+            raise ClientFailed(f"{self.client.name} did not finish {name} in {self.answer_s} s") from None
         if line is None:
             raise ClientFailed(f"{self.client.name} died of {name}, exit code {self.process.wait()}")
         answer = json.loads(line)

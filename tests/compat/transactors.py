@@ -1,0 +1,54 @@
+"""The four client libraries as transactional applications, each in a worker process.
+
+Knows: their common commands.  Does not know: any scenario.
+
+    start(name, timeout_ms)   begin()   send(topic, [[partition, value]…])   offsets([[partition, offset]…])
+    commit()   abort()   subscribe(group, topic, isolation, session_ms)   leave()
+    poll(count) -> [[partition, offset, value]…]
+
+`send` returns when the records are acknowledged.  `offsets` are those of the subscription, as the member of its last
+`poll`.
+"""
+
+from collections.abc import Iterable
+
+import attrs
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+from harness import CLIENTS, Worker, eventually
+
+TRANSACTORS = {
+    name: attrs.evolve(CLIENTS[name], program=f"txn_{CLIENTS[name].program}")
+    for name in ("librdkafka", "kafka-python", "aiokafka", "kafkajs")
+}
+FEW_SHARDS = {"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3"}
+COMMITTED = "read_committed"
+END = "end"
+
+
+def create_topics(servers: str, names: Iterable[str], partitions: int) -> None:
+    admin = AdminClient({"bootstrap.servers": servers, "log_level": 2})
+    for created in admin.create_topics([NewTopic(name, partitions) for name in names]).values():
+        created.result(60)
+
+
+def write_plain(servers: str, topic: str, records: Iterable[tuple[int, str]]) -> None:
+    """Write (partition, value) outside of any transaction."""
+    settings = {"enable.idempotence": True, "queue.buffering.max.messages": 0, "batch.num.messages": 500}
+    producer = Producer({"bootstrap.servers": servers, "log_level": 2, **settings})
+    producer.list_topics(topic, 60)
+    for partition, value in records:
+        producer.produce(topic, value, partition=partition)
+    assert producer.flush(60) == 0
+
+
+def read_until(worker: Worker, value: str, times: int = 1) -> list[list]:
+    """Everything that the worker polls until it has seen a value so often."""
+    found: list[list] = []
+
+    def look() -> int:
+        found.extend(worker.poll(count=10_000))
+        return sum(one[2] == value for one in found)
+
+    eventually(look, lambda seen: seen >= times, 60, f"records with {value!r}")
+    return found
