@@ -11,6 +11,7 @@ from typing import Final
 from odradek.core.broker import Broker
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.txns.markers import write_marker
+from odradek.core.coordinator.txns.newest import drop_delayed
 from odradek.core.coordinator.txns.schema import BUMPING, TxnPartition, by_topic
 from odradek.core.errors import ErrorCode
 from odradek.core.log.producer_txns import TxnMarker
@@ -105,8 +106,7 @@ def _is_current(broker: Broker, call: Call, out: Out) -> bool:
     topics = [topic for asked in call.body.markers if asked.transaction_version < BUMPING for topic in asked.topics]
     for leader in [broker.led(topic.name, index) for topic in topics for index in topic.partition_indexes]:
         if leader is not None and leader.epoch >= 2 and leader.since > call.session.opened:
-            out.note("markers on a connection from before an election dropped", conn=call.session.conn)
-            call.session.close(out)
+            drop_delayed(call, out)
             return False
     return broker.transactions.newest.admits(call, call.client_id, out)
 

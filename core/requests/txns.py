@@ -10,7 +10,7 @@ from odradek.core.broker import Broker
 from odradek.core.connections.session import Call, ItsTurn
 from odradek.core.coordinator.groups.routing import shard_of
 from odradek.core.coordinator.txns.hosting import PATIENCE_MS
-from odradek.core.coordinator.txns.newest import sender_of
+from odradek.core.coordinator.txns.newest import drop_delayed, sender_of
 from odradek.core.coordinator.txns.rules import AddAsk, EndAsk, InitAsk, TxnAnswer, TxnAsk
 from odradek.core.coordinator.txns.schema import TxnPartition, by_topic
 from odradek.core.errors import ErrorCode
@@ -124,7 +124,9 @@ def end(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer an EndTxn request (key 26) when the outcome is committed.  The markers follow."""
     body: EndTxnRequest = call.body
     ask = EndAsk(body.producer_id, body.producer_epoch, body.committed, call.version >= BUMPS_SINCE)
-    if ask.bumps or broker.transactions.newest.admits(call, sender_of(body.transactional_id, *ask[:2]), out):
+    if not ask.bumps and broker.transactions.returned_since(body.transactional_id, call.session.opened):
+        drop_delayed(call, out)
+    elif ask.bumps or broker.transactions.newest.admits(call, sender_of(body.transactional_id, *ask[:2]), out):
         TxnCall(broker, call, ask).send(broker, call, now, out)
 
 

@@ -108,6 +108,7 @@ def describe(argv: list[str]) -> int:
     which.add_argument("--status", action="store_true", help="lag in seconds, and the verdict in each partition")
     _watch_option(parser)
     parser.add_argument("-v", "--verbose", action="store_true", help="with --members: which partitions each has")
+    parser.add_argument("--read-committed", action="store_true", help="a log ends at its first open transaction")
     output_option(parser)
     reaching(parser)
     chosen = parser.parse_args(argv)
@@ -137,7 +138,7 @@ def _watch_option(parser: Parser) -> None:
 def _verdicts(chosen: argparse.Namespace, connected: Client, names: list[str] | None) -> int:
     from odradek.io.lag import glance  # noqa: PLC0415 - start-up time
 
-    report = glance.watched(connected, names, chosen.watch)
+    report = glance.watched(connected, names, chosen.watch, names is not None and chosen.read_committed)
     show_rows(chosen.output, *(glance.of_groups(report) if names is None else glance.of_partitions(report)))
     return 0
 
@@ -151,11 +152,11 @@ def _describe_offsets(chosen: argparse.Namespace, connected: Client, group: Grou
     elif group.state != "Stable":
         print(f"Warning: Consumer group '{shown(group.name)}' is rebalancing.", file=sys.stderr)
     places = {place for member in group.members for place in member.assigned or ()} | set(committed)
-    rows = offset_rows(group, committed, log_ends(connected, sorted(places)))
+    rows = offset_rows(group, committed, log_ends(connected, sorted(places), chosen.read_committed))
     _show(chosen, COLUMNS, FIELDS, rows)
 
 
-def log_ends(connected: Client, places: Sequence[Place]) -> dict[Place, int]:
+def log_ends(connected: Client, places: Sequence[Place], stable: bool = False) -> dict[Place, int]:
     """The ends of the logs; partitions of deleted topics are left out."""
     there = connected.cluster(dict.fromkeys([place.topic for place in places])).topics if places else {}
     known = [
@@ -164,7 +165,7 @@ def log_ends(connected: Client, places: Sequence[Place]) -> dict[Place, int]:
         if place.topic in there
         and any(p.number == place.partition and p.leader >= 0 for p in there[place.topic].partitions)
     ]
-    return offsets_at(connected, dict.fromkeys(known, LATEST)) if known else {}
+    return offsets_at(connected, dict.fromkeys(known, LATEST), committed=stable) if known else {}
 
 
 def offset_rows(group: Group, committed: Mapping[Place, int], ends: Mapping[Place, int]) -> list[Row]:

@@ -17,9 +17,9 @@ Table = tuple[str, list[tuple[object, ...]]]
 """Columns and rows, for `show_rows`."""
 
 
-def watched(client: Client, only: Collection[str] | None, seconds: float) -> Report:
+def watched(client: Client, only: Collection[str] | None, seconds: float, stable: bool = False) -> Report:
     """The report after a window of readings within about `seconds`."""
-    monitor = Monitor(only=only)
+    monitor = Monitor(only=only, stable=stable)
     report = monitor.poll(client)
     open_cases = _behind(report)
     with StatusLine() as status:

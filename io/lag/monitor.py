@@ -70,14 +70,15 @@ class Report(NamedTuple):
 class Monitor:
     """Call `poll` at equal intervals.  `only` limits the groups; without `seconds`, no record is fetched."""
 
-    def __init__(self, *, only: Collection[str] | None = None, seconds: bool = True) -> None:
+    def __init__(self, *, only: Collection[str] | None = None, seconds: bool = True, stable: bool = False) -> None:
+        self._stable = stable
         self.report: Report | None = None
         self._only = only
         self._ages = Ages() if seconds else None
 
     def poll(self, client: Client) -> Report:
         """Read the cluster once.  Raises `ClientError` if no broker answers; `report` then stays as it was."""
-        reading = read(client, self._only)
+        reading = read(client, self._only, self._stable)
         self.report = judged(self.report, reading, {} if self._ages is None else self._ages.update(client, reading))
         return self.report
 

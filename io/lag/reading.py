@@ -31,9 +31,9 @@ class Reading(NamedTuple):
     all_groups: bool = True
 
 
-def read(client: Client, only: Collection[str] | None = None) -> Reading:
+def read(client: Client, only: Collection[str] | None = None, stable: bool = False) -> Reading:
     """Read all groups and topics, or `only` these groups and their topics.  Raises `ClientError` if no broker
-    answers."""
+    answers.  With `stable`, a log ends at its first open transaction."""
     problems: list[str] = []
     groups: dict[str, Group] = {}
     commits: dict[str, dict[Place, int]] = {}
@@ -58,7 +58,7 @@ def read(client: Client, only: Collection[str] | None = None) -> Reading:
     ends: dict[Place, int] = {}
     for node, places in led.items():
         with _noting(problems):
-            ends |= _offsets(client, node, places, LATEST, problems)
+            ends |= _offsets(client, node, places, LATEST, problems, stable)
             starts |= _offsets(client, node, places, EARLIEST, problems)
     cluster = cluster._replace(topics=topics)
     return Reading(
@@ -66,8 +66,10 @@ def read(client: Client, only: Collection[str] | None = None) -> Reading:
     )
 
 
-def _offsets(client: Client, node: int, places: Iterable[Place], when: int, problems: list[str]) -> dict[Place, int]:
-    found, errors = offsets_on(client.node(node), dict.fromkeys(places, when))
+def _offsets(
+    client: Client, node: int, places: Iterable[Place], when: int, problems: list[str], stable: bool = False
+) -> dict[Place, int]:
+    found, errors = offsets_on(client.node(node), dict.fromkeys(places, when), stable)
     failed = [(place, code) for place, code in errors.items() if code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
     problems += [str(ServerError(code, f"offsets of {place}")) for place, code in failed[:1]]
     return found

@@ -40,7 +40,7 @@ def lag(argv: list[str]) -> int:
     """Monitor until a signal comes."""
     chosen = _options(argv)
     sock = _listening(chosen.listen)
-    monitor = Monitor(only=chosen.group, seconds=not chosen.no_seconds)
+    monitor = Monitor(only=chosen.group, seconds=not chosen.no_seconds, stable=chosen.read_committed)
     with client(chosen) as connected:
         pages = LagPages(monitor.poll(connected), chosen.name, chosen.interval)
         notes = Notes(sys.stderr, "info", chosen.log_format)
@@ -147,6 +147,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     add("--name", default="local", help="the name of the cluster in Burrow's paths and labels (local)")
     add("-g", "--group", action="append", metavar="NAME", help="only this group and its topics; may be repeated")
     add("--no-seconds", action="store_true", help="fetch no records: the lag in seconds stays unknown")
+    add("--read-committed", action="store_true", help="a log ends at its first open transaction")
     add("--log-format", choices=FORMATS, default="text", help="the format of log lines (text)")
     reaching(parser)
     return parser.parse_args(argv)

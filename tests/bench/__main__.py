@@ -40,6 +40,7 @@ from tests.bench import (
     table,
     terms,
     throughput,
+    transactions,
 )
 
 MEASURES = (
@@ -48,6 +49,7 @@ MEASURES = (
     "small",
     "access",
     "latency",
+    "transactions",
     "startup",
     "retained",
     "idlepartitions",
@@ -167,6 +169,7 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
         "small": lambda: small.measure(made, tally),
         "access": lambda: access.measure(made, tally),
         "latency": lambda: synchronous.measure(made, tally),
+        "transactions": lambda: transactions.measure(made, tally),
         "startup": lambda: startup.measure(made, tally),
         "retained": lambda: atsize.retained(made, tally),
         "idlepartitions": lambda: atsize.idle_partitions(made, tally),

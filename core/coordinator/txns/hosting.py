@@ -23,7 +23,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
-from odradek.core.types import MS, Now
+from odradek.core.types import MS, Instant, Now
 
 if TYPE_CHECKING:
     from odradek.core.broker import Broker
@@ -36,7 +36,7 @@ PATIENCE_MS: Final = 3_000
 class Transactions:
     """`shards` coordinate transactions; `admissions` guard the partitions that this node leads."""
 
-    __slots__ = ("admissions", "context", "newest", "shards")
+    __slots__ = ("_first_epochs", "admissions", "context", "newest", "shards")
 
     def __init__(self, broker: Broker) -> None:
         limits, expiration_ms = broker.limits, broker.config.transactional_id_expiration_ms
@@ -46,8 +46,11 @@ class Transactions:
         self.shards = ShardHosts(broker, kind, Random(0), room)
         self.admissions = Admissions(broker)
         self.newest = NewestConnections(limits.txn_senders_max)
+        self._first_epochs: dict[int, int] = {}
+        """By partition: the first epoch in which this process coordinated it."""
 
     def _shard(self, leader: Leader, rng: Random) -> TxnShard:
+        self._first_epochs.setdefault(leader.partition.partition, leader.epoch)
         return TxnShard(leader.partition.partition, leader.epoch, self.context)
 
     def host_of(self, txn_id: str) -> ShardHost[TxnShard]:
@@ -55,6 +58,15 @@ class Transactions:
         if not txn_id:
             raise Refused(ErrorCode.INVALID_REQUEST)
         return self.shards.host_of(txn_id)
+
+    def returned_since(self, txn_id: str, then: Instant) -> bool:
+        """Whether the id has come back to this node since then, in a transaction that another node may have begun."""
+        try:
+            host = self.host_of(txn_id)
+        except Refused:
+            return False
+        was_away = host.leader.epoch >= self._first_epochs[host.shard.partition] + 2
+        return was_away and host.leader.since > then and txn_id in host.shard.inherited
 
     def ask(
         self, txn_id: str, ask: TxnAsk, ticket: ShardAsker, now: Now, out: Out, patience_ms: int = PATIENCE_MS

@@ -45,6 +45,11 @@ class NewestConnections:
         different connections for different APIs."""
         if self.saw((call.api_key, sender), call.session.conn):
             return True
-        out.note("delayed request of a transaction dropped", conn=call.session.conn, key=call.api_key)
-        call.session.close(out)
+        drop_delayed(call, out)
         return False
+
+
+def drop_delayed(call: Call, out: Out) -> None:
+    """Close the connection of a call that may belong to an earlier transaction."""
+    out.note("request that may be of an earlier transaction dropped", conn=call.session.conn, key=call.api_key)
+    call.session.close(out)

@@ -94,6 +94,7 @@ class TxnShard:
         "context",
         "entries",
         "epoch",
+        "inherited",
         "marking",
         "partition",
         "rests_until",
@@ -111,6 +112,8 @@ class TxnShard:
         self.entries: dict[str, TxnEntry] = {}
         self.uncommitted: dict[str, TxnEntry | None] = {}
         """The newest state of each id whose record is not committed yet."""
+        self.inherited: set[str] = set()
+        """The ids whose transactions an earlier coordinator began, and this one has not changed."""
         self.marking: dict[str, Marking] = {}
         self.waiting: dict[str, list[Deferred]] = {}
         self.timers = Timers()
@@ -254,6 +257,7 @@ class TxnShard:
 
         self._put(txn_id, entry)
         self.uncommitted[txn_id] = entry
+        self.inherited.discard(txn_id)
         if before is None or entry is None or not before.state is entry.state is TxnState.ONGOING:
             self._arm(txn_id, entry, now)
 
@@ -300,7 +304,9 @@ class TxnShard:
         self.serving = True
         for txn_id, entry in self.entries.items():
             self._arm(txn_id, entry, now)
-            if entry.state in PREPARED:
+            if entry.state is TxnState.ONGOING:
+                self.inherited.add(txn_id)
+            elif entry.state in PREPARED:
                 self._write(txn_id, entry._replace(updated=now.wall), now, out)
 
     def restate(self, first: bool) -> tuple[list[Record], bool]:

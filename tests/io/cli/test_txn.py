@@ -59,6 +59,14 @@ def test_an_open_transaction_is_shown_and_aborted_only_as_a_whole(odradek, produ
 
 
 @pytest.mark.usefixtures("producer")
+def test_lag_can_be_counted_up_to_the_open_transaction(odradek):
+    odradek.ok("consume", "t", "-g", "g", "-o", "start", "-n", 1)
+    for options in ((), ("--status", "--watch", 0.01)):
+        describe = ("group", "describe", "g", "-o", "json", *options)
+        assert [odradek.ok(*describe, *more).objects[0]["lag"] for more in ((), ("--read-committed",))] == [5, 3]
+
+
+@pytest.mark.usefixtures("producer")
 def test_a_transaction_whose_coordinator_lost_its_log_is_found_and_aborted(odradek, broker):
     with Client(broker.bootstrap_servers) as client:
         lost = log_name(TopicPartition(client.id_of("__transaction_state"), 0))

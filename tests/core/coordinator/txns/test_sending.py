@@ -2,7 +2,7 @@
 
 import pytest
 from town import Town
-from transacting import spread, visible
+from transacting import STATE, spread, visible
 
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
 
@@ -23,9 +23,9 @@ def test_a_commit_outlives_its_coordinator_and_its_leader(dead: int, v2: bool) -
     assert [visible(town.client(node)) for node in town.labs] == [[b"kept"]] * 2
 
 
-def move(town: Town, *nodes: int) -> None:
+def move(town: Town, *nodes: int, name: str = "t") -> None:
     for node in nodes:
-        topic = ReassignableTopic(name="t", partitions=(ReassignablePartition(partition_index=0, replicas=(node,)),))
+        topic = ReassignableTopic(name=name, partitions=(ReassignablePartition(partition_index=0, replicas=(node,)),))
         town.ask(1, AlterPartitionReassignmentsRequest(topics=(topic,)))
         town.run(5_000)
 
@@ -37,6 +37,17 @@ def test_a_marker_for_an_earlier_leadership_of_the_same_node_ends_nothing() -> N
     p.write(b"a", at=town.client(2))
     old.send(p.marking(), client_id="node-1")
     assert (p.end(), visible(town.client(2))) == (0, [b"a"])
+
+
+def test_a_commit_for_an_earlier_time_as_the_coordinator_ends_nothing() -> None:
+    town, p = spread()
+    move(town, 3, name=STATE)
+    old, p.client = p.client, town.client(3)
+    p.write(b"half", at=town.client(2))
+    move(town, 1, name=STATE)
+    old.send(*p.ending())
+    p.client = town.client(1)
+    assert (old.is_closed, p.end(False)) == (True, 0)
 
 
 def test_a_partition_moves_with_its_open_and_aborted_transactions() -> None:
