@@ -10,8 +10,18 @@ from bisect import bisect_left
 from typing import Final, NamedTuple
 
 from odradek.core.errors import Refused
-from odradek.core.records.build import Record, build, records
-from odradek.core.types import Buffer, Offset, WallMs
+from odradek.core.records.batch import (
+    CONTROL_BIT,
+    HEADER_BYTES,
+    LENGTH_OVERHEAD,
+    MAGIC,
+    TRANSACTIONAL_BIT,
+    Header,
+    pack,
+    seal,
+)
+from odradek.core.records.read import records
+from odradek.core.types import NO_EPOCH, NO_SEQUENCE, Buffer, Offset, WallMs
 
 ENDED_MAX: Final = 10_000
 """Ended transactions that are kept until their markers are committed.  An older one becomes readable a little early,
@@ -23,6 +33,11 @@ MARKER_BYTES_MAX: Final = 128
 _KEY: Final = struct.Struct(">hh")
 _VALUE: Final = struct.Struct(">hi")
 _ABORT, _COMMIT = 0, 1
+_RECORD: Final = struct.Struct(">8sb3sib")
+_BEFORE_KIND, _BEFORE_EPOCH = bytes.fromhex("20 00 00 00 08 0000 00"), bytes.fromhex("0c 0000")
+"""The record of a marker as it is first written.  Before the outcome: its length, attributes, two deltas, and length
+and version of the key.  Before the coordinator epoch: length and version of the value."""
+
 _COUNT: Final = struct.Struct(">I")
 _ENDED: Final = struct.Struct(">qq")
 _ABORTED: Final = struct.Struct(">qqqq")
@@ -56,15 +71,20 @@ class Aborted(NamedTuple):
 
 def marker_batch(marker: TxnMarker, timestamp: WallMs) -> bytearray:
     """The control batch of a marker."""
-    key = _KEY.pack(0, _COMMIT if marker.commit else _ABORT)
-    record = Record(0, timestamp, key, _VALUE.pack(0, marker.coordinator_epoch))
-    return build(
-        (record,), producer_id=marker.producer_id, producer_epoch=marker.epoch, transactional=True, control=True
-    )
+    length, attributes = HEADER_BYTES + _RECORD.size - LENGTH_OVERHEAD, TRANSACTIONAL_BIT | CONTROL_BIT
+    producer = (marker.producer_id, marker.epoch, NO_SEQUENCE)
+    batch = bytearray(pack(Header(0, length, NO_EPOCH, MAGIC, 0, attributes, 0, timestamp, timestamp, *producer, 1)))
+    batch += _RECORD.pack(_BEFORE_KIND, marker.commit, _BEFORE_EPOCH, marker.coordinator_epoch, 0)
+    seal(batch)
+    return batch
 
 
 def read_marker(batch: Buffer) -> TxnOutcome | None:
     """The outcome in a control batch, also of a later version with more fields; None if it holds none."""
+    if len(batch) == HEADER_BYTES + _RECORD.size:
+        before_kind, kind, before_epoch, epoch, _ = _RECORD.unpack_from(batch, HEADER_BYTES)
+        if before_kind == _BEFORE_KIND and before_epoch == _BEFORE_EPOCH and kind in (_ABORT, _COMMIT):
+            return TxnOutcome(kind == _COMMIT, epoch)
     try:
         record = next(iter(records(batch)), None)
     except Refused:

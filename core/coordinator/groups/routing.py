@@ -5,6 +5,10 @@ Invariant: equal to Kafka's `toPositive(groupId.hashCode()) % n`, so that lag mo
 partition.
 """
 
+from functools import lru_cache
+
+CACHED_CHARS_MAX = 255
+
 
 def java_hash(text: str) -> int:
     """Java's `String.hashCode` over UTF-16 units, as an unsigned 32-bit number."""
@@ -13,6 +17,10 @@ def java_hash(text: str) -> int:
     for at in range(0, len(units), 2):
         value = (31 * value + (units[at] << 8 | units[at + 1])) & 0xFFFFFFFF
     return value
+
+
+_cached_hash = lru_cache(4096)(java_hash)
+"""A transaction needs the hash of its id five times."""
 
 
 def shard_of(group_id: str, shards: int) -> int:
@@ -27,5 +35,5 @@ def shard_of(group_id: str, shards: int) -> int:
 def txn_shard_of(txn_id: str, shards: int) -> int:
     """The partition of `__transaction_state` that contains this id: by the absolute value of the hash, with 0 for the
     one value that has none (Kafka's `Utils.abs`)."""
-    value = java_hash(txn_id)
+    value = _cached_hash(txn_id) if len(txn_id) <= CACHED_CHARS_MAX else java_hash(txn_id)
     return (min(value, (1 << 32) - value) & 0x7FFFFFFF) % shards

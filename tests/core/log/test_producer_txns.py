@@ -77,7 +77,8 @@ def test_a_marker_has_the_layout_that_clients_read(commit: bool) -> None:
 
     assert (len(batch), theirs.attributes, theirs.base_sequence) == (78, 0x30, -1)
     assert next(iter(theirs)).commit is commit
-    assert read_marker(batch) == (commit, 9)
+    assert DefaultRecordBatch(bytes(batch)).validate_crc()
+    assert read_marker(batch) == read_marker(batch + b"next batch") == (commit, 9)
 
 
 def test_damaged_markers_give_an_outcome_or_none() -> None:
