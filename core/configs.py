@@ -172,6 +172,7 @@ class BrokerConfig(NamedTuple):
     http_metrics_names: str
     logger_level: str
     logger_format: str
+    testing_faults_enable: bool
     properties: Mapping[str, str]
     without_effect: tuple[str, ...]
 

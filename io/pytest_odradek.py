@@ -29,7 +29,7 @@ def kafka_broker() -> Iterator[Broker]:
 
     if not UNIX:
         pytest.fail(f"odradek: {USE_WSL}", pytrace=False)
-    with Broker() as broker:
+    with Broker(faults=True) as broker:
         yield broker
 
 

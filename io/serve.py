@@ -27,7 +27,7 @@ from odradek.core.config.node import first_beside_secured, listener_name
 from odradek.core.config.operating import FORMATS, LEVELS, http_address
 from odradek.core.configs import BrokerConfig, ConfigError, Listener, parse_broker
 from odradek.core.limits import Limits, bounded_by
-from odradek.core.quorum.identity import new_identity
+from odradek.core.quorum.identity import Identity, new_identity
 from odradek.core.types import VERSION
 from odradek.io.addresses import introduction, placed, shown
 from odradek.io.datadir import DataDir, Unusable
@@ -56,6 +56,9 @@ CLIENTS = "PLAINTEXT"
 
 PARENT_LOOK_S = 0.5
 """Time between two checks of the parent process, if the system does not report its end."""
+
+KAFKA_LINES = "\n[node {0}] Transitioning from RECOVERY to RUNNING.\n[node {0}] Kafka Server started"
+"""Testcontainers and scripts wait for these words of Apache Kafka."""
 
 GC_THRESHOLDS = (20_000, 50, 100)
 """Objects between two collections.  With the defaults, thousands of live objects would be checked every few
@@ -126,6 +129,18 @@ def options(argv: list[str]) -> argparse.Namespace:
         "unless set [ODRADEK_EPHEMERAL]",
     )
     parser.add_argument("-v", "--verbose", action="store_true", help="the same as --log-level info")
+    parser.add_argument(
+        "--env", action="store_true", help="read KAFKA_* variables and CLUSTER_ID, as the image apache/kafka does"
+    )
+    parser.add_argument("--override", action="append", default=[], metavar="NAME=VALUE", help="one setting")
+    parser.add_argument(
+        "--faults",
+        dest="override",
+        action="append_const",
+        const="testing.faults.enable=true",
+        help="for tests: accept the faults of odradek fault",
+    )
+    parser.add_argument("--kafka-lines", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--owned", metavar="DIR", help=argparse.SUPPRESS)
     return parser.parse_args(argv)
 
@@ -148,12 +163,13 @@ def serve(chosen: argparse.Namespace) -> int:
         except Unusable as error:
             raise CannotStart(str(error)) from None
         try:
-            if claim.identity is None:
-                _format(claim, config)
-            if chosen.add_scram:
+            _format(claim, config, _cluster_id() if chosen.env else None, None if config.alone else chosen.add_scram)
+            if chosen.add_scram and (config.alone or not chosen.env):
                 _add_users(claim, config, chosen.add_scram)
             said = introduction(config, clients, quorum)
             life = _Life(config, claim, said, notes, busy_poll_us, http)
+            if chosen.kafka_lines:
+                life.said += KAFKA_LINES.format(config.node_id)
             why = life.run([*clients, *beside], quorum, owned=chosen.owned is not None, doomed=doomed)
             if life.orphaned and chosen.owned:
                 doomed = _owned(chosen.owned, path)
@@ -170,28 +186,48 @@ def serve(chosen: argparse.Namespace) -> int:
     return 0
 
 
-def _format(claim: DataDir, config: BrokerConfig) -> None:
+def _cluster_id() -> str | None:
+    from odradek.io.deploy.environment import cluster_id  # noqa: PLC0415 - start-up time
+
+    try:
+        return cluster_id(os.environ)
+    except ConfigError as error:
+        raise CannotStart(f"{error.name}: {error.message}") from None
+
+
+def _format(claim: DataDir, config: BrokerConfig, cluster_id: str | None, users: str | None) -> None:
     """A single node creates its own cluster id.  A node of a cluster must be formatted with the common id: otherwise
-    each would begin a cluster of its own."""
-    if not config.alone:
+    each would begin a cluster of its own.  `cluster_id` is enough for that, unless the first voters must be named."""
+    if claim.identity is not None:
+        if cluster_id not in (None, found := claim.identity.cluster_id):
+            raise CannotStart(f"{claim.path} belongs to the cluster {found}: set CLUSTER_ID to that")
+        return
+    if not config.alone and not (cluster_id and (config.controller_quorum_voters or not config.controller_listeners)):
         raise CannotStart(
             f"the data directory {claim.path} is not formatted, but this node is part of a cluster: run odradek format "
             "--config FILE --cluster-id ID first, with the same id for every node"
         )
+    drawn = new_identity(Random(os.urandom(32)))
+    if users:
+        drawn = _with_users(drawn, users)
     try:
-        claim.format(new_identity(Random(os.urandom(32))))
+        claim.format(drawn._replace(cluster_id=cluster_id or drawn.cluster_id))
     except Unusable as error:
         raise CannotStart(str(error)) from None
 
 
 def _add_users(claim: DataDir, config: BrokerConfig, text: str) -> None:
-    from odradek.io.first_users import first_users  # noqa: PLC0415 - start-up time
-
     if not config.alone:
         raise CannotStart("--add-scram is for a single node: give it to odradek format on every controller", code=2)
     assert claim.identity is not None
+    claim.identity = _with_users(claim.identity, text)._replace(users_at_any_start=True)
+
+
+def _with_users(identity: Identity, text: str) -> Identity:
+    from odradek.io.first_users import first_users  # noqa: PLC0415 - start-up time
+
     try:
-        claim.identity = claim.identity._replace(users=first_users([text]), users_at_any_start=True)
+        return identity._replace(users=first_users([text]))
     except ValueError as error:
         raise CannotStart(f"--add-scram: {error}", code=2) from None
 
@@ -216,6 +252,8 @@ class _Life:
         cluster_id = claim.identity.cluster_id
         if http is not None:
             said += f", metrics at http://{shown(http)}/metrics"
+        if config.testing_faults_enable:
+            said += ", accepts faults from clients"
         self.said = f"{said}, data in {claim.path}, durability {config.durability}, cluster id {cluster_id}"
         self.orphaned = False
         for name in config.without_effect:
@@ -239,6 +277,10 @@ class _Life:
                 raise CannotStart(f"{error.name}: {error.message}") from None
             secured.attach(self.hub)
             self.tasks.append(secured.run)
+        if config.testing_faults_enable:
+            from odradek.io.faults.injector import Injector  # noqa: PLC0415 - only for tests
+
+            Injector(node.broker)
         if os.environ.get("NOTIFY_SOCKET"):
             from odradek.io.systemd import Systemd  # noqa: PLC0415 - imports the node
 
@@ -320,7 +362,7 @@ def _configuration(chosen: argparse.Namespace) -> BrokerConfig:
 
 
 def properties_of(chosen: argparse.Namespace) -> dict[str, str]:
-    """The file's properties, overridden by the options."""
+    """The file's properties, overridden by the variables of `--env`, and these by the options."""
     properties: dict[str, str] = {}
     if chosen.config is not None:
         try:
@@ -329,6 +371,17 @@ def properties_of(chosen: argparse.Namespace) -> dict[str, str]:
             raise CannotStart(f"cannot read the config file {chosen.config}: {error.strerror}") from None
         except BadProperties as error:
             raise CannotStart(str(error)) from None
+    if chosen.env:
+        from odradek.io.deploy.environment import with_environment  # noqa: PLC0415 - start-up time
+
+        try:
+            properties = with_environment(properties, os.environ)
+        except ConfigError as error:
+            raise CannotStart(f"{error.name}: {error.message}") from None
+    for name, equals, value in (text.partition("=") for text in chosen.override):
+        if not name or not equals:
+            raise CannotStart("--override needs NAME=VALUE", code=2)
+        properties[name] = value
     if chosen.listen is not None:
         _replace(properties, "listeners", _address(chosen.listen, "--listen"))
     if chosen.advertise is not None:

@@ -19,9 +19,14 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from random import Random
 from types import TracebackType
+from typing import TYPE_CHECKING
 
 from odradek.io.system_support import UNIX, USE_WSL
 
+if TYPE_CHECKING:
+    from odradek.io.faults.control import Faults
+
+WITH_FAULTS = {"testing.faults.enable": "true"}
 SERVE = (sys.executable, "-P", "-m", "odradek.io.main", "serve")
 READY_TIMEOUT_S = 20.0
 STOP_TIMEOUT_S = 35.0
@@ -51,9 +56,10 @@ class Broker:
         command: Sequence[str] = SERVE,
         log_level: str = "warning",
         home: str | None = None,
+        faults: bool = False,
     ) -> None:
         _require_unix()
-        self.config = dict(config or {})
+        self.config = {**(WITH_FAULTS if faults else {}), **(config or {})}
         self.durability = durability
         self.command = tuple(command)
         self.log_level = log_level
@@ -69,6 +75,12 @@ class Broker:
     def bootstrap_servers(self) -> str:
         """The value for the setting of that name of every client: host:port."""
         return f"{self.host}:{self.port}"
+
+    @property
+    def faults(self) -> "Faults":
+        """Errors, delays and lost responses on this node; needs `faults=True`."""
+        node = self.config.get("node.id") or self.config.get("broker.id") or 0
+        return _faults(self.bootstrap_servers, [int(node)])
 
     @property
     def home(self) -> str:
@@ -251,6 +263,7 @@ class Cluster:
         home: str | None = None,
         base_port: int = 0,
         kind: type[Broker] = Broker,
+        faults: bool = False,
     ) -> None:
         assert nodes > 0, nodes
         self.cluster_id = ""
@@ -264,6 +277,7 @@ class Cluster:
             "default.replication.factor": replicas,
             "offsets.topic.replication.factor": replicas,
             "min.insync.replicas": "2" if nodes > 2 else "1",
+            **(WITH_FAULTS if faults else {}),
             **(config or {}),
         }
         self.nodes = tuple(
@@ -283,6 +297,11 @@ class Cluster:
     def bootstrap_servers(self) -> str:
         """The value for the setting of that name of every client: host:port of all nodes, separated by commas."""
         return ",".join(node.bootstrap_servers for node in self.nodes)
+
+    @property
+    def faults(self) -> "Faults":
+        """Errors, delays and lost responses on all nodes that run; needs `faults=True`."""
+        return _faults(self.bootstrap_servers, [])
 
     def start(self) -> None:
         """Start all nodes that do not run, and return when each can serve.  Raises `BrokerFailed`."""
@@ -340,6 +359,13 @@ class Cluster:
             if claim.identity is None:
                 claim.format(new_identity(chance)._replace(cluster_id=self.cluster_id))
             claim.release()
+
+
+def _faults(brokers: str, nodes: list[int]) -> "Faults":
+    from odradek.io.client import Client  # noqa: PLC0415 - only faults need them
+    from odradek.io.faults.control import Faults  # noqa: PLC0415
+
+    return Faults(lambda: Client(brokers, patience_s=SPREAD_TIMEOUT_S), nodes)
 
 
 def _wait_until_listed(nodes: list[Broker]) -> None:

@@ -37,6 +37,12 @@ OPERATING: Final = (
     Setting(
         "logger.format", ConfigType.STRING, "text", "The format of log lines. A setting of Odradek.", choices=FORMATS
     ),
+    Setting(
+        "testing.faults.enable",
+        ConfigType.BOOLEAN,
+        "false",
+        "For tests only: clients may tell this node to fail requests (odradek fault). A setting of Odradek.",
+    ),
 )
 
 

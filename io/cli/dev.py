@@ -42,11 +42,12 @@ def dev(argv: list[str]) -> int:
         metavar="PORT",
         help="the first port for clients; the other nodes and the quorum use the next ones; 0: any free ports (9092)",
     )
+    parser.add_argument("--faults", action="store_true", help="accept the faults of odradek fault")
     chosen = parser.parse_args(argv)
     _check_size(chosen)
     cluster = Cluster(
         chosen.nodes, durability="sync" if chosen.data_dir else "replicated", home=chosen.data_dir,
-        base_port=chosen.base_port,
+        base_port=chosen.base_port, faults=chosen.faults,
     )  # fmt: skip
     signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
     orders = None

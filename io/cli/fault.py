@@ -1,0 +1,86 @@
+"""The command `odradek fault`: add, list, remove.
+
+Knows: its options.  Does not know: what a fault does, the protocol.
+Invariant: `add` prints only the id of the fault, for scripts.
+"""
+
+import argparse
+
+from odradek.io.cli.group import output_option
+from odradek.io.cli.listings import show_rows
+from odradek.io.cli.terminal import Failed, Parser, Usage, client, counted, reaching, run, verbs
+from odradek.io.faults.control import Faults
+from odradek.io.faults.fault import EVERY_FAULT, KINDS, WAYS, Fault
+
+PROG = "odradek fault"
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek fault …`; returns the exit code."""
+    table = {
+        "add": (adding, "let requests fail"),
+        "list": (listing, "show the faults, and how often they struck"),
+        "remove": (removing, "end faults"),
+    }
+    return run(lambda rest: verbs(PROG, "Faults for tests, in nodes that run with --faults.", table, rest), argv)
+
+
+def adding(argv: list[str]) -> int:
+    """`fault add KIND`."""
+    parser = Parser(
+        f"{PROG} add",
+        "Let the requests that match all options fail.  Prints the id of the fault.",
+        "kinds:\n" + "".join(f"  {kind:<7}{text}\n" for kind, text in KINDS.items()) + "\nexamples:\n"
+        "  odradek fault add error --api Produce --error NOT_ENOUGH_REPLICAS --topic orders --times 3\n"
+        "  odradek fault add delay --ms 2000 --client-id billing",
+    )
+    add = parser.add_argument
+    add("kind", metavar="KIND")
+    add("--client-id", metavar="ID")
+    add("--api", metavar="NAME", help="Produce, Fetch, OffsetCommit, …")
+    add("--topic", metavar="NAME")
+    add("-p", "--partition", type=int, metavar="N")
+    add("--times", type=int, metavar="N", help="only so many requests on each node (all)")
+    add("--error", metavar="CODE", help="its name or number")
+    add("--ms", type=int, help="the delay, or the time until the connection closes")
+    add("--way", choices=WAYS, help="before the request is served, or before the response is sent (out)")
+    chosen, faults = _parsed(parser, argv)
+    try:
+        fault = Fault(*(getattr(chosen, name) for name in Fault._fields)).checked()
+    except ValueError as error:
+        raise Usage(f"{error} (see {PROG} add --help)") from None
+    print(faults.add(fault).id)
+    return 0
+
+
+def listing(argv: list[str]) -> int:
+    """`fault list`."""
+    parser = Parser(f"{PROG} list", "Show the faults of each node.", "examples:\n  odradek fault list -o json")
+    output_option(parser)
+    chosen, faults = _parsed(parser, argv)
+    head = " ".join(("id", "broker", *Fault._fields, "hits")).upper().replace("_", "-")
+    show_rows(chosen.output, head, [(one.id, one.node, *one.fault, one.hits) for one in faults.listed()])
+    return 0
+
+
+def removing(argv: list[str]) -> int:
+    """`fault remove ID…`."""
+    parser = Parser(f"{PROG} remove", "End faults.", "examples:\n  odradek fault remove --all")
+    parser.add_argument("ids", nargs="*", metavar="ID")
+    parser.add_argument("--all", action="store_true", help="all faults")
+    chosen, faults = _parsed(parser, argv)
+    if bool(chosen.ids) == chosen.all:
+        raise Usage("name the faults: their ids, or --all")
+    for name in sorted(set(chosen.ids) - {one.id for one in faults.listed()}):
+        raise Failed(f"there is no fault {name!r}: odradek fault list shows them")
+    for name in chosen.ids or [EVERY_FAULT]:
+        faults.remove(name)
+    return 0
+
+
+def _parsed(parser: Parser, argv: list[str]) -> tuple[argparse.Namespace, Faults]:
+    node = counted(0, 2**31 - 1)
+    parser.add_argument("--node", type=node, action="append", default=[], metavar="ID", help="only this broker (all)")
+    reaching(parser)
+    chosen = parser.parse_args(argv)
+    return chosen, Faults(lambda: client(chosen), chosen.node)

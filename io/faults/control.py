@@ -1,0 +1,131 @@
+"""Sets, lists and removes the faults of running nodes.
+
+Knows: how a node is told.  Does not know: what a fault does.
+Invariant: when `add` returns, the fault is in force on each chosen node.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from secrets import token_hex
+from typing import Any, NamedTuple
+
+from odradek.io.client import Client
+from odradek.io.client_configs import BROKER_LOGGER, change_configs, describe_configs
+from odradek.io.client_errors import ClientError, Unreachable
+from odradek.io.faults.fault import CONTROL_CLIENT, EVERY_FAULT, SETTING, Fault, decoded, encoded
+
+
+class Listed(NamedTuple):
+    """A fault on one node, and the number of requests that it has struck there."""
+
+    id: str
+    node: int
+    fault: Fault
+    hits: int
+
+
+class Faults:
+    """The faults of `nodes`, or of all live brokers.  `connect` makes a client.
+
+    `where` is any of `client_id`, `api`, `topic`, `partition` and `times`.  Methods raise ValueError for an invalid
+    fault, and `ClientError`.
+    """
+
+    def __init__(self, connect: Callable[[], Client], nodes: Sequence[int] = ()) -> None:
+        self._connect = connect
+        self._nodes = nodes
+
+    def error(self, code: str | int, *, api: str, **where: Any) -> "Injected":
+        """Reject requests with an error code; they have no effect."""
+        return self.add(Fault("error", api=api, error=str(code), **where))
+
+    def full(self, **where: Any) -> "Injected":
+        """Reject writes as a node with a full disk does."""
+        return self.add(Fault("full", **where))
+
+    def clog(self, ms: int, *, way: str = "out", **where: Any) -> "Injected":
+        """Delay responses, or with the way "in" requests."""
+        return self.add(Fault("clog", ms=ms, way=way, **where))
+
+    delay = clog
+
+    def drop(self, *, way: str = "out", **where: Any) -> "Injected":
+        """Never answer.  With the way "in", the request is not served either."""
+        return self.add(Fault("drop", way=way, **where))
+
+    def reset(self, *, way: str = "out", **where: Any) -> "Injected":
+        """Close the connection instead of answering.  With the way "in", the request is not served either."""
+        return self.add(Fault("reset", way=way, **where))
+
+    def add(self, fault: Fault) -> "Injected":
+        name = token_hex(4)
+        self._set(name, encoded(fault.checked()))
+        return Injected(self, name)
+
+    def remove(self, name: str) -> None:
+        self._set(name, None)
+
+    def clear(self) -> None:
+        """Remove all faults."""
+        self.remove(EVERY_FAULT)
+
+    def listed(self) -> list[Listed]:
+        with self._session() as (_, found):
+            return [one for some in found.values() for one in some]
+
+    def _set(self, name: str, text: str | None) -> None:
+        with self._session() as (client, found):
+            for node in found:
+                change_configs(client, BROKER_LOGGER, str(node), {name: text})
+
+    @contextmanager
+    def _session(self) -> Iterator[tuple[Client, dict[int, list[Listed]]]]:
+        """A client, and the faults of each node.  A node that was just killed is still in the metadata, but has no
+        faults."""
+        with self._connect() as client:
+            client.client_id = CONTROL_CLIENT
+            nodes = list(self._nodes)
+            for node in () if nodes else sorted(client.nodes()):
+                with suppress(Unreachable):
+                    client.node(node)
+                    nodes.append(node)
+            if not nodes:
+                raise ClientError("no broker can be reached at its advertised address")
+            yield client, {node: _faults_of(client, node) for node in nodes}
+
+
+def _faults_of(client: Client, node: int) -> list[Listed]:
+    entries = describe_configs(client, BROKER_LOGGER, [str(node)])[str(node)]
+    try:
+        return [Listed(one.name, node, *decoded(one.value or "")) for one in entries]
+    except ValueError:  # These are its real loggers.
+        raise ClientError(
+            f"broker {node} accepts no faults: start it with --faults, faults=True or {SETTING}=true"
+        ) from None
+
+
+class Injected:
+    """A fault that was added.  As a context manager, it is removed at the end of the block."""
+
+    def __init__(self, faults: Faults, name: str) -> None:
+        self.id = name
+        self._faults = faults
+        self._final: int | None = None
+
+    @property
+    def hits(self) -> int:
+        """The requests that it has struck, on the nodes that still run.  It stays known after `remove`."""
+        if self._final is not None:
+            return self._final
+        return sum(one.hits for one in self._faults.listed() if one.id == self.id)
+
+    def remove(self) -> None:
+        with suppress(Unreachable):  # A node that has ended has no faults.
+            self._final = self.hits
+            self._faults.remove(self.id)
+
+    def __enter__(self) -> "Injected":
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.remove()

@@ -1,0 +1,168 @@
+"""Applies faults in a node: it stands in front of the handlers for clients.
+
+Knows: which request a fault strikes, and what each kind does.  Does not know: sockets, what a handler does.
+Invariant: requests of one connection are served and answered in their order.  Requests of other nodes are never struck.
+
+A node without `testing.faults.enable` does not import this module.
+"""
+
+import re
+from collections import Counter
+from functools import partial
+from typing import Any
+
+from odradek.core.broker import Broker, Handler
+from odradek.core.connections.session import NO_ANSWER, Call, Session
+from odradek.core.errors import ErrorCode
+from odradek.core.machine import Out
+from odradek.core.requests.loggers import BROKER_LOGGER
+from odradek.core.types import MS, Now
+from odradek.core.wire.configs import DescribeConfigsResourceResult
+from odradek.core.wire.fetch import FetchResponse
+from odradek.io.faults.fault import CONTROL_CLIENT, EVERY_FAULT, HANDSHAKES, KEYS, Fault, decoded, encoded
+from odradek.io.faults.selection import FETCH, concerns, reject
+
+FAULTS_MAX = 1000
+DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS = 32, 44
+NODE_CLIENT = re.compile("node-[0-9]+")
+
+ANSWER_LOOK_NS = 2 * MS
+CLOSED_LOOK_NS = 1000 * MS
+
+
+class Injector:
+    """Creating it changes the handlers of the broker."""
+
+    def __init__(self, broker: Broker) -> None:
+        self.faults: dict[str, Fault] = {}
+        self.hits: Counter[str] = Counter()
+        self.clogged: dict[Session, list[tuple[Handler, Call]]] = {}
+        """The requests that wait on connections whose way in is blocked."""
+        self.broker = broker
+        for served in broker.served[0].values():
+            if served.key not in HANDSHAKES:
+                served.handler = partial(self._serve, served.handler)
+
+    def _serve(self, handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:
+        if call.session in self.clogged:
+            self.clogged[call.session].append((partial(self._serve, handler), call))
+        elif call.client_id == CONTROL_CLIENT:
+            self._control(call, now)
+            handler(broker, call, now, out)
+        elif not self.faults or self._passes(handler, call, now, out):
+            handler(broker, call, now, out)
+
+    def _candidates(self, call: Call) -> dict[str, Fault]:
+        if NODE_CLIENT.fullmatch(call.client_id or ""):
+            return {}
+        return {
+            name: fault
+            for name, fault in self.faults.items()
+            if fault.client_id in (None, call.client_id)
+            and (fault.api is None or KEYS[fault.api] == call.api_key)
+            and (fault.times is None or self.hits[name] < fault.times)
+        }
+
+    def _passes(self, handler: Handler, call: Call, now: Now, out: Out) -> bool:
+        """Apply the faults in the order in which they were added.  Returns whether the request, or the rest of it, is
+        to be served now."""
+        candidates = self._candidates(call)
+        if call.api_key == FETCH and any(fault.topic or fault.error for fault in candidates.values()):
+            if call.body.session_epoch > 0:  # Only a fetch without a session names all its partitions (KIP-227).
+                self.broker.reply(call, FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND), out)
+                return False
+            call.body.session_epoch = -1
+        for name, fault in candidates.items():
+            if not concerns(self.broker, call, fault):
+                continue
+            self.hits[name] += 1
+            out.note("fault on request", fault=name, kind=fault.kind, key=call.api_key, client_id=call.client_id)
+            if fault.error is not None:
+                if not reject(self.broker, call, fault, out):
+                    return False
+            elif fault.way == "in":
+                self.clogged[call.session] = [(handler, call)]
+                _Blockage(self, call, fault, None, now)
+                return False
+            else:
+                _Blockage(self, call, fault, _plug(call), now)
+        return True
+
+    def _control(self, call: Call, now: Now) -> None:
+        """The request goes on without its content, so it needs the permissions for loggers; its response gets the
+        result."""
+        if call.api_key not in (DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS):
+            return
+        if [one.resource_type for one in call.body.resources] != [BROKER_LOGGER]:
+            return
+        if call.api_key == DESCRIBE_CONFIGS:
+            call.amends += (self._list,)
+        else:
+            changes, call.body.resources[0].configs = call.body.resources[0].configs, ()
+            call.amends += (partial(self._change, changes, now),)
+
+    def _list(self, call: Call, response: Any, out: Out) -> None:
+        for result in response.results:
+            result.configs = tuple(
+                DescribeConfigsResourceResult(name=name, value=encoded(fault, self.hits[name]))
+                for name, fault in self.faults.items()
+                if not result.error_code
+            )
+
+    def _change(self, changes: Any, now: Now, call: Call, response: Any, out: Out) -> None:
+        for result in response.responses:
+            try:
+                for change in () if result.error_code else changes:
+                    self._set(change.name[:40], change.value, now)
+            except ValueError as error:
+                result.error_code, result.error_message = ErrorCode.INVALID_REQUEST, str(error)
+
+    def _set(self, name: str, text: str | None, now: Now) -> None:
+        if text is None:
+            for one in list(self.faults) if name == EVERY_FAULT else [name]:
+                self.faults.pop(one, None)
+                del self.hits[one]
+            return
+        if len(self.faults) >= FAULTS_MAX:
+            raise ValueError(f"there are {FAULTS_MAX} faults already: remove some")
+        self.faults[name] = decoded(text)[0]
+        for call in self.broker.parked:  # A fetch that waits would still bring the records that are written next.
+            if call.api_key == FETCH and call in self.broker.timers and name in self._candidates(call):
+                self.broker.timers.set(call, now.mono)
+
+
+def _plug(call: Call) -> Call:
+    """Responses leave in order, so a call without an answer before this one holds its response back."""
+    plug = Call(call.session, call.api_key, call.version, call.correlation_id, None, None, 0, call.received)
+    call.session.calls.insert(call.session.calls.index(call), plug)
+    return plug
+
+
+class _Blockage:
+    """Ends the blockage of a connection.  With a `plug` it is on the way out, and its time begins when the response is
+    ready; it looks for that at short intervals, so that the code that answers needs no hook."""
+
+    def __init__(self, injector: Injector, call: Call, fault: Fault, plug: Call | None, now: Now) -> None:
+        self._injector = injector
+        self._call = call
+        self._fault = fault
+        self._plug = plug
+        self._until: int | None = None
+        injector.broker.timers.set(self, now.mono)
+
+    def expire(self, now: Now, out: Out) -> None:
+        broker, session = self._injector.broker, self._call.session
+        if self._until is None and (self._plug is None or self._call.answer is not None):
+            self._until = now.mono + (self._fault.ms or 0) * MS
+        until = now.mono + ANSWER_LOOK_NS if self._until is None else self._until
+        if now.mono < until and not session.closing:
+            broker.timers.set(self, min(until, now.mono + CLOSED_LOOK_NS))
+            return
+        if self._fault.kind != "clog":
+            session.close(out)
+        if self._plug is None:
+            for handler, call in self._injector.clogged.pop(session):
+                if not session.closing:
+                    handler(broker, call, now, out)
+        elif not session.closing:
+            session.finish(self._plug, NO_ANSWER, out)

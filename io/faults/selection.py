@@ -1,0 +1,94 @@
+"""Finds the part of a request that a fault is about, and rejects it.
+
+Knows: where requests name topics and partitions.  Does not know: when a fault strikes.
+Invariant: a part that is rejected is not served.
+"""
+
+from copy import copy
+from functools import partial
+from typing import Any
+
+from odradek.core.broker import Broker
+from odradek.core.connections.session import Call
+from odradek.core.errors import ErrorCode
+from odradek.core.machine import Out
+from odradek.core.wire.refusal import Answered, add_refused, entries, lists_of, refusal
+from odradek.io.faults.fault import WITH_PARTITIONS, WITH_TOPICS, Fault
+
+PRODUCE, FETCH, METADATA = 0, 1, 3
+DIVISIBLE = (PRODUCE, FETCH, 2, METADATA, 8, 21, 23, 28, 61)
+"""Of these requests, the other topics and partitions are served.  Any other is rejected as a whole."""
+
+MESSAGE = "a fault that a test asked for"
+
+
+def concerns(broker: Broker, call: Call, fault: Fault) -> bool:
+    """Whether the request names the topic and the partition of the fault."""
+    if fault.topic is None:
+        return True
+    if call.api_key not in (WITH_TOPICS if fault.partition is None else WITH_PARTITIONS):
+        return False
+    return any(_divided(broker, call.body, answered, fault)[0] for answered in lists_of(call.body, call.version))
+
+
+def reject(broker: Broker, call: Call, fault: Fault, out: Out) -> bool:
+    """Returns whether a rest of the request is left to be served."""
+    assert fault.error is not None
+    code, body = ErrorCode[fault.error], call.body
+    if call.api_key == PRODUCE and body.acks == 0:  # Nothing else can inform such a client.
+        call.session.close(out)
+        return False
+    if call.api_key not in DIVISIBLE or call.version == 0:
+        broker.reply(call, refusal(body, call.version, code, MESSAGE), out)
+        return False
+    (answered,) = lists_of(body, call.version)
+    struck, rest = _divided(broker, body, answered, fault)
+    if not struck:  # It names no topic, so no entry can carry the error.
+        return True
+    setattr(body, answered.asked, tuple(rest))
+    if call.api_key == FETCH:
+        body.max_wait_ms = 0
+    call.amends += (partial(_add, answered, struck, code),)
+    return True
+
+
+def _divided(broker: Broker, body: Any, answered: Answered, fault: Fault) -> tuple[list[Any], list[Any]]:
+    """The entries for topics that the fault strikes, and the others."""
+    struck: list[Any] = []
+    rest: list[Any] = []
+    for entry in entries(body, answered.asked):
+        if fault.topic not in (None, _name(broker, entry)):
+            rest.append(entry)
+        elif fault.partition is None or answered.inner is None:
+            struck.append(entry)
+        else:
+            inner = answered.inner
+            field = inner.keys.partition(">")[0]
+            for side in (struck, rest):
+                rows = entries(entry, inner.asked)
+                if rows := [row for row in rows if (getattr(row, field, row) == fault.partition) == (side is struck)]:
+                    side.append(copy(entry))
+                    setattr(side[-1], inner.asked, tuple(rows))
+    return struck, rest
+
+
+def _name(broker: Broker, entry: Any) -> str:
+    if isinstance(entry, str):
+        return entry
+    by_id = broker.topics_by_id.get(getattr(entry, "topic_id", None))  # type: ignore[arg-type]
+    return by_id.name if by_id else str(getattr(entry, "name", None) or getattr(entry, "topic", ""))
+
+
+def _add(answered: Answered, struck: list[Any], code: ErrorCode, call: Call, response: Any, out: Out) -> None:
+    """Clients expect each topic once."""
+    add_refused(response, answered, struck, call.version, code, MESSAGE)
+    if answered.inner is None:
+        return
+    inner = answered.inner.told
+    topics: dict[object, Any] = {}
+    for entry in getattr(response, answered.told):
+        name, *ids = (getattr(entry, key) for key in answered.keys.split())
+        first = topics.setdefault(ids[0] if ids and any(ids[0]) else name, entry)
+        if first is not entry:
+            setattr(first, inner, (*getattr(first, inner), *getattr(entry, inner)))
+    setattr(response, answered.told, tuple(topics.values()))
