@@ -104,15 +104,19 @@ class Board:
     def other_racks(self, index: int, source: int) -> Sequence[str | int]:
         return [self.rack[node] for node in self.replicas[index] if node != source]
 
-    def fits(self, index: int, target: int) -> bool:
+    def fits(self, index: int, source: int, target: int) -> bool:
         """Whether a broker can take a replica at all."""
-        room = self.sites[target].room
+        room, machine = self.sites[target].room, self.sites[target].machine
+        if machine is not None:
+            staying = (node for node in self.replicas[index] if node != source and node in self.sites)
+            if any(self.sites[node].machine == machine for node in staying):
+                return False
         spacious = room is None or self.loads[target][DISK] + self.partitions[index].size <= room
         return spacious and index not in self.held[target]
 
     def may_move(self, index: int, source: int, target: int) -> bool:
         """Whether the replica fits, and leaves the racks as they are or better."""
-        if not self.fits(index, target):
+        if not self.fits(index, source, target):
             return False
         others = self.other_racks(index, source)
         return others.count(self.rack[target]) <= others.count(self.rack[source])

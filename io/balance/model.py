@@ -21,12 +21,13 @@ class Impossible(Exception):
 
 class Site(NamedTuple):
     """A live broker.  `disk` is the size of its file systems, and `room` the bytes that its logs could take there,
-    including what they take now; 0 and None if unknown."""
+    including what they take now; 0 and None if unknown.  Brokers with one `machine` never share a partition."""
 
     id: int
     rack: str | None = None
     disk: int = 0
     room: int | None = None
+    machine: str | None = None
 
 
 class Load(NamedTuple):

@@ -115,7 +115,7 @@ class _Search:
                 target = self._best_home(index, source, list(board.sites))
                 if target is None:
                     one = board.partitions[index]
-                    raise Impossible(f"no other broker has room for {one.topic}-{one.partition}: add a broker first")
+                    raise Impossible(f"no other machine has room for {one.topic}-{one.partition}: add one first")
                 board.move(index, source, target)
                 self._note(index, f"{REMOVAL}: broker {source} is emptied")
 
@@ -141,7 +141,7 @@ class _Search:
             fill = loads[REPLICAS] / shares[REPLICAS] + (size and loads[DISK] / shares[DISK])
             return others.count(board.rack[node]), loads[DISK] + size > shares[CAPACITY], node not in added, fill
 
-        return next((node for node in sorted(nodes, key=rank) if board.fits(index, node)), None)
+        return next((node for node in sorted(nodes, key=rank) if board.fits(index, source, node)), None)
 
     # Loads
 

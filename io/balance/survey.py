@@ -10,6 +10,7 @@ from time import sleep
 from odradek.io.balance.model import Load, Site
 from odradek.io.client import Client, Place
 from odradek.io.client_cluster import Node, brokers
+from odradek.io.client_configs import BROKER, describe_configs
 from odradek.io.client_logs import LogDir, log_dirs, replica_sizes
 from odradek.io.client_partitions import reassignments
 from odradek.io.lag.reading import read
@@ -31,7 +32,9 @@ def survey(client: Client, sample_s: float) -> tuple[list[Site], list[Load]]:
             rate = int(size * growth.get(place, 0))
             replicas = moving[place].target if place in moving else one.replicas
             loads.append(Load(*place, replicas, size, rate, rate * readers[place]))
-    return [_site(node, dirs[node.id]) for node in nodes], loads
+    configs = describe_configs(client, BROKER, [str(node.id) for node in nodes])
+    machines = {int(node): one.value for node in configs for one in configs[node] if one.name == "broker.machine"}
+    return [_site(node, dirs[node.id])._replace(machine=machines.get(node.id)) for node in nodes], loads
 
 
 def _site(node: Node, dirs: list[LogDir]) -> Site:

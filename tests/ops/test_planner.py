@@ -79,6 +79,13 @@ def test_replicas_leave_a_shared_rack_and_fewer_racks_than_replicas_are_no_error
     assert made.after.misses["racks"] == 0
 
 
+def test_two_nodes_of_one_machine_never_share_a_partition():
+    sites = [Site(node, "one rack", machine=machine) for node, machine in enumerate("abbb")]
+    made = plan(sites, [Load("t", n, (0, 1)) for n in range(12)], Wishes())
+    assert made.changes
+    assert all(0 in one.replicas for one in made.changes)
+
+
 def test_a_disk_that_other_files_fill_is_relieved():
     sites = [Site(1, None, 100 * GB, 23 * GB), Site(2, None, 100 * GB, 100 * GB)]
     made = plan(sites, [Load("t", n, (1 + n % 2,), GB) for n in range(10)], Wishes())
@@ -99,7 +106,7 @@ def test_heavy_partitions_are_exchanged_for_light_ones(field):
         (THREE[:2], Wishes(remove=(1,)), "1 brokers would be left"),
         (THREE[1:], Wishes(), "broker 1 has replicas but is down"),
         (THREE, Wishes(add=(9,)), "broker 9 cannot be filled"),
-        ([*THREE[:2], Site(3, None, GB, 5)], Wishes(remove=(1,)), "no other broker has room"),
+        ([*THREE[:2], Site(3, None, GB, 5)], Wishes(remove=(1,)), "no other machine has room"),
     ],
 )
 def test_what_is_impossible_is_named(sites, wishes, said):
