@@ -6,6 +6,7 @@ from pathlib import Path
 from uuid import uuid4
 
 import pytest
+from confluent_kafka import Producer
 
 from odradek.io.client import Client
 
@@ -26,3 +27,21 @@ def name():
 def client(at_broker):
     with Client(at_broker.bootstrap_servers) as connected:
         yield connected
+
+
+@pytest.fixture
+def transact(at_broker, name):
+    """`transact(b"a", end="abort")` writes to the topic `name` in a transaction; with `end=None` it stays open."""
+    producer = Producer({"bootstrap.servers": at_broker.bootstrap_servers, "transactional.id": name})
+    producer.init_transactions(60)
+    producer.list_topics(name, 60)
+
+    def write(*values, end="commit"):
+        producer.begin_transaction()
+        for value in values:
+            producer.produce(name, value, partition=0)
+        assert producer.flush(60) == 0
+        if end is not None:
+            getattr(producer, f"{end}_transaction")(60)
+
+    return write

@@ -5,13 +5,15 @@ from contextlib import suppress
 from random import Random
 
 import pytest
+from scraping import wait_until
 
 from odradek.io import client_producer
-from odradek.io.backup import restore
+from odradek.io.backup import restore, save
 from odradek.io.backup.archive import read_manifest
 from odradek.io.cli.terminal import Failed
 from odradek.io.client import Client, Place
-from odradek.io.client_groups import commit, commits_at
+from odradek.io.client_fetcher import Fetcher
+from odradek.io.client_groups import commit, commits_at, committed_offsets
 from odradek.io.testing import Broker
 
 WHOLE = ("-e", "-f", "%p %T %K %k %V %v %h\\n")
@@ -100,3 +102,46 @@ def test_any_changed_manifest_is_read_or_rejected(saved):
         path.write_text(json.dumps(content))
         with suppress(Failed):
             assert all("/" not in topic.folder for topic in read_manifest(saved).topics.values())
+
+
+def test_only_committed_records_are_saved_and_groups_skip_the_gaps(odradek, client, name, transact, tmp_path):
+    transact(b"a", b"b")
+    transact(b"aborted", end="abort")
+    transact(b"c")
+    transact(b"open", end=None)
+    for offset in (1, 3, 8):
+        commit(client, f"{name}{offset}", {Place(name, 0): offset})
+    odradek.ok("backup", tmp_path / "b", "--topic", name)
+    odradek.ok("restore", tmp_path / "b", "--prefix", "r")
+
+    assert odradek.ok("consume", f"r{name}", "-e").lines == ["a", "b", "c"]
+    assert [committed_offsets(client, f"r{name}{old}")[f"r{name}", 0] for old in (1, 3, 8)] == [1, 2, 3]
+
+
+def test_a_key_that_is_replaced_and_compacted_during_the_backup_is_not_lost(odradek, monkeypatch, tmp_path):
+    def read(topic):
+        return odradek.ok("consume", topic, "-e", "--null", "null", "-f", "%k=%v\\n").lines
+
+    def compacted():
+        odradek.ok("produce", "t", "-K:", stdin=b"filler:x\n")
+        return "a=old" not in read("t")
+
+    def fetcher_after_compaction(*arguments, **more):
+        odradek.ok("produce", "t", "-K:", "-Z", stdin=b"a:new\nc:\n")
+        wait_until(compacted, "compaction")
+        return Fetcher(*arguments, **more)
+
+    with Broker(config={"log.cleaner.backoff.ms": "50"}) as broker, Client(broker.bootstrap_servers) as client:
+        monkeypatch.setenv("ODRADEK_BROKERS", broker.bootstrap_servers)
+        monkeypatch.setattr(save, "Fetcher", fetcher_after_compaction)
+        odradek.ok(
+            "topic", "create", "t", "-ccleanup.policy=compact", "-csegment.ms=50", "-cmin.cleanable.dirty.ratio=0"
+        )
+        odradek.ok("produce", "t", "-K:", "-z", "lz4", stdin=b"a:old\nb:kept\nc:old\nd:kept\n")
+        commit(client, "g", {Place("t", 0): 2})
+        odradek.ok("backup", tmp_path / "b")
+        odradek.ok("restore", tmp_path / "b", "--prefix", "r")
+
+        assert read("rt")[:4] == ["b=kept", "d=kept", "a=new", "c=null"]
+        assert committed_offsets(client, "rg") == {Place("rt", 0): 1}
+        assert "cleanup.policy=compact" in odradek.ok("topic", "describe", "rt").out

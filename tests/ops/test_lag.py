@@ -148,3 +148,16 @@ def test_the_monitor_serves_burrows_api_and_reports_an_outage(odradek, spawned):
         process.terminate()
         assert process.wait(60) == 0
         assert b"verdict changed" in process.stderr.read()
+
+
+def test_markers_and_aborted_records_at_the_end_are_no_reason_for_an_alarm(client, name, transact):
+    transact(b"read")
+    transact(b"aborted", end="abort")
+    commit(client, name, {Place(name, 0): 1})
+    monitor = Monitor(only=[name])
+    wait_until(lambda: monitor.poll(client).groups[name].lag == 3, "the markers")
+
+    group = [monitor.poll(client) for _ in range(WINDOW)][-1].groups[name]
+    assert (group.status, group.seconds) == (Status.OK, 0)
+    transact(b"unread")
+    wait_until(lambda: monitor.poll(client).groups[name].status is Status.ERR, "the verdict")
