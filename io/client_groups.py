@@ -13,6 +13,9 @@ from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
+    OffsetDeleteRequest,
+    OffsetDeleteRequestPartition,
+    OffsetDeleteRequestTopic,
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
     OffsetFetchRequestTopic,
@@ -270,6 +273,26 @@ def commit(
                 check(row.error_code, f"group {group}, {Place(topic.name, row.partition_index)}")
 
     client.persist(act)
+
+
+def delete_offsets(client: Client, group: str, places: Iterable[Place]) -> dict[Place, ServerError | None]:
+    """Delete committed offsets of topics that no member reads (KIP-496); returns the result of each."""
+    topics = tuple(
+        OffsetDeleteRequestTopic(
+            name=name, partitions=tuple(OffsetDeleteRequestPartition(partition_index=n) for n in ns)
+        )
+        for name, ns in by_topic(places)
+    )
+
+    def act() -> dict[Place, ServerError | None]:
+        answer = client.coordinator(group).ask(OffsetDeleteRequest(group_id=group, topics=topics))
+        check(answer.error_code, f"group {group}")
+        codes = {
+            Place(one.name, row.partition_index): row.error_code for one in answer.topics for row in one.partitions
+        }
+        return {place: ServerError(code, str(place)) if code else None for place, code in codes.items()}
+
+    return client.persist(act)
 
 
 def delete_groups(client: Client, names: Iterable[str]) -> dict[str, ServerError | None]:

@@ -25,6 +25,8 @@ class Token:
     expires: int
     ends: int
     hmac: bytes = attrs.field(repr=False)
+    issued: int = 0
+    requester: str = ""
 
     @property
     def jaas(self) -> str:
@@ -42,25 +44,25 @@ def create_token(client: Client, owner: str = "", renewers: Iterable[str] = (), 
     if owner:
         request.owner_principal_type, request.owner_principal_name = "User", owner
     made = _ask(client, request, "a new token")
-    return _token(made, named, made.expiry_timestamp_ms, made.max_timestamp_ms)
+    return _token(made, named, made.expiry_timestamp_ms, made.max_timestamp_ms, made.issue_timestamp_ms)
 
 
 def tokens(client: Client) -> list[Token]:
     """All tokens that the client may see."""
     found = _ask(client, w.DescribeDelegationTokenRequest(owners=None), "tokens").tokens
-    return [_token(one, one.renewers, one.expiry_timestamp, one.max_timestamp) for one in found]
+    return [_token(one, one.renewers, one.expiry_timestamp, one.max_timestamp, one.issue_timestamp) for one in found]
 
 
-def renew_token(client: Client, token_id: str) -> int:
-    """Renew a token for the broker's period; returns when it expires."""
-    request = w.RenewDelegationTokenRequest(hmac=_hmac(client, token_id), renew_period_ms=-1)
+def renew_token(client: Client, token_id: str, period_ms: int = -1) -> int:
+    """Renew a token for a period (-1: the broker's); returns when it expires."""
+    request = w.RenewDelegationTokenRequest(hmac=_hmac(client, token_id), renew_period_ms=period_ms)
     return int(_ask(client, request, f"token {token_id}").expiry_timestamp_ms)
 
 
-def expire_token(client: Client, token_id: str) -> None:
-    """Delete a token."""
-    request = w.ExpireDelegationTokenRequest(hmac=_hmac(client, token_id), expiry_time_period_ms=-1)
-    _ask(client, request, f"token {token_id}")
+def expire_token(client: Client, token_id: str, after_ms: int = -1) -> int:
+    """Delete a token, now (-1) or later; returns when."""
+    request = w.ExpireDelegationTokenRequest(hmac=_hmac(client, token_id), expiry_time_period_ms=after_ms)
+    return int(_ask(client, request, f"token {token_id}").expiry_timestamp_ms)
 
 
 def _hmac(client: Client, token_id: str) -> bytes:
@@ -70,9 +72,10 @@ def _hmac(client: Client, token_id: str) -> bytes:
     raise ClientError("no token has this id, or it has expired: `odradek token list` shows the tokens")
 
 
-def _token(one: Any, renewers: Iterable[Any], expires: int, ends: int) -> Token:
+def _token(one: Any, renewers: Iterable[Any], expires: int, ends: int, issued: int) -> Token:
     owner, *others = (f"{it.principal_type}:{it.principal_name}" for it in (one, *renewers))
-    return Token(one.token_id, owner, tuple(others), expires, ends, bytes(one.hmac))
+    requester = f"User:{one.token_requester_principal_name or one.principal_name}"
+    return Token(one.token_id, owner, tuple(others), expires, ends, bytes(one.hmac), issued, requester)
 
 
 def _ask(client: Client, request: Any, what: str) -> Any:

@@ -33,6 +33,8 @@ COMMANDS = {
     "lag": ("odradek.io.lag.service", "monitor the lag of consumer groups, for Prometheus and Burrow's clients"),
     "backup": ("odradek.io.backup.save", "save topics and the offsets of groups to files"),
     "restore": ("odradek.io.backup.restore", "write a backup into a cluster"),
+    "fault": ("odradek.io.cli.fault", "let a broker fail on request, for tests"),
+    "shims": ("odradek.io.shims.install", "write kafka-topics.sh and Kafka's other tools, without Java"),
     "txn": ("odradek.io.cli.txn", "list, describe and abort transactions, and find those that hang"),
 }
 

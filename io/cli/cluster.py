@@ -55,11 +55,9 @@ def describe(argv: list[str]) -> int:
 
 def _text(found: Described) -> str:
     quorum = found.quorum
-    lines = [("ClusterId", found.id)]
     parts = []
     if quorum is not None:
-        lines += _status(quorum)
-        parts.append(table(REPLICATION, _replication(quorum)))
+        parts.append(table(REPLICATION, replication_rows(quorum)))
     states = {None: None, False: "unfenced", True: "fenced"}
     if found.nodes is not None:
         rows = [(node.id, node.address, node.rack, states[node.fenced]) for node in found.nodes]
@@ -67,7 +65,12 @@ def _text(found: Described) -> str:
     if found.features:
         head = ("Feature", "SupportedMinVersion", "SupportedMaxVersion", "FinalizedVersionLevel")
         parts.append(table(head, found.features))
-    return "\n".join(["".join(f"{name + ':':<24}{shown(value)}\n" for name, value in lines), *parts])
+    return "\n".join([status_text(found), *parts])
+
+
+def status_text(found: Described) -> str:
+    lines = [("ClusterId", found.id), *(() if found.quorum is None else _status(found.quorum))]
+    return "".join(f"{name + ':':<24}{shown(value)}\n" for name, value in lines)
 
 
 def _status(quorum: Quorum) -> list[tuple[str, str]]:
@@ -108,7 +111,7 @@ def _directory(replica: Replica) -> str | None:
     return None if replica.directory == NO_DIRECTORY else id_text(replica.directory)
 
 
-def _replication(quorum: Quorum) -> list[tuple[object, ...]]:
+def replication_rows(quorum: Quorum) -> list[tuple[object, ...]]:
     leader = _leader(quorum)
     end = -1 if leader is None else leader.end
     standing = [

@@ -6,7 +6,7 @@ Invariant: a group's offsets are committed only for records that were written to
 
 import argparse
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from time import time
 from typing import NamedTuple
 
@@ -57,21 +57,24 @@ class Order(NamedTuple):
 class Output:
     """Prints records, up to the requested number."""
 
-    def __init__(self, order: Order) -> None:
+    def __init__(self, order: Order, quiet: bool = False) -> None:
         self._show = order.show
-        self._left = order.most
-        self._progress = Progress("consumed", quiet=sys.stdout.isatty())
+        self.left = order.most
+        self._progress = Progress("consumed", quiet=quiet or sys.stdout.isatty())
         self.done: dict[Place, int] = {}
 
     @property
     def is_full(self) -> bool:
-        return self._left <= 0
+        return self.left <= 0
+
+    def assigned(self, positions: Mapping[Place, int]) -> None:
+        """A member begins to read at these positions."""
 
     def write(self, chunks: Sequence[Chunk]) -> None:
         """Print records; `done` has the offsets after those that were passed to the operating system."""
         for place, found, next_offset in chunks:
-            taken = found[: self._left]
-            self._left -= len(taken)
+            taken = found[: self.left]
+            self.left -= len(taken)
             out = b"".join([self._show(place, record) for record in taken])
             put(out)
             self._progress.add(len(taken), len(out))
@@ -97,7 +100,7 @@ def consume(argv: list[str]) -> int:
     with client(chosen) as connected:
         try:
             if chosen.group is None:
-                _alone(connected, order, output)
+                read_alone(connected, order, output)
             else:
                 from odradek.io.cli.joined import read_as_member  # noqa: PLC0415 - start-up time
 
@@ -107,7 +110,7 @@ def consume(argv: list[str]) -> int:
     return 0
 
 
-def _alone(connected: Client, order: Order, output: Output) -> None:
+def read_alone(connected: Client, order: Order, output: Output) -> None:
     places = places_of(connected, order)
     fetcher = Fetcher(connected, positions_of(connected, order, places), committed=order.committed)
     while not output.is_full and not (order.exit_at_end and fetcher.at_end()):

@@ -124,7 +124,7 @@ def describe(argv: list[str]) -> int:
             elif chosen.members:
                 if not group.members:
                     print(f"Consumer group '{shown(name)}' has no active members.", file=sys.stderr)
-                _show(chosen, *_members(group, chosen.verbose))
+                _show(chosen, *member_rows(group, chosen.verbose))
             else:
                 _describe_offsets(chosen, connected, group)
     return 0
@@ -151,9 +151,13 @@ def _describe_offsets(chosen: argparse.Namespace, connected: Client, group: Grou
         print(f"Consumer group '{shown(group.name)}' has no active members.", file=sys.stderr)
     elif group.state != "Stable":
         print(f"Warning: Consumer group '{shown(group.name)}' is rebalancing.", file=sys.stderr)
+    _show(chosen, COLUMNS, FIELDS, offsets_of(connected, group, committed, chosen.read_committed))
+
+
+def offsets_of(connected: Client, group: Group, committed: Mapping[Place, int], stable: bool = False) -> list[Row]:
+    """The rows for `COLUMNS`."""
     places = {place for member in group.members for place in member.assigned or ()} | set(committed)
-    rows = offset_rows(group, committed, log_ends(connected, sorted(places), chosen.read_committed))
-    _show(chosen, COLUMNS, FIELDS, rows)
+    return offset_rows(group, committed, log_ends(connected, sorted(places), stable))
 
 
 def log_ends(connected: Client, places: Sequence[Place], stable: bool = False) -> dict[Place, int]:
@@ -197,7 +201,7 @@ def _state(group: Group) -> tuple[Sequence[str], Sequence[str], list[Row]]:
     return columns, fields, [(group.name, group.coordinator, group.strategy, group.state, len(group.members))]
 
 
-def _members(group: Group, verbose: bool) -> tuple[Sequence[str], Sequence[str], list[Row]]:
+def member_rows(group: Group, verbose: bool) -> tuple[Sequence[str], Sequence[str], list[Row]]:
     columns = ["GROUP", "CONSUMER-ID", "GROUP-INSTANCE-ID", "HOST", "CLIENT-ID", "#PARTITIONS"]
     fields = ["group", "consumer_id", "group_instance_id", "host", "client_id", "partitions"]
     rows: list[Row] = []

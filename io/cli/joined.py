@@ -34,6 +34,7 @@ def _one_generation(connected: Client, member: GroupMember, group: str, order: O
     member.join()
     restart = EARLIEST if order.begin.kind == START else LATEST
     positions = _begin(connected, member, group, order)
+    output.assigned(positions)
     fetcher = Fetcher(connected, positions, committed=order.committed, restart=restart)
     committed: dict[Place, int] = {}
     commit_at = monotonic() + COMMIT_S

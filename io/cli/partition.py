@@ -264,7 +264,11 @@ def electing(argv: list[str]) -> int:
     with client(chosen) as connected:
         places = None if chosen.all else places_named(connected, chosen.places)
         outcomes = elect(connected, places, UNCLEAN if chosen.unclean else PREFERRED)
-    kind = "UNCLEAN" if chosen.unclean else "PREFERRED"
+    return report_election(outcomes, "UNCLEAN" if chosen.unclean else "PREFERRED")
+
+
+def report_election(outcomes: Outcomes, kind: str) -> int:
+    """Print the result in Kafka's words; returns the exit code."""
     idle = [place for place, error in outcomes.items() if error and error.code == ErrorCode.ELECTION_NOT_NEEDED]
     rest = {place: error for place, error in outcomes.items() if place not in idle}
     if idle or not rest:

@@ -82,7 +82,7 @@ def produce(argv: list[str]) -> int:
             connected.any()  # A user who types the records sees a connection error before the first line.
         try:
             for file in files:
-                _write(read(_source(file, producer, decoder())), producer, chosen)
+                _write(read(source_of(file, producer, decoder())), producer, chosen)
         finally:
             producer.flush()
             progress.end()
@@ -164,7 +164,7 @@ def _opened(stack: ExitStack, name: str) -> BinaryIO:
     return stack.enter_context(open(name, "rb", buffering=0))
 
 
-def _source(file: BinaryIO, producer: Producer, decode: Decode) -> Source:
+def source_of(file: BinaryIO, producer: Producer, decode: Decode) -> Source:
     """The file as a source.  When no input is available for a moment, the records so far are written: a pipe may be
     slow."""
     number = file.fileno()

@@ -178,16 +178,16 @@ def describe(argv: list[str]) -> int:
         if chosen.output == "json":
             put(row_line(_object(found[name], wanted)))
         else:
-            put(_sentences(found[name], wanted, eligible))
+            put(description(found[name], wanted, eligible))
     return 0
 
 
-def _sentences(topic: Topic, settings: list[Setting], eligible: Eligible) -> str:
+def description(topic: Topic, settings: list[Setting], eligible: Eligible) -> str:
     configs = ",".join([f"{setting.name}={'' if setting.value is None else setting.value}" for setting in settings])
     name = shown(topic.name)
     head = [
         f"Topic: {name}",
-        f"TopicId: {_id(topic)}",
+        f"TopicId: {id_of(topic)}",
         f"PartitionCount: {len(topic.partitions)}",
         f"ReplicationFactor: {_replicas(topic)}",
         f"Configs: {shown(configs)}",
@@ -216,7 +216,7 @@ def _object(topic: Topic, settings: list[Setting]) -> dict[str, object]:
     configs = {setting.name: setting.value for setting in settings}
     return {
         "topic": topic.name,
-        "topic_id": _id(topic),
+        "topic_id": id_of(topic),
         "internal": topic.internal,
         "replication_factor": _replicas(topic),
         "configs": configs,
@@ -232,7 +232,7 @@ def _replicas(topic: Topic) -> int:
     return len(topic.partitions[0].replicas) if topic.partitions else 0
 
 
-def _id(topic: Topic) -> str:
+def id_of(topic: Topic) -> str:
     return urlsafe_b64encode(topic.id).decode().rstrip("=")
 
 

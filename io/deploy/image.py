@@ -1,0 +1,90 @@
+"""The container image: `install ROOT` makes the paths of `apache/kafka`, and `run ROOT` is its command.
+
+Knows: these paths, and the defaults of that image.  Does not know: how variables become settings.
+Invariant: every path is below ROOT, so both can be tried without a container.
+"""
+
+import os
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+
+from odradek.core.config.setting import ConfigError
+from odradek.io.deploy.environment import cluster_id, variables
+from odradek.io.main import main
+from odradek.io.properties import BadProperties, read_properties
+
+DATA = "var/lib/kafka/data"
+KAFKAS_DATA = ("tmp/kraft-combined-logs", "tmp/kafka-logs")
+"""Where Kafka's image keeps data without `log.dirs`.  They exist here only if a volume is mounted there."""
+
+MOUNTED = "mnt/shared/config/server.properties"
+BUILT_IN = "opt/kafka/config/server.properties"
+COMMAND = "etc/kafka/docker/run"
+
+CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
+"""The default of Kafka's image: nodes without the variable form one cluster."""
+
+SINGLE_NODE = """\
+node.id=1
+process.roles=broker,controller
+listeners=PLAINTEXT://:9092,CONTROLLER://:9093
+advertised.listeners=PLAINTEXT://localhost:9092
+controller.listener.names=CONTROLLER
+controller.quorum.voters=1@localhost:9093
+"""
+
+
+def install(root: Path) -> int:
+    """Make the directories, the default settings and the commands."""
+    from odradek.io.shims.install import write_script  # noqa: PLC0415 - a node starts without the client
+
+    for directory in (DATA, "etc/kafka/secrets", Path(MOUNTED).parent, Path(BUILT_IN).parent):
+        (root / directory).mkdir(parents=True, exist_ok=True)
+    (root / BUILT_IN).write_text(SINGLE_NODE, "ascii")
+    write_script(root / COMMAND, "odradek.io.deploy.image", "run", str(root))
+    return main(["shims", str(root / "opt/kafka/bin")])
+
+
+def arguments(root: Path, environment: Mapping[str, str]) -> list[str]:
+    """The options of `serve`.  The built-in file counts only if there is no other source of settings."""
+    given = variables(environment)
+    path = root / MOUNTED if (root / MOUNTED).exists() or given else root / BUILT_IN
+    found = ["--env", "--kafka-lines"]
+    if path.exists():
+        given |= read_properties(str(path))
+        found.append(f"--config={path}")
+    if given.keys().isdisjoint(("log.dirs", "log.dir")):
+        data = next((name for name in KAFKAS_DATA if (root / name).is_dir()), DATA)
+        found.append(f"--override=log.dirs={root / data}")
+    if given.keys().isdisjoint(("listeners", "advertised.listeners")):
+        found += [
+            "--override=listeners=PLAINTEXT://:9092",
+            "--override=advertised.listeners=PLAINTEXT://localhost:9092",
+        ]
+    return found
+
+
+def run(root: Path, assignments: list[str]) -> int:
+    """Run a node.  `assignments` are further variables, as NAME=VALUE."""
+    try:
+        for name, equals, value in (text.partition("=") for text in assignments):
+            if not name or not equals:
+                raise ConfigError(COMMAND, "each argument must be VARIABLE=VALUE")
+            os.environ[name] = value
+        os.environ["CLUSTER_ID"] = cluster_id(os.environ) or CLUSTER_ID
+        sys.argv[1:] = ["serve", *arguments(root, os.environ)]
+    except ConfigError as error:
+        sys.exit(f"odradek: {error.name}: {error.message}")
+    except (BadProperties, OSError) as error:
+        sys.exit(f"odradek: {error}")
+    return main()
+
+
+if __name__ == "__main__":
+    match sys.argv[1:]:
+        case ["install", home]:
+            sys.exit(install(Path(home).absolute()))
+        case ["run", home, *rest]:
+            sys.exit(run(Path(home), rest))
+    sys.exit("usage: python -m odradek.io.deploy.image install|run ROOT")
