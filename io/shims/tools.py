@@ -30,6 +30,7 @@ TOOLS = {
     "kafka-consumer-groups": Tool("groups.main", "\nError: Executing consumer group command failed due to "),
     "kafka-delegation-tokens": Tool("tokens.main"),
     "kafka-delete-records": Tool("logs.delete"),
+    "kafka-dump-log": Tool("dump.main"),
     "kafka-features": Tool("cluster.features"),
     "kafka-get-offsets": Tool("logs.offsets"),
     "kafka-leader-election": Tool("replicas.election"),
@@ -44,6 +45,7 @@ TOOLS = {
 }
 CLASSES = {
     "ConsumerGroupCommand": "kafka-consumer-groups",
+    "DumpLogSegments": "kafka-dump-log",
     "GetOffsetShell": "kafka-get-offsets",
     "TopicCommand": "kafka-topics",
 }

@@ -10,6 +10,7 @@ from random import Random
 import pytest
 from scraping import wait_until
 
+from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.io.cli.reading import BadInput
 from odradek.io.cli.terminal import Usage
 from odradek.io.client import Client
@@ -229,6 +230,15 @@ def test_transactions_and_their_segment(kafka, at_broker, name, transact):
     assert kafka(f"transactions describe-producers {place}").lines[1].split()[-1] == "2"
     assert len(kafka("transactions find-hanging --broker-id 0").lines) == 1
     kafka(f"transactions abort {place} --start-offset 2", code=1)
+
+    logs = [path for path in Path(at_broker.data_dir).glob("*/*.log") if path.parent.name != "journal"]
+    (segment,) = [path for path in logs if f"value of {name}".encode() in path.read_bytes()]
+    lines = kafka(f"dump-log --print-data-log --files {segment}").lines
+    assert lines[2].startswith("baseOffset: 0 lastOffset: 0 count: 1 baseSequence: 0 ")
+    assert lines[3].endswith(f"sequence: 0 headerKeys: [] payload: value of {name}")
+    assert "endTxnMarker: COMMIT" in lines[5]
+    metadata = ",".join(str(path) for path in logs if path.parent.name == METADATA_LOG)
+    assert "TopicRecord" in kafka(f"dump-log --cluster-metadata-decoder --files {metadata}").out
 
 
 def test_any_text_is_parsed_or_rejected():
