@@ -44,4 +44,5 @@ def transact(at_broker, name):
         if end is not None:
             getattr(producer, f"{end}_transaction")(60)
 
-    return write
+    yield write
+    producer.close()

@@ -24,7 +24,7 @@ from odradek.io.testing import Cluster
 @pytest.fixture
 def faults(kafka_broker, odradek, name, monkeypatch):
     monkeypatch.setenv("ODRADEK_BROKERS", kafka_broker.bootstrap_servers)
-    odradek.ok("topic", "create", name, "-p", 2)
+    odradek.ok("topic", "create", name, "-p", 2, "-c", "retention.ms=-1")
     yield kafka_broker.faults
     kafka_broker.faults.clear()
 

@@ -11,7 +11,7 @@ from scraping import get, parsed, scrape, wait_until
 from odradek.io.client import Client, Place
 from odradek.io.client_groups import commit
 from odradek.io.client_member import GroupMember
-from odradek.io.lag import ages, burrow
+from odradek.io.lag import ages, burrow, glance
 from odradek.io.lag.metrics import exposition
 from odradek.io.lag.monitor import Monitor, judged
 from odradek.io.lag.verdict import WINDOW, Status, Window
@@ -47,7 +47,7 @@ def test_the_verdict_on(case):
 @pytest.fixture
 def behind(odradek, client, name):
     """Partition 1 of the topic has records with the times 1000, 2000, … ms; the group has read two of five."""
-    odradek.ok("topic", "create", name, "-p", 2)
+    odradek.ok("topic", "create", name, "-p", 2, "-c", "retention.ms=-1")
     odradek.ok("produce", name, "-p", 1, "-f", "%T %v\\n", stdin=b"1000 a\n2000 b\n3000 c\n4000 d\n5000 e\n")
     commit(client, name, {Place(name, 1): 2})
     return Place(name, 1)
@@ -86,6 +86,13 @@ def test_what_cannot_be_read_keeps_its_values_and_what_is_deleted_goes(client, n
     assert judged(report, without._replace(all_groups=False), {}).groups == report.groups
     assert judged(report, report.reading._replace(ends={}), {}).groups == report.groups
     assert judged(report, without, {}).groups == {}
+
+
+def test_a_group_is_not_shown_as_ok_if_its_partition_cannot_be_read(client, name, behind):
+    report = judged(None, Monitor(only=[name]).poll(client).reading._replace(ends={}), {})
+
+    assert glance.of_groups(report)[1][0][3:] == (None, None, None, f"{behind}: {glance.UNREAD}")
+    assert glance.of_partitions(report)[1] == [(name, *behind, 2, None, None, None, None, glance.UNREAD)]
 
 
 def test_the_commands_tell_a_stopped_group_from_a_stalled_one(odradek, at_broker, name, behind):

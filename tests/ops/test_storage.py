@@ -17,6 +17,7 @@ def test_sizes_of_topics_and_brokers(odradek, name):
 
 
 def test_records_are_deleted_only_as_far_as_asked(odradek, name):
+    odradek.ok("topic", "create", name, "-c", "retention.ms=-1")
     odradek.ok("produce", name, "-f", "%T %v\\n", stdin=b"1000 a\n2000 b\n3000 c\n")
 
     assert "--execute" in odradek.ok("topic", "delete-records", name, "--before", "end").err
