@@ -1,0 +1,54 @@
+"""The modules of transactions: every configuration is checked exhaustively, and every guard is deleted once."""
+
+from pathlib import Path
+
+import pytest
+
+from odradek import specs
+from odradek.specs import bfs, mutate
+from odradek.specs.config import read_config
+from odradek.specs.spec import Spec
+from odradek.specs.tla.parse import parse_file
+
+HOME = Path(specs.__path__[0])
+CONFIGS = sorted(path.stem for path in HOME.glob("Txn*.cfg") if not path.stem.endswith("Trace"))
+
+COUNTS = {
+    "TxnCoordinator": (601, 10),
+    "TxnOffsets": (1763, 21),
+    "TxnOffsets_others": (6271, 15),
+    "TxnPartition": (10_448, 10),
+    "TxnPartition_epochs": (3526, 7),
+    "TxnProtocol": (1660, 15),
+    "TxnProtocol_hang": (440, 19),
+    "TxnProtocol_two": (2735, 22),
+    "TxnProtocol_v1": (3093, 23),
+}
+"""Distinct states and depth of the configurations that expect no violation."""
+
+
+def parsed(config):
+    return parse_file(HOME / f"{config.partition('_')[0]}.tla")
+
+
+def configured(module, config):
+    return Spec(module, (HOME,), read_config(HOME / f"{config}.cfg"))
+
+
+@pytest.mark.parametrize("config", CONFIGS)
+def test_a_configuration_holds_or_violates_what_it_expects(config):
+    spec = configured(parsed(config), config)
+
+    result = bfs.check(spec, None)
+
+    assert (result.found and result.found.what) == spec.config.expect
+    assert result.found or (result.distinct, result.depth) == COUNTS[config]
+
+
+@pytest.mark.parametrize("config", ["TxnCoordinator", "TxnPartition_epochs", "TxnOffsets"])
+def test_a_guard_is_needed_unless_it_is_marked_as_defensive(config):
+    module = parsed(config)
+
+    for guard in mutate.guards(configured(module, config)):
+        result = bfs.check(configured(mutate.deleted(module, guard), config), None)
+        assert (result.found is None) == guard.defensive, guard.text
