@@ -35,6 +35,7 @@ SAFETY_MS_MIN: Final = 4_000
 CLUSTERS: Final = (1, 3, 5, 7)
 MODULES: Final = ("LogStorage", "IdempotentProducer", "GroupClassic")
 CLUSTER_MODULES: Final = ("PartitionReplication", "KRaft", "Controller", "Elr")
+TXN_MODULES: Final = ("TxnCoordinator", "TxnPartition", "TxnOffsets")
 
 SCHOOL: Final = """\
 A seed becomes a plan (settings, clients, faults), the plan one run of the whole broker in simulated time, with every
@@ -140,7 +141,7 @@ def running(one: Parser) -> None:
     dying(one)
     one.add_argument("--trace", metavar="FILE", help="write every step as a line of JSON")
     about = "write the walks through this specification instead, for `python -m odradek.specs trace` and for TLC"
-    one.add_argument("--module", choices=MODULES + CLUSTER_MODULES, help=about)
+    one.add_argument("--module", choices=MODULES + CLUSTER_MODULES + TXN_MODULES, help=about)
     one.add_argument("--history", metavar="FILE", help="write what clients saw, for `python -m odradek.sim.history`")
     one.add_argument("--quiet", action="store_true", help="do not print the plan first")
 
@@ -246,7 +247,10 @@ def refuse(why: str) -> NoReturn:
 def run_seed(options: argparse.Namespace) -> int:
     if options.module and not options.trace:
         refuse("--module writes a trace: --trace FILE says where")
-    if options.module and (options.module in CLUSTER_MODULES) != (options.nodes > 1):
+    if options.module in TXN_MODULES:
+        if "transactions" not in options.workload:
+            refuse(f"{options.module} is compared with runs that have transactions: give --workload transactions")
+    elif options.module and (options.module in CLUSTER_MODULES) != (options.nodes > 1):
         needed = "a cluster: give --nodes 3" if options.nodes == 1 else "one node: leave out --nodes"
         refuse(f"{options.module} is compared with runs of {needed}")
     options.seed = options.seed or str(secrets.randbelow(10**9))

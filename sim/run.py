@@ -111,6 +111,7 @@ class Run:
         self.watch.on_death += [self.owners.crashed]
         self.watch.on_group_removed += [self.owners.removed]
         self.ties: list[Tie] = []
+        self.lasting: list[Tie] = []
         if plan.tied and alone:
             tied = self.model.witness = self.owners.witness = Tied(world, plan.beyond, self.told)
             self.ties.append(tied)
@@ -124,6 +125,7 @@ class Run:
         if plan.tied and plan.voters:
             changing = Changing(world, plan)
             self.ties.append(changing)
+            self.lasting.append(changing)
             self.faults.wiped.append(changing.wiped)
         self.watch.others += self.ties
         if not alone:
@@ -149,14 +151,16 @@ class Run:
         for name in plan.workloads:
             WORKLOADS[name].attach(self)
 
-    def tie(self, tie: Tie) -> None:
-        """Compare every step with one more specification."""
+    def tie(self, tie: Tie, lasting: bool = False) -> None:
+        """Compare every step with one more specification.  `lasting`: also after a disk was lost."""
+        if lasting:
+            self.lasting.append(tie)
         self.ties.append(tie)
         self.watch.others.append(tie)
 
     def _untied(self, host: Host) -> None:
         """Most specifications do not model the loss of synced data, so they are not checked from here on."""
-        over = [tie for tie in self.ties if not isinstance(tie, Changing)]
+        over = [tie for tie in self.ties if tie not in self.lasting]
         self.watch.others = [other for other in self.watch.others if other not in over]
 
     def _client(self, plan: ClientPlan) -> Client:

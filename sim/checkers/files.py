@@ -65,6 +65,9 @@ def producers_of(found: list[Header]) -> dict[int, tuple[int, list[Shown]]]:
         epoch, batches = shown.get(header.producer_id, (header.producer_epoch, []))
         if epoch != header.producer_epoch:
             batches = []
+        if header.base_sequence < 0:  # A marker, or offsets in a transaction.
+            shown[header.producer_id] = (header.producer_epoch, batches)
+            continue
         last = (header.base_sequence + header.last_offset_delta) & 0x7FFFFFFF
         batches = [*batches[-4:], Shown(header.base_sequence, last, header.base_offset + header.last_offset_delta)]
         shown[header.producer_id] = (header.producer_epoch, batches)

@@ -12,15 +12,16 @@ from odradek.core.metadata import snapshots
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.records import decode
-from odradek.core.records.batch import check_crc, scan
+from odradek.core.records.batch import Header, check_crc, scan
 from odradek.core.records.build import Record, records
+from odradek.sim.clients.txn_words import ABORT_KEY
 from odradek.sim.disk import Disk
 from odradek.sim.world import Violation
 
 
-def records_of(log: Log, disk: Disk) -> list[Record] | None:
-    """All records in a log's files, without control records; None if the files are incomplete."""
-    found: list[Record] = []
+def records_of(log: Log, disk: Disk) -> list[tuple[Header, Record]] | None:
+    """All records in a log's files, each with the header of its batch; None if the files are incomplete."""
+    found: list[tuple[Header, Record]] = []
     end = log.start
     for segment in log.segments:
         file = disk.files.get(segment.file)
@@ -28,7 +29,7 @@ def records_of(log: Log, disk: Disk) -> list[Record] | None:
         for at, header in scan(view):
             if not check_crc(view[at : at + header.size]):
                 return None
-            found += [] if header.is_control else records(view[at : at + header.size])
+            found += [(header, record) for record in records(view[at : at + header.size])]
             end = header.next_offset
     return found if end == log.end else None
 
@@ -52,8 +53,8 @@ def check_replay(node: Node, disk: Disk) -> int:
         found = records_of(log, disk)
         if found is not None:
             image, begins = snapshot_of(node, disk)
-            for record in found:
-                if record.value is not None and record.offset >= begins:
+            for header, record in found:
+                if record.value is not None and not header.is_control and record.offset >= begins:
                     image.apply(decode(record.value))
             if image != metadata.image:
                 raise Violation("StateEqualsReplay", "the metadata image differs from a replay of its log")
@@ -66,11 +67,15 @@ def check_replay(node: Node, disk: Disk) -> int:
         if found is None:
             continue
         ledger = GroupLedger(node.limits.foreign_records_per_shard, Room(1 << 60))
-        for record in found:
+        for header, record in found:
             assert record.key is not None
-            ledger.apply(record.key, record.value)
+            if header.is_control:
+                ledger.end_txn(header.producer_id, record.key != ABORT_KEY)
+            else:
+                ledger.apply(record.key, record.value, header.producer_id)
         live = host.shard.ledger
-        if log.start == 0 and (ledger.metadata != live.metadata or ledger.offsets != live.offsets):
+        same = (ledger.metadata, ledger.offsets, ledger.pending) == (live.metadata, live.offsets, live.pending)
+        if log.start == 0 and not same:
             raise Violation("StateEqualsReplay", f"shard {host.shard.partition} differs from a replay of its log")
         compared += 1
     return compared

@@ -72,7 +72,7 @@ class Client:
         """The open connections, by node."""
         self.guide = Guide()
         self.coordinators: dict[str, str] = {}
-        """By group: the node that was said to coordinate it."""
+        """By group or transactional id: the node that was said to coordinate it."""
         self.answers: list[Any] = []
         self.missing = 0
         self.turn = 0
@@ -235,8 +235,8 @@ class Client:
             if place not in self.guide.leads:
                 yield self.pause()
 
-    def coordinator(self, group: str) -> Generator[Wish, Any, str]:
-        """Wait until connected to the coordinator of a group; returns it."""
+    def coordinator(self, group: str, key_type: int = 0) -> Generator[Wish, Any, str]:
+        """Wait until connected to the coordinator of a group, or (`key_type` 1) of a transactional id; returns it."""
         while True:
             node = self.coordinators.pop(group, None)
             if node is not None and (yield from self.reached(node)):
@@ -245,7 +245,7 @@ class Client:
             if node is not None:
                 yield self.pause()
             self.doing = f"looking for the coordinator of {group}"
-            answer = yield from self.one(FindCoordinatorRequest(coordinator_keys=(group,)))
+            answer = yield from self.one(FindCoordinatorRequest(key_type=key_type, coordinator_keys=(group,)))
             if answer is not None and answer.coordinators[0].error_code == 0:
                 self.coordinators[group] = answer.coordinators[0].host
             else:

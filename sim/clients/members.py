@@ -80,6 +80,11 @@ class Member:
 
     def join(self) -> Generator[Wish, Any, bool]:
         """Join, be synced and find the positions; False when it must be tried again."""
+        places = yield from self.assigned()
+        return places is not None and (yield from self._take_over(places))
+
+    def assigned(self) -> Generator[Wish, Any, list[Place] | None]:
+        """Join and be synced; returns the member's partitions, None when it must be tried again."""
         client = self.client
         client.doing = f"joining {self.group}"
         if self.consuming is not None:
@@ -97,17 +102,17 @@ class Member:
         asked_at = client.world.now
         answer = yield from self.ask(request, self.rebalance_ms + self.session_ms + 5000)
         if answer is None:
-            return False
+            return None
         if answer.error_code == ErrorCode.MEMBER_ID_REQUIRED:
             self.member = answer.member_id
-            return False
+            return None
         if not self._accepted(answer.error_code, "join"):
-            return False
+            return None
         self.member, self.generation = answer.member_id, answer.generation_id
         self.owners.joined(self.group, self.instance, self.member, asked_at)
         if client.rng.random() < float(client.plan.options["vanish"]) and not client.final:
             yield from self._mute()
-            return False
+            return None
         return (yield from self._sync(answer))
 
     def _mute(self) -> Generator[Wish, Any, None]:
@@ -117,7 +122,7 @@ class Member:
         while self.client.world.now < until and (yield from self.heartbeat()):
             yield Sleep(max(1, self.session_ms // 3))
 
-    def _sync(self, joined: Any) -> Generator[Wish, Any, bool]:
+    def _sync(self, joined: Any) -> Generator[Wish, Any, list[Place] | None]:
         self.incarnation = self.owners.incarnations.get(self.group, 0)
         plan: tuple[SyncGroupRequestAssignment, ...] = ()
         if joined.leader == self.member and not joined.skip_assignment:
@@ -133,13 +138,13 @@ class Member:
         )
         answer = yield from self.ask(request, self.rebalance_ms + self.session_ms + 5000)
         if answer is None or not self._accepted(answer.error_code, "sync"):
-            return False
+            return None
         self.heard = self.client.world.now
         if self.owners.witness is not None:
             self.owners.witness.assigned(self.group, self.member, self.generation, bytes(answer.assignment))
         places = words.assigned(answer.assignment)
         self.owners.given(self.group, self.generation, self.instance or self.member, places, self.incarnation)
-        return (yield from self._take_over(places))
+        return places
 
     def _shared_out(self, members: list[str]) -> tuple[SyncGroupRequestAssignment, ...]:
         """Round robin over the members in the order of their names."""

@@ -20,6 +20,8 @@ from odradek.sim.checkers.refinement import (
     producers,
     reconfig,
     snapshots,
+    txn_ids,
+    txn_leaders,
     voters,
 )
 from odradek.sim.checkers.refinement.branches import branch
@@ -105,6 +107,16 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "f \\notin leads \\/ epoch[f] < epoch[l]": "always true",
         "epoch[f] < epoch[l]": "a leader hears of it first",
     },
+    "TxnCoordinator": {
+        "Write": "a part of the actions that write a record",
+    },
+    "TxnPartition": {"Write": "a part of the actions that append a batch"},
+    "TxnOffsets": {
+        "Write": "a part of the actions that write a record",
+        "FetchStable": "what was read is judged by `sim/atomicity.py`",
+        '\\A x \\in Unstable : x.part # q) \\/ Bug = "T14"': "a part of FetchStable",
+        "CommitOffset": "copiers commit only in transactions, and their offsets do not expire",
+    },
     "KRaftSnapshot": {
         "n = Agreed(f, l) \\/ (n < Agreed(f, l) /\\ Cut(log[f], n + 1) # Cut(log[l], n + 1))": "Diverge says it",
         "n < Agreed(f, l) /\\ Cut(log[f], n + 1) # Cut(log[l], n + 1))": "a batch lies across that place: too rare",
@@ -142,6 +154,11 @@ def tied(nodes: int = 1) -> tuple[Spec, ...]:
     )
 
 
+def of_transactions() -> tuple[Spec, ...]:
+    """The modules that only runs with the workload `transactions` walk through."""
+    return txn_ids.module(1), *map(txn_leaders.module, txn_leaders.CONSTANTS)
+
+
 def expected(spec: Spec) -> tuple[str, ...]:
     """Actions that enough runs must take, in the order of `Next`; those that only try witnesses are left out."""
     unseen = UNSEEN[spec.modules.root.name]
@@ -162,7 +179,7 @@ def branches(spec: Spec) -> tuple[str, ...]:
 def shares(tallies: Mapping[str, int], nodes: int = 1) -> list[Share]:
     """Of each module; `tallies` may be the sum over many runs of so many nodes."""
     found = []
-    for spec in tied(nodes):
+    for spec in (*tied(nodes), *(of_transactions() if tallies.get("spec TxnPartition.Load") else ())):
         name = spec.modules.root.name
         wanted = expected(spec) + branches(spec)
         fired = tuple([one for one in wanted if tallies.get(f"spec {name}.{one}")])

@@ -248,7 +248,9 @@ class ShardWalk:
         ends: dict[str, list[int]] = {}
         end = self.end
         for label in shard.labels:
-            if label.action == "TopicDeleted":
+            if label.action in ("TxnCommit", "Marker"):
+                end += 1 if label.action == "Marker" else len(label.witnesses[2])
+            if label.action in ("TopicDeleted", "TxnCommit", "Marker"):
                 self.left_alone[label.group] = None
                 self.groups.pop(label.group, None)
             for action in actions(label):

@@ -100,6 +100,10 @@ class ProducerWalk:
             self.count("spec producers left alone: too many batches or quarantined")
             self.walk = None
             return
+        if any(header.is_transactional for header in new):
+            self.count("spec producers left alone: transactions")
+            self.walk = None
+            return
         producers = log.producers
         if producers.verdicts is None:
             producers.verdicts = []

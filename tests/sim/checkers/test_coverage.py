@@ -1,11 +1,11 @@
 """Which actions of the specifications runs took: what is expected, and what is missing."""
 
 from odradek.sim.checkers.refinement.branches import branch
-from odradek.sim.checkers.refinement.coverage import UNSEEN, branches, expected, shares, tied
+from odradek.sim.checkers.refinement.coverage import UNSEEN, branches, expected, of_transactions, shares, tied
 
 
 def test_every_action_that_is_excused_is_one_of_its_module():
-    for spec in (*tied(), *tied(nodes=3)):
+    for spec in (*tied(), *tied(nodes=3), *of_transactions()):
         names = {one.definition.name for one in spec.actions()}
         for name in names:
             if not name.startswith("Next"):

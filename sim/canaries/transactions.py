@@ -1,0 +1,269 @@
+"""The planted bugs of transactions; see `planted`.
+
+Knows: which function implements which safeguard, and the conditions of each bug.  Does not know: how it is hunted.
+Invariant: a bug that clients can notice is hunted without the specifications.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+import attrs
+
+from odradek.core.coordinator.groups import commits
+from odradek.core.coordinator.groups.shard import Shard
+from odradek.core.coordinator.host import ShardHost
+from odradek.core.coordinator.txns import markers, rules, sending
+from odradek.core.coordinator.txns.admission import Admissions
+from odradek.core.coordinator.txns.newest import NewestConnections
+from odradek.core.coordinator.txns.schema import PREPARED, TxnState
+from odradek.core.coordinator.txns.shard import TxnShard
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.log import checked, producers
+from odradek.core.log.log import Log
+from odradek.core.log.producer_txns import PartitionTxns
+from odradek.sim.atomicity import GROUP, INPUT
+from odradek.sim.canaries.planted import TIED, Canary, Patch
+from odradek.sim.chance import between, chosen, stream
+from odradek.sim.faults import KINDS
+from odradek.sim.plan import FaultPlan, Options, Plan
+from odradek.sim.workloads import transactions
+
+
+def _unverified() -> list[Patch]:
+    def _ask(self: Any, admission: Any, now: Any, out: Any) -> None:
+        if admission.adds:
+            whole(self, admission, now, out)
+        else:
+            admission.settle(dict.fromkeys(admission.asked, ErrorCode.NONE), out)
+
+    whole = Admissions._ask
+    return [Patch(Admissions, "_ask", _ask)]
+
+
+def _verified_too_early() -> list[Patch]:
+    return [Patch(Admissions, "marked", lambda *_: None)]
+
+
+def _repeated_marker_refused() -> list[Patch]:
+    """There are two safeguards: the coordinator also takes this refusal as success."""
+
+    def check_marker(marker: Any, producer: Any) -> None:
+        if producer is not None and marker.bumped and marker.epoch == producer.epoch:
+            raise Refused(ErrorCode.INVALID_PRODUCER_EPOCH)
+        producers.check_marker(marker, producer)
+
+    return [Patch(markers, "check_marker", check_marker), Patch(sending, "DONE", (ErrorCode.NONE,))]
+
+
+def _refused_state_kept() -> list[Patch]:
+    """The log refuses a record at once, or undoes it later."""
+    whole = ShardHost.load
+
+    def load(self: Any, now: Any, out: Any) -> None:
+        if not (isinstance(self.shard, TxnShard) and self.shard.serving):
+            whole(self, now, out)
+
+    return [Patch(TxnShard, "refused", lambda *_: None), Patch(ShardHost, "load", load)]
+
+
+def _timeout_keeps_the_epoch() -> list[Patch]:
+    return [Patch(rules, "fenced", lambda entry, *_: entry._replace(state=TxnState.PREPARE_ABORT))]
+
+
+def _read_beyond_the_stable_offset() -> list[Patch]:
+    """A fetch below the last stable offset reads on to the high watermark."""
+    whole = checked.read
+    return [Patch(checked, "read", lambda log, first, size, _, *more: whole(log, first, size, log.acked_end, *more))]
+
+
+def _offsets_of_any_generation() -> list[Patch]:
+    return [Patch(commits, "check_txn_commit", lambda *_: None)]
+
+
+def _offsets_applied_late() -> list[Patch]:
+    """A marker has its effect on the group when the next offsets arrive."""
+    end_txn, commit = Shard.end_txn, Shard.commit
+    late: dict[Shard, list[Any]] = {}
+
+    def first(self: Any, request: Any, version: int, ticket: Any, now: Any, out: Any, producer: Any = None) -> None:
+        for marker in late.pop(self, ()):
+            end_txn(self, marker[0], marker[1], now, out)
+        commit(self, request, version, ticket, now, out, producer)
+
+    return [
+        Patch(Shard, "end_txn", lambda self, *marker: late.setdefault(self, []).append(marker)),
+        Patch(Shard, "commit", first),
+    ]
+
+
+def _unstable_offsets_served() -> list[Patch]:
+    whole = commits.fetch
+    return [Patch(commits, "fetch", lambda ledger, request, _: whole(ledger, request))]
+
+
+def _lookup_beyond_the_stable_offset() -> list[Patch]:
+    whole = Log.by_time
+    return [Patch(Log, "by_time", lambda log, timestamp, _: whole(log, timestamp, log.acked_end))]
+
+
+def _prepared_not_resumed() -> list[Patch]:
+    def _open(self: Any, now: Any, out: Any) -> None:
+        self.serving = True
+        for txn_id, entry in self.entries.items():
+            self._arm(txn_id, entry, now)
+
+    return [Patch(TxnShard, "_open", _open)]
+
+
+def _added_after_prepare() -> list[Patch]:
+    whole = rules.add
+
+    def add(entry: Any, ask: Any, wall: int, epoch_max: int) -> Any:
+        if entry.state in PREPARED and not ask.verify_only and not set(ask.partitions) <= set(entry.partitions):
+            return rules.Ruling(entry._replace(partitions=(*entry.partitions, *ask.partitions)), rules.OK)
+        return whole(entry, ask, wall, epoch_max)
+
+    return [Patch(rules, "add", add)]
+
+
+def _any_connection() -> list[Patch]:
+    return [Patch(NewestConnections, "admits", lambda *_: True)]
+
+
+def _aborts_not_in_snapshots() -> list[Patch]:
+    return [Patch(PartitionTxns, "restore", lambda *_: None)]
+
+
+# Conditions --------------------------------------------------------------------------------------------------------
+
+CALM: Final[Options] = {"dies": 0.0, "stalls": 0.0, "delays": 0.0, "aborts": 0.3}
+SAFETY_MS: Final = 12_000
+
+
+def focused(
+    plan: Plan, kinds: tuple[str, ...] = transactions.KINDS, fault: str = "", tied: bool = False, **options: Any
+) -> Plan:
+    """A short plan with only these kinds of clients, busy and with these options, and with one kind of fault."""
+    rng = stream(plan.seed, "focused")
+    clients = [
+        attrs.evolve(one, gap_ms=100, ops=10_000, options=one.options | CALM | options)
+        for one in plan.clients
+        if one.kind in kinds
+    ]
+    faults = []
+    for at_ms in range(3000, SAFETY_MS, 1000) if fault else ():
+        drawn = KINDS[fault].draw(rng) | {"down_ms": 50}
+        faults.append(
+            FaultPlan(at_ms=at_ms + between(rng, 0, 500), kind=fault, on=chosen(rng, plan.nodes).name, options=drawn)
+        )
+    return attrs.evolve(
+        plan,
+        safety_ms=SAFETY_MS,
+        liveness_ms=30_000,
+        topics=tuple(topic for topic in plan.topics if topic.name in transactions.TOPICS),
+        clients=tuple(clients),
+        faults=tuple(faults),
+        net=plan.net | {"delay_us_max": 5000, "cuts": False},
+        dead=(),
+        tied=tied,
+    )
+
+
+def _racing(plan: Plan) -> Plan:
+    """Batches arrive while their transactions are aborted, and one message may take longer than a whole abort."""
+    plan = focused(
+        plan, ("source",), tied=True, dialect="v1", delays=1.0, delayed="Produce", delivers=1.0, gives_up=1.0
+    )
+    plan = transactions.configured(plan, {"transaction.state.log.replication.factor": "1"}, {})
+    disk = plan.disk | {"append_us_max": 50, "sync_us_max": 200}
+    return attrs.evolve(plan, net=plan.net | {"delay_us_max": 100_000}, disk=disk, safety_ms=60_000)
+
+
+def _evicted(plan: Plan) -> Plan:
+    """Copiers stall for longer than their sessions, and for less than their transactions may take."""
+    topics = [[topic.name, topic.partitions] for topic in plan.topics if topic.name == INPUT]
+    group: Options = {"group": GROUP, "instance": "", "session_ms": 500, "rebalance_ms": 500, "vanish": 0.0}
+    plan = focused(
+        plan, ("source", "copier"), dialect="v2", timeout_ms=2000, aborts=0.0, stalls=0.15, topics=topics, **group
+    )
+    clients = tuple(attrs.evolve(one, options=one.options | {"id": one.name}) for one in plan.clients)
+    return attrs.evolve(plan, clients=clients, safety_ms=30_000)
+
+
+def _with(*kinds: str, **options: Any) -> Callable[[Plan], Plan]:
+    return partial(focused, kinds=("source", *kinds), **options)
+
+
+READ: Final = ("ReadCommitted",)
+TORN: Final = ("AtomicAcrossPartitions", *READ)
+STUCK: Final = ("TxnCompletes", "EveryoneFinishes")
+
+_bug = partial(Canary, workloads=("transactions",))
+
+TXN_CANARIES: Final = (
+    _bug(
+        "T1",
+        "a batch is not verified with the coordinator",
+        ("LsoReachesHw", *READ),
+        _unverified,
+        _with("observer", dialect="v1", delays=0.3, delayed="Produce", delivers=0.4, gives_up=1.0),
+    ),
+    _bug("T2", "a verification is used after a marker", (TIED,), _verified_too_early, _racing, 3),
+    _bug("T3", "a repeated marker is refused", STUCK, _repeated_marker_refused, _with(fault="kill", dialect="v2")),
+    _bug(
+        "T6",
+        "a state stays although the log refused it",
+        ("StateEqualsReplay",),
+        _refused_state_kept,
+        _with(fault="full", tied=True),
+    ),
+    _bug("T7", "a timeout does not raise the epoch", TORN, _timeout_keeps_the_epoch, _with(stalls=0.1, timeout_ms=500)),
+    _bug(
+        "T9", "records above the last stable offset are served", READ, _read_beyond_the_stable_offset, _with("observer")
+    ),
+    _bug(
+        "T10",
+        "a zombie commits offsets",
+        ("FencedByGeneration", "StableReadHasNoPending", "ExactlyOnce"),
+        _offsets_of_any_generation,
+        _evicted,
+    ),
+    _bug(
+        "T12",
+        "a marker is acknowledged before its offsets are visible",
+        ("MaterializedBeforeMarkerAck", "StableReadHasNoPending"),
+        _offsets_applied_late,
+        _with("copier", tied=True),
+    ),
+    _bug(
+        "T14",
+        "unstable offsets are served",
+        ("StableReadHasNoPending", "ExactlyOnce"),
+        _unstable_offsets_served,
+        _with("copier", "observer", stalls=0.5, stall_ms=400, timeout_ms=9000, aborts=0.0),
+    ),
+    _bug(
+        "T16",
+        "a lookup by time passes the last stable offset",
+        READ,
+        _lookup_beyond_the_stable_offset,
+        _with("observer", stalls=0.5, stall_ms=800, timeout_ms=9000, aborts=0.0),
+    ),
+    _bug("T17", "a new coordinator does not send the markers", STUCK, _prepared_not_resumed, _with(fault="kill")),
+    _bug("T18", "a partition is added after the decision", (TIED,), _added_after_prepare, _with(tied=True)),
+    _bug(
+        "T19",
+        "a late EndTxn ends the next transaction",
+        TORN,
+        _any_connection,
+        _with("observer", dialect="v1", delays=0.3, delayed="EndTxn"),
+    ),
+    _bug(
+        "T20",
+        "a snapshot lacks the aborted transactions",
+        READ,
+        _aborts_not_in_snapshots,
+        _with("observer", fault="stop"),
+    ),
+)

@@ -1,0 +1,144 @@
+"""Follows every leader of a partition that transactions use, on one node or in a cluster.
+
+Knows: when a leader begins, appends, commits and undoes.  Does not know: any module (`txn_leaders`, `txn_ids`).
+Invariant: it reads nodes and their appends; it changes nothing.
+"""
+
+from time import process_time_ns
+from typing import Any
+
+from odradek.core import effects as ef
+from odradek.core import events as ev
+from odradek.core.broker import Broker
+from odradek.core.coordinator.groups.routing import shard_of
+from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.records.batch import parse
+from odradek.core.replica.leader import Leader
+from odradek.sim.atomicity import GROUP
+from odradek.sim.checkers.refinement import txn_ids, txn_leaders
+from odradek.sim.checkers.refinement.branches import Branches
+from odradek.sim.checkers.refinement.txn_ids import IdWalks
+from odradek.sim.checkers.refinement.txn_leaders import ImageWalk
+from odradek.sim.checkers.refinement.txn_logs import Tree, appended
+from odradek.sim.host import Host
+from odradek.sim.world import Violation, World
+
+
+class Term:
+    """One leader of a partition in one epoch.  `head` is its last batch, and `base` the last committed one."""
+
+    def __init__(self, title: str, leader: Leader, tree: Tree, ids: IdWalks, compacted: bool) -> None:
+        self.title = title
+        self.leader = leader
+        self.tree = tree
+        self.ids = ids
+        self.compacted = compacted
+        names = {TRANSACTIONS_TOPIC: (), OFFSETS_TOPIC: ("TxnPartition", "TxnOffsets")}
+        self.walks = [ImageWalk(name, title, ids.count) for name in names.get(leader.name, ("TxnPartition",))]
+        self.head = self.base = tree.committed
+        self.shard: Any = None
+        self.shown: tuple[Any, ...] = ()
+
+    def stepped(self, broker: Broker, effects: list[ef.Effect], leads: bool) -> None:
+        """The node took a step.  Unless it still `leads`, its log may already belong to a follower."""
+        leader, log = self.leader, self.leader.log
+        hosts = broker.coordinators.get(leader.name)
+        host = hosts.host_at(leader) if hosts is not None else None
+        self.shard = host.shard if host is not None else self.shard
+        serving = host is not None and host.shard.serving
+        if (shown := (log.end, log.generation, log.start, log.rebuild, leader.high, serving)) != self.shown:
+            batches = list(appended(effects, log.name, leader.epoch))
+            if leads:
+                self._place(parse(batches[0]).base_offset if batches else log.end)
+            for data in batches:
+                self._append(data)
+            self._advance()
+            self.shown = shown
+            if leads and self.walks:
+                txn_leaders.compare_partition(self.walks[0].walk, leader, self.compacted)
+            if serving and self.walks:
+                txn_leaders.compare_offsets(self.walks[1].walk, self.shard)
+        if serving and not self.walks and self.shard.entries != txn_ids.entries(self.head):
+            what = f"it has {self.shard.entries}, its log {txn_ids.entries(self.head)}"
+            raise Violation("StateEqualsReplay", f"{self.title}: {what}")
+
+    def _place(self, end: int) -> None:
+        """The log ended here before the appends of this step."""
+        if not self.shown:
+            self.head = self.tree.head(self.leader.log, end)
+            self.base = self.head.at(self.tree.committed.end)
+            while self.base is not self.tree.committed.at(self.base.end):
+                self.base = self.base.before  # It learns of its election after later leaders have gone another way.
+        elif end < self.head.end:
+            self.head = self.head.at(end)
+        else:
+            return
+        for walk in self.walks:
+            walk.load(self.base, self.head)
+
+    def _append(self, data: bytes) -> None:
+        link = self.head = self.tree.add(self.head, data)
+        if self.leader.name == TRANSACTIONS_TOPIC:
+            self.ids.appended(link)
+        else:
+            self.walks[0].append(link, txn_leaders.partition_labels(link))
+        if self.leader.name == OFFSETS_TOPIC:
+            self.walks[1].append(link, txn_leaders.offsets_labels(link, self.shard))
+
+    def _advance(self) -> None:
+        if self.leader.high <= self.base.end:
+            return
+        before, self.base = self.base, self.head.at(self.leader.high)
+        for walk in self.walks:
+            walk.advance(self.base.since(before.end))
+        for link in self.tree.commit(self.base):
+            self.ids.committed((self.leader.name, self.leader.partition.partition), link)
+
+
+class Transactions:
+    """The tie of one run.  `topics`: those that clients write to, each with whether it is compacted."""
+
+    def __init__(self, world: World, topics: dict[str, bool], epoch_max: int) -> None:
+        self.world = world
+        self.topics = {**topics, OFFSETS_TOPIC: True, TRANSACTIONS_TOPIC: True}
+        self.ids = IdWalks(epoch_max, world.count)
+        self.trees: dict[str, Tree] = {}
+        self.terms: dict[str, dict[str, Term]] = {}
+        """By machine and log."""
+        self.branches = Branches([self.ids.spec, *map(txn_leaders.module, txn_leaders.CONSTANTS)])
+        self.spent_ns = 0
+
+    def ends(self) -> None:
+        """The run is over: count the branches that it passed."""
+        for name, count in self.branches.passed().items():
+            self.world.count(name, count)
+
+    def began(self, host: Host) -> None:
+        """A process started."""
+        self.terms[host.name] = {}
+
+    def dies(self, host: Host, power: bool) -> None:
+        """What a process loses shows when the next leader begins."""
+
+    def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        """A node took a step."""
+        if host.node is None or not hasattr(host.node.broker, "replicas"):  # It has not read its directory yet.
+            return
+        began = process_time_ns()
+        broker, terms = host.node.broker, self.terms[host.name]
+        replicas = broker.replicas.by_log
+        for name in [name for name, term in terms.items() if replicas.get(name) is not term.leader]:
+            terms.pop(name).stepped(broker, effects, leads=False)
+        for name, leader in replicas.items():
+            if name not in terms and type(leader) is Leader and self._followed(broker, leader):
+                title = f"{host.name} {leader.name}-{leader.partition.partition} in epoch {leader.epoch}"
+                tree = self.trees.setdefault(name, Tree())
+                terms[name] = Term(title, leader, tree, self.ids, self.topics[leader.name])
+        for term in terms.values():
+            term.stepped(broker, effects, leads=True)
+        self.spent_ns += process_time_ns() - began
+
+    def _followed(self, broker: Broker, leader: Leader) -> bool:
+        if leader.name == OFFSETS_TOPIC:
+            return leader.partition.partition == shard_of(GROUP, len(broker.topics[OFFSETS_TOPIC].leaders))
+        return leader.name in self.topics

@@ -1,0 +1,96 @@
+"""Every batch that a leader appended to a partition, as a tree: leaders that were replaced leave branches.
+
+Knows: which batch follows which, and which are committed.  Does not know: what batches mean.
+Invariant: the committed batches are one path from the root.  Neither retention nor compaction removes anything here.
+"""
+
+from collections.abc import Iterator
+from functools import cached_property
+from typing import Any
+
+from odradek.core import effects as ef
+from odradek.core.log.log import Log
+from odradek.core.log.tokens import Appended
+from odradek.core.records.batch import Header, parse
+from odradek.core.records.build import Record, records
+from odradek.sim.clients.txn_words import ABORT_KEY
+from odradek.sim.world import Violation
+
+
+class Link:
+    """One batch; without `data` the start of the log.  `notes`: what each module made of the log up to here."""
+
+    def __init__(self, before: "Link | None" = None, data: bytes = b"") -> None:
+        self.before = before or self
+        self.data = data
+        self.end = self.header.next_offset if data else 0
+        self.notes: dict[str, Any] = {}
+
+    @cached_property
+    def header(self) -> Header:
+        return parse(self.data)
+
+    @cached_property
+    def records(self) -> list[Record]:
+        return list(records(self.data))
+
+    @property
+    def kind(self) -> str:
+        """In the words of the specifications."""
+        if self.header.is_control:
+            return "abort" if self.records[0].key == ABORT_KEY else "commit"
+        return "data" if self.header.is_transactional else "plain"
+
+    def at(self, end: int) -> "Link":
+        """The last batch on the way to this one that ends at `end` or before."""
+        later = self.since(end)
+        return later[0].before if later else self
+
+    def since(self, end: int) -> list["Link"]:
+        """The batches after that one, up to this one."""
+        found, link = [], self
+        while link.end > end:
+            found.append(link)
+            link = link.before
+        return found[::-1]
+
+
+class Tree:
+    """One partition."""
+
+    def __init__(self) -> None:
+        self.committed = Link()
+        self.links: dict[tuple[int, int], Link] = {}
+        """By end offset and leader epoch."""
+
+    def add(self, before: Link, data: bytes) -> Link:
+        link = Link(before, data)
+        self.links[link.end, link.header.leader_epoch] = link
+        return link
+
+    def head(self, log: Log, end: int) -> Link:
+        """The batch of a replica that ends at `end`."""
+        if end <= log.start:
+            return self.committed.at(end)
+        epoch = max(epoch for epoch, first in log.epochs.entries if first < end)
+        if (end, epoch) not in self.links:
+            raise Violation("LogMatching", f"{log.name}: no leader appended a batch up to {end} in epoch {epoch}")
+        return self.links[end, epoch]
+
+    def commit(self, link: Link) -> list[Link]:
+        """A high watermark reached this batch; returns the batches that were not known to be committed."""
+        fresh = link.since(self.committed.end)
+        if fresh and fresh[0].before is not self.committed:
+            raise Violation("CommittedStable", f"two different batches are committed up to {self.committed.end}")
+        if fresh:
+            self.committed = link
+        return fresh
+
+
+def appended(effects: list[ef.Effect], name: str, epoch: int) -> Iterator[bytes]:
+    """The batches that the leader of this epoch appends to a log, each in an effect of its own."""
+    for effect in effects:
+        if type(effect) is ef.Append and type(effect.then) is Appended and effect.then.name == name:
+            data = bytes(effect.chunks[0])
+            if parse(data).leader_epoch == epoch:
+                yield data

@@ -1,0 +1,110 @@
+"""Builds the requests of transactions, and extracts what clients need from the responses.
+
+Knows: the structure of messages, the versions that clients send.  Does not know: which responses are correct.
+Invariant: `committed` filters a fetch as Kafka's consumer does: by its list of aborted transactions, and by markers.
+"""
+
+from collections.abc import Iterable
+from typing import Any, Final, NamedTuple
+
+from odradek.core.records.batch import check_crc, scan
+from odradek.core.records.build import Record, records
+from odradek.core.wire import transactions as wire
+from odradek.core.wire.produce import ProduceResponse
+from odradek.sim.clients import words
+from odradek.sim.model import Place
+
+READ_COMMITTED: Final = 1
+ABORT_KEY: Final = bytes(4)
+"""The key of an abort marker: version 0, type 0."""
+
+
+class Dialect(NamedTuple):
+    """The versions of the requests that one kind of client sends."""
+
+    init: int
+    add: int
+    produce: int
+    offsets: int
+    end: int
+
+    @property
+    def second(self) -> bool:
+        """Transaction version 2 (KIP-890): brokers add partitions, and each transaction has an epoch of its own."""
+        return self.end >= 5
+
+
+DIALECTS: Final = {
+    "oldest": Dialect(init=0, add=0, produce=7, offsets=0, end=0),
+    "v1": Dialect(init=4, add=3, produce=11, offsets=3, end=3),
+    "v2": Dialect(init=5, add=3, produce=12, offsets=5, end=5),
+}
+
+
+class Holder(NamedTuple):
+    """A transactional id, and the producer id and epoch that a client has for it."""
+
+    transactional_id: str
+    producer_id: int = -1
+    producer_epoch: int = -1
+
+
+def add_partitions(who: Holder, places: Iterable[Place]) -> wire.AddPartitionsToTxnRequest:
+    return wire.AddPartitionsToTxnRequest(
+        v3_and_below_transactional_id=who.transactional_id,
+        v3_and_below_producer_id=who.producer_id,
+        v3_and_below_producer_epoch=who.producer_epoch,
+        v3_and_below_topics=tuple(wire.AddPartitionsToTxnTopic(name=name, partitions=(at,)) for name, at in places),
+    )
+
+
+def commit(who: Holder, member: words.Membership, offsets: dict[Place, int]) -> wire.TxnOffsetCommitRequest:
+    """The metadata of each offset names the generation and the member, for checkers that read the log."""
+    topics, by = [], f"{member.generation} {member.member}"
+    for (name, at), offset in offsets.items():
+        part = wire.TxnOffsetCommitRequestPartition(partition_index=at, committed_offset=offset, committed_metadata=by)
+        topics.append(wire.TxnOffsetCommitRequestTopic(name=name, partitions=(part,)))
+    return wire.TxnOffsetCommitRequest(
+        **who._asdict(),
+        group_id=member.group,
+        generation_id=member.generation,
+        member_id=member.member,
+        group_instance_id=member.instance,
+        topics=tuple(topics),
+    )
+
+
+def error_of(answer: Any) -> int:
+    """The first error in a response; 0 if there is none."""
+    match answer:
+        case ProduceResponse():
+            codes = [words.produced(answer).error_code]
+        case wire.AddPartitionsToTxnResponse(results_by_topic_v3_and_below=results):
+            codes = [part.partition_error_code for topic in results for part in topic.results_by_partition]
+        case wire.TxnOffsetCommitResponse():
+            codes = [part.error_code for topic in answer.topics for part in topic.partitions]
+        case _:
+            codes = [answer.error_code]
+    return int(next(filter(None, codes), 0))
+
+
+def committed(part: Any, position: int) -> tuple[list[Record], int]:
+    """The records from `position` on that a fetched partition gives to the application, and the next position.  Raises
+    Torn."""
+    view = memoryview(bytes(part.records or b""))
+    ahead = sorted((one.first_offset, one.producer_id) for one in part.aborted_transactions or ())
+    aborting: set[int] = set()
+    found: list[Record] = []
+    for at, header in scan(view):
+        batch = view[at : at + header.size]
+        if not check_crc(batch):
+            raise words.Torn(f"CRC of the batch at offset {header.base_offset}")
+        while ahead and ahead[0][0] <= header.last_offset:
+            aborting.add(ahead.pop(0)[1])
+        if header.is_control:
+            if any(record.key == ABORT_KEY for record in records(batch)):
+                aborting.discard(header.producer_id)
+        elif not (header.is_transactional and header.producer_id in aborting):
+            found += [record for record in records(batch) if record.offset >= position]
+        position = max(position, header.next_offset)
+    return found, position

@@ -1,0 +1,147 @@
+"""The workload `transactions`: a consume-transform-produce pipeline whose output must be exactly its input.
+
+Knows: what may be varied, and how far.  Does not know: what the programs do (`clients.pipeline`).
+Invariant: no fault within the budget may lose a record of its topics, or an offset of its group.
+"""
+
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+import attrs
+
+from odradek.core.limits import Limits
+from odradek.core.quorum.names import TRANSACTIONS_TOPIC
+from odradek.sim.atomicity import GROUP, INPUT, OUTPUT, SIDE, Atomicity
+from odradek.sim.chance import between, chosen
+from odradek.sim.checkers.refinement.transactions import Transactions
+from odradek.sim.clients.client import Client, Program
+from odradek.sim.clients.members import Member
+from odradek.sim.clients.pipeline import Pipeline
+from odradek.sim.clients.txn_words import DIALECTS
+from odradek.sim.plan import ClientPlan, Life, Options, Plan, TopicPlan
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+TOPICS: Final = (INPUT, OUTPUT, SIDE)
+KINDS: Final = ("source", "copier", "observer")
+SHARDS: Final = 2
+
+SLOWER: Final = 4
+"""The clients of the standard profile do so much less, so that a run does not take twice as long."""
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """The plan with the topics, clients and settings of the pipeline."""
+    topics = _topics(plan, rng)
+    config = {
+        "transaction.state.log.num.partitions": str(SHARDS),
+        "transaction.state.log.segment.bytes": str(chosen(rng, (4096, 1 << 20))),
+        "transactional.id.expiration.ms": str(chosen(rng, (2500, 600_000, 600_000))),
+        "offsets.retention.minutes": "10080",
+    }
+    limits = {"producer_epoch_max": chosen(rng, (1, 5, Limits().producer_epoch_max))}
+    clients = [_beside(client, topics) for client in plan.clients]
+    for name, kind, options in _clients(rng, topics[0]):
+        start_ms, gap_ms = between(rng, 1000, 3000), between(rng, 150, 500)
+        ops = 2 * plan.safety_ms // gap_ms
+        clients.append(ClientPlan(name=name, kind=kind, start_ms=start_ms, ops=ops, gap_ms=gap_ms, options=options))
+    return attrs.evolve(configured(plan, config, limits), topics=(*plan.topics, *topics), clients=tuple(clients))
+
+
+def configured(plan: Plan, config: dict[str, str], limits: dict[str, int]) -> Plan:
+    """The plan with these settings and limits in every process."""
+    nodes = []
+    for node in plan.nodes:
+        lives = [Life(config=life.config | config, limits=life.limits | limits) for life in node.lives]
+        nodes.append(attrs.evolve(node, lives=tuple(lives)))
+    return attrs.evolve(plan, nodes=tuple(nodes))
+
+
+def _topics(plan: Plan, rng: Random) -> list[TopicPlan]:
+    power = any(fault.kind in ("power", "fsync_fail") for fault in plan.faults)
+    topics = []
+    for name in TOPICS:
+        config = {
+            "durability": chosen(rng, ("sync",) if power else ("sync", "replicated")),
+            "segment.bytes": str(1024 if name == SIDE else chosen(rng, (4096, 65_536))),
+            "index.interval.bytes": str(chosen(rng, (64, 4096))),
+        }
+        if name == SIDE and "compaction" in plan.workloads:
+            config |= {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01", "delete.retention.ms": "2000"}
+        elif name == SIDE:
+            config["retention.bytes"] = "1024"
+        topics.append(TopicPlan(name=name, partitions=1 if name == SIDE else between(rng, 1, 2), config=config))
+    return topics
+
+
+def _beside(client: ClientPlan, topics: list[TopicPlan]) -> ClientPlan:
+    """A client of the standard profile, beside the pipeline."""
+    options = dict(client.options)
+    if client.kind == "mover":
+        more = [[topic.name, topic.partitions] for topic in topics]
+        options["topics"] = [*options["topics"], *more, [TRANSACTIONS_TOPIC, SHARDS]]
+    if client.kind == "committer":
+        options["keeps_ms"] = 0
+    slower = SLOWER if client.kind in ("plain", "idempotent", "consumer", "admin", "monitor", "hostile") else 1
+    return attrs.evolve(client, options=options, gap_ms=client.gap_ms * slower, ops=max(1, client.ops // slower))
+
+
+def _clients(rng: Random, source: TopicPlan) -> list[tuple[str, str, Options]]:
+    """Copiers are members of a group, each with its own transactional id; or they share one id and fence each other."""
+    group: Options = {
+        "group": GROUP,
+        "instance": "",
+        "session_ms": between(rng, 800, 3000),
+        "rebalance_ms": between(rng, 1000, 3000),
+        "topics": [[source.name, source.partitions]],
+        "vanish": 0.0,
+    }
+    members = rng.random() < 0.6
+    found: list[tuple[str, str, Options]] = [("t-reader", "observer", {})]
+    for number in (1, 2):
+        found.append((f"t-s{number}", "source", _producing(rng, f"source-{number}", tuple(DIALECTS))))
+        if members:
+            options = group | _producing(rng, f"copier-{number}", ("v1", "v2"))
+        else:
+            options = _producing(rng, "copier", tuple(DIALECTS))
+        found.append((f"t-c{number}", "copier", options))
+    return found
+
+
+def _producing(rng: Random, transactional_id: str, dialects: tuple[str, ...]) -> Options:
+    return {
+        "id": transactional_id,
+        "dialect": chosen(rng, dialects),
+        "timeout_ms": chosen(rng, (1000, 3000, 6000)),
+        "aborts": chosen(rng, (0.1, 0.3)),
+        "dies": chosen(rng, (0.0, 0.1)),
+        "stalls": chosen(rng, (0.0, 0.02)),
+        "delays": chosen(rng, (0.0, 0.05, 0.15)),
+        "delivers": chosen(rng, (0.1, 0.4)),
+        "gives_up": 0.5,
+    }
+
+
+def attach(run: "Run") -> None:
+    """Give a run the programs of the pipeline, and their checkers.  `Model` does not judge its partitions: it expects a
+    record at every offset."""
+    plan = run.plan
+    places = [place for place in run.model.places if place[0] in TOPICS]
+    for place in places:
+        del run.model.places[place]
+    atomicity = Atomicity(run.world, plan.beyond)
+    pipeline = Pipeline(atomicity, places)
+
+    def copier(client: Client) -> Program:
+        member = Member(client, run.model, run.owners) if "group" in client.plan.options else None
+        return pipeline.copier(client, member)
+
+    run.programs |= {"source": pipeline.source, "copier": copier, "observer": pipeline.observer}
+    run.finals = {"t-closer": pipeline.closer, "t-last": pipeline.finisher, **run.finals, "t-audit": pipeline.auditor}
+    if plan.tied and not plan.beyond:
+        topics = {topic.name: "cleanup.policy" in topic.config for topic in plan.topics if topic.name in TOPICS}
+        epoch_max = plan.nodes[0].lives[0].limits.get("producer_epoch_max", Limits().producer_epoch_max)
+        tie = Transactions(run.world, topics, epoch_max)
+        atomicity.witness = tie.ids
+        run.tie(tie, lasting=True)
