@@ -131,6 +131,7 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
     for name, picture in directory.pictures.logs.items():
         for base, known in picture.files.items():
             yield from _put_back(directory, name, log_file(name, base, picture.revisions.get(base, 0)), known, out)
+            known.runs.clear()  # Before anything that stays is allocated between them.
     yield from _finish_removals(directory)
     return directory
 
