@@ -59,19 +59,22 @@ class ConfigEntry(NamedTuple):
 
 
 def describe_configs(
-    client: Client, kind: int, names: Iterable[str], *, synonyms: bool = False
+    client: Client, kind: int, names: Iterable[str], *, synonyms: bool = False, keys: tuple[str, ...] | None = None
 ) -> dict[str, list[ConfigEntry]]:
-    """All settings of each resource, sorted by name.  A broker's name is its id."""
+    """All settings of each resource, or only `keys`, sorted by name.  A broker's name is its id."""
     names = list(names)
     found: dict[str, list[ConfigEntry]] = {}
     step = 100 if kind == TOPIC else 1
     for at in range(0, len(names), step):
-        found |= client.persist(partial(_described, client, kind, names[at : at + step], synonyms), passing=PASSING)
+        act = partial(_described, client, kind, names[at : at + step], synonyms, keys)
+        found |= client.persist(act, passing=PASSING)
     return found
 
 
-def _described(client: Client, kind: int, names: list[str], synonyms: bool) -> dict[str, list[ConfigEntry]]:
-    asked = [DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=None) for name in names]
+def _described(
+    client: Client, kind: int, names: list[str], synonyms: bool, keys: tuple[str, ...] | None
+) -> dict[str, list[ConfigEntry]]:
+    asked = [DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys) for name in names]
     link = _broker(client, kind, names[0]) or client.any()
     found = {}
     for result in link.ask(DescribeConfigsRequest(resources=tuple(asked), include_synonyms=synonyms)).results:

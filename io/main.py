@@ -14,6 +14,8 @@ from odradek.io.system_support import UNIX, USE_WSL
 
 COMMANDS = {
     "serve": ("odradek.io.serve", "run a broker"),
+    "dev": ("odradek.io.cli.desk", "run a broker, the schema registry and the console on this machine"),
+    "console": ("odradek.io.cli.console", "serve web pages for a cluster"),
     "format": ("odradek.io.cli.format", "format the data directory of a node in a cluster"),
     "random-uuid": ("odradek.io.cli.random_uuid", "print a new id for a cluster or a directory"),
     "cluster": ("odradek.io.cli.cluster", "describe a cluster, or run one on this machine"),
@@ -38,7 +40,10 @@ COMMANDS = {
     "txn": ("odradek.io.cli.txn", "list, describe and abort transactions, and find those that hang"),
 }
 
-NEED_UNIX = (["serve"], ["format"], ["log"], ["cluster", "dev"], ["cluster", "serve"], ["cluster", "add-controller"])
+NEED_UNIX = (
+    *(["serve"], ["dev"], ["format"], ["log"]),
+    *(["cluster", "dev"], ["cluster", "serve"], ["cluster", "add-controller"]),
+)
 """The commands that run a node or use its data directory."""
 
 

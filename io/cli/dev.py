@@ -13,7 +13,7 @@ import time
 
 from odradek.io.cli.dev_control import VERBS, NodeControl, control
 from odradek.io.cli.terminal import Failed, Parser, counted
-from odradek.io.testing import BrokerFailed, Cluster
+from odradek.io.testing import Broker, BrokerFailed, Cluster
 
 NODES_MAX = 9
 
@@ -44,7 +44,7 @@ def dev(argv: list[str]) -> int:
     )
     parser.add_argument("--faults", action="store_true", help="accept the faults of odradek fault")
     chosen = parser.parse_args(argv)
-    _check_size(chosen)
+    check_size(chosen)
     cluster = Cluster(
         chosen.nodes, durability="sync" if chosen.data_dir else "replicated", home=chosen.data_dir,
         base_port=chosen.base_port, faults=chosen.faults,
@@ -59,7 +59,7 @@ def dev(argv: list[str]) -> int:
             f"{chosen.nodes} nodes ready on {cluster.bootstrap_servers}{kept}, cluster id {cluster.cluster_id}",
             flush=True,
         )
-        _watch(cluster, orders)
+        watch(cluster.nodes, orders)
         raise Failed("all nodes have ended")
     except BrokerFailed as error:
         raise Failed(str(error)) from None
@@ -88,7 +88,7 @@ def _stop(cluster: Cluster) -> int:
     return 0
 
 
-def _check_size(chosen: argparse.Namespace) -> None:
+def check_size(chosen: argparse.Namespace) -> None:
     """The settings name all voters: with another number of nodes, two leaders could be elected."""
     if chosen.data_dir is None or not os.path.isdir(chosen.data_dir):
         return
@@ -97,14 +97,14 @@ def _check_size(chosen: argparse.Namespace) -> None:
         raise Failed(f"{chosen.data_dir} has the data of {there} nodes: use --nodes {there}, or another directory")
 
 
-def _watch(cluster: Cluster, orders: NodeControl | None = None) -> None:
+def watch(nodes: tuple[Broker, ...], orders: NodeControl | None = None) -> None:
     """Obey orders, and report each node that ends by itself; return when that was the last one."""
     wait = time.sleep if orders is None else orders.serve
     while True:
         wait(LOOK_S)
-        for number, node in enumerate(cluster.nodes, 1):
+        for number, node in enumerate(nodes, 1):
             if node.exit_code is not None:
                 print(f"node {number} ended with exit code {node.exit_code}: {node.last_words()}", flush=True)
                 node.kill()
-                if all(other.pid is None for other in cluster.nodes):
+                if all(other.pid is None for other in nodes):
                     return

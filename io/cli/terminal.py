@@ -59,7 +59,9 @@ class Parser(argparse.ArgumentParser):
         raise Usage(f"{message} (see {self.prog} --help)")
 
 
-def reaching(parser: Parser, *, controllers: bool = False, settings: tuple[str, ...] = ()) -> None:
+def reaching(
+    parser: Parser, *, controllers: bool = False, settings: tuple[str, ...] = (), timeout_s: float = 30.0
+) -> None:
     """Add the options for the cluster's address, TLS, SASL and the timeout.  `controllers`: also allow the port of a
     controller (KIP-919), for when no broker runs.  `settings`: further names that -X takes."""
     where = parser.add_mutually_exclusive_group()
@@ -84,8 +86,8 @@ def reaching(parser: Parser, *, controllers: bool = False, settings: tuple[str, 
         "--timeout",
         metavar="S",
         type=positive,
-        default=30.0,
-        help="for how many seconds a failing request is retried (30)",
+        default=timeout_s,
+        help=f"for how many seconds a failing request is retried ({timeout_s:g})",
     )
     parser.add_argument(
         "--command-config",

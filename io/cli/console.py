@@ -1,0 +1,106 @@
+"""The command `odradek console`.
+
+Knows: its options.  Does not know: the pages.
+Invariant: a console that other machines can reach is read-only unless an option says otherwise.
+"""
+
+import argparse
+import re
+import signal
+import sys
+from contextlib import suppress
+from functools import partial
+from ipaddress import ip_network
+
+from odradek.io.cli.schema import naming_registry, registry_client
+from odradek.io.cli.terminal import Parser, Usage, client, counted, reaching, run
+from odradek.io.console.options import COLOURS, LOOPBACK, Options
+from odradek.io.web.extras import require
+from odradek.io.web.site import serving, site
+
+PATIENCE_S = 3.0
+
+EXAMPLES = """examples:
+  odradek console -b localhost:9092 --registry http://localhost:8081
+  odradek console -b kafka-1:9092 --listen :8080 --users users.txt --writer admin --name production --colour red
+  odradek console --user-header X-Forwarded-User --allow-host kafka.example.com --mask email --mask '*token*'"""
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek console`; returns the exit code."""
+    return run(_serve, argv)
+
+
+def _serve(argv: list[str]) -> int:
+    chosen = parser().parse_args(argv)
+    require("console", "odradek console")
+    from odradek.io.console.app import console  # noqa: PLC0415 - needs the extra
+
+    where = site(chosen)
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
+    with where.sock, suppress(KeyboardInterrupt, SystemExit):
+        options = options_of(chosen, where.loopback)
+        registry = registry_client(chosen) if chosen.registry else None
+        with client(chosen) as first:
+            first.nodes()
+        if not (where.loopback or chosen.users or chosen.user_header):
+            print("odradek: other machines can use this console without a login: see --users", file=sys.stderr)
+        with console(partial(client, chosen), where, options, registry) as server:
+            mode = "" if options.writable or options.writers else " (read-only)"
+            print(f"console ready on {server.url}{options.base_path}{mode}", flush=True)
+            server.wait()
+    return 0
+
+
+def options_of(chosen: argparse.Namespace, loopback: bool) -> Options:
+    """Raises `Usage`.  A console behind a proxy is reached by other machines, even if it listens on loopback."""
+    if chosen.users and chosen.user_header:
+        raise Usage("use --users or --user-header, not both")
+    if chosen.writer and not (chosen.users or chosen.user_header):
+        raise Usage("--writer needs a login: add --users or --user-header")
+    if chosen.trusted_proxy and not chosen.user_header:
+        raise Usage("--trusted-proxy needs --user-header")
+    if chosen.user_header is not None and not re.fullmatch(r"[\w-]+", chosen.user_header, re.ASCII):
+        raise Usage(f"--user-header: {chosen.user_header!r} is not the name of a header")
+    if not re.fullmatch(r"(/[\w.~-]+)*/?", chosen.base_path, re.ASCII):
+        raise Usage(f"--base-path: {chosen.base_path!r} is not a path such as /kafka")
+    masks = tuple(name.strip() for names in chosen.mask for name in names.split(","))
+    if any(not name or name.startswith("$.") for name in masks):
+        raise Usage("--mask takes the name of a field, such as email, without its path")
+    private = loopback and not (chosen.user_header or chosen.allow_host or chosen.base_path)
+    return Options(
+        name=chosen.name,
+        colour=chosen.colour,
+        writable=chosen.writable or (private and not chosen.read_only and not chosen.writer),
+        writers=tuple(chosen.writer),
+        user_header=chosen.user_header,
+        proxies=tuple(chosen.trusted_proxy) or LOOPBACK,
+        masks=masks,
+        hide_contents=chosen.hide_contents,
+        interval_s=chosen.interval,
+        base_path=chosen.base_path.rstrip("/"),
+    )
+
+
+def parser() -> Parser:
+    found = Parser("odradek console", "Serve web pages for a cluster that speaks Kafka's protocol, until ^C.", EXAMPLES)
+    reaching(found, timeout_s=PATIENCE_S)
+    naming_registry(found, default=None)
+    add = found.add_argument
+    add("--name", default="local", help="the name of the cluster on every page, and in Burrow's API (local)")
+    add("--colour", "--color", choices=COLOURS, default=COLOURS[0], help="the colour of that name (blue)")
+    add("--interval", type=counted(1, 3600), default=10, metavar="S", help="seconds between two snapshots (10)")
+    add("--base-path", default="", metavar="PATH", help="the path of a proxy that does not remove it, such as /kafka")
+    serving(found, "127.0.0.1:8080")
+    rights = found.add_argument_group("what visitors may do")
+    add = rights.add_mutually_exclusive_group().add_argument
+    add("--read-only", action="store_true", help="allow no changes (the default beyond loopback and behind a proxy)")
+    add("--writable", action="store_true", help="allow changes to every visitor")
+    add("--writer", action="append", default=[], metavar="USER", help="allow changes to this user; may be repeated")
+    add = rights.add_argument
+    add("--user-header", metavar="NAME", help="require this header, in which a proxy names the user")
+    several = partial(add, action="append", default=[])
+    several("--trusted-proxy", type=ip_network, metavar="CIDR", help="where that proxy connects from (loopback)")
+    several("--mask", metavar="NAME,…", help="hide the values of these fields and headers; * matches any text")
+    add("--hide-contents", action="store_true", help="show no messages at all")
+    return found

@@ -1,0 +1,109 @@
+"""The command `odradek dev`: a broker, the schema registry and the console for a developer's desk.
+
+Knows: the order in which they start and stop.  Does not know: how any of them works.
+Invariant: it leaves no process behind, and without --data-dir no file, however it ends.
+"""
+
+import argparse
+import os
+import signal
+import socket
+from contextlib import ExitStack, closing
+from functools import partial
+
+from odradek.io.cli.dev import NODES_MAX, check_size, watch
+from odradek.io.cli.terminal import Failed, Parser, counted, pair, run
+from odradek.io.client import Client
+from odradek.io.testing import Broker, BrokerFailed, Cluster
+from odradek.io.web.extras import require
+from odradek.io.web.site import Site, bound
+
+INTERVAL_S = 3.0
+PATIENCE_S = 3.0
+
+EXAMPLES = """examples:
+  odradek dev
+  odradek dev --nodes 3 --data-dir ./kafka-data     # kept, and used again the next time
+  odradek dev --port 19092 --console-port 18080 -c num.partitions=3"""
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek dev`; returns the exit code."""
+    return run(_dev, argv)
+
+
+def _dev(argv: list[str]) -> int:
+    chosen = _parser().parse_args(argv)
+    require("console", "odradek dev")
+    check_size(chosen)
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
+    try:
+        with ExitStack() as stack:
+            _serve(chosen, stack)
+    except BrokerFailed as error:
+        raise Failed(str(error)) from None
+    except (KeyboardInterrupt, SystemExit):
+        return 0
+    raise Failed("all nodes have ended")
+
+
+def _serve(chosen: argparse.Namespace, stack: ExitStack) -> None:
+    console_site = Site(stack.enter_context(_listening(chosen.console_port, "--console-port")))
+    registry_site = Site(stack.enter_context(_listening(chosen.registry_port, "--registry-port")))
+    brokers = stack.enter_context(closing(_brokers(chosen)))
+    if isinstance(brokers, Broker):
+        brokers.launch()
+
+    from odradek.io.console.app import console  # noqa: PLC0415 - they load while the broker starts
+    from odradek.io.console.options import Options  # noqa: PLC0415
+    from odradek.io.registry.client import RegistryClient  # noqa: PLC0415
+    from odradek.io.registry.service import SchemaRegistry  # noqa: PLC0415
+
+    if isinstance(brokers, Broker):
+        brokers.wait_until_ready()
+    else:
+        brokers.start()
+    if chosen.data_dir:
+        stack.callback(brokers.stop)
+    connect = partial(Client, brokers.bootstrap_servers, client_id="odradek-dev")
+    registry = stack.enter_context(SchemaRegistry(connect, registry_site))
+    options = Options(writable=True, interval_s=INTERVAL_S)
+    impatient = partial(connect, patience_s=PATIENCE_S)
+    pages = stack.enter_context(console(impatient, console_site, options, RegistryClient(registry.url)))
+    kept = f"the data stays in {chosen.data_dir}" if chosen.data_dir else "the data is then removed"
+    print(f"Kafka            {brokers.bootstrap_servers}")
+    print(f"Schema registry  {registry.url}")
+    print(f"Console          {pages.url}")
+    print(f"Ready. ^C stops all three; {kept}.", flush=True)
+    watch((brokers,) if isinstance(brokers, Broker) else brokers.nodes)
+
+
+def _brokers(chosen: argparse.Namespace) -> Broker | Cluster:
+    """A single node has no quorum to wait for."""
+    config, home = dict(chosen.config), chosen.data_dir
+    durability = "sync" if home else "replicated"
+    if chosen.port:  # A node's own message would name an option that this command does not have.
+        for port in range(chosen.port, chosen.port + (1 if chosen.nodes == 1 else 2 * chosen.nodes)):
+            _listening(port, "--port").close()
+    if chosen.nodes > 1:
+        return Cluster(chosen.nodes, config=config, durability=durability, home=home, base_port=chosen.port)
+    broker = Broker(config=config, durability=durability, home=os.path.join(home, "node-1") if home else None)
+    broker.port = chosen.port
+    return broker
+
+
+def _listening(port: int, flag: str) -> socket.socket:
+    return bound(f"127.0.0.1:{port}", flag)
+
+
+def _parser() -> Parser:
+    parser = Parser("odradek dev", "Run a broker, the schema registry and the console on 127.0.0.1 until ^C.", EXAMPLES)
+    add = parser.add_argument
+    add("-n", "--nodes", type=counted(1, NODES_MAX), default=1, metavar="N", help="how many brokers (1)")
+    add("--data-dir", metavar="DIR", help="keep the data there (a temporary directory)")
+    add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="a setting of the brokers")
+    port = partial(add, type=counted(0, 65_535 - 2 * NODES_MAX), metavar="PORT")
+    port("--port", default=9092, help="for Kafka clients; further nodes use the next ones; 0: any free port (9092)")
+    port("--registry-port", default=8081, help="for the schema registry (8081)")
+    port("--console-port", default=8080, help="for the console (8080)")
+    return parser

@@ -1,0 +1,25 @@
+"""What the operator of a console has decided.  No request can change any of it."""
+
+from ipaddress import IPv4Network, IPv6Network, ip_network
+
+from attrs import frozen
+
+COLOURS = ("blue", "green", "amber", "red")
+LOOPBACK = (ip_network("127.0.0.0/8"), ip_network("::1"))
+
+
+@frozen(kw_only=True)
+class Options:
+    """`writable`: every visitor may change the cluster; otherwise only `writers` may.  `user_header` names the visitor,
+    and is believed only in requests from `proxies`."""
+
+    name: str = "local"
+    colour: str = COLOURS[0]
+    writable: bool = False
+    writers: tuple[str, ...] = ()
+    user_header: str | None = None
+    proxies: tuple[IPv4Network | IPv6Network, ...] = LOOPBACK
+    masks: tuple[str, ...] = ()
+    hide_contents: bool = False
+    interval_s: float = 10.0
+    base_path: str = ""

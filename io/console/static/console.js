@@ -1,0 +1,103 @@
+// Shortcuts, refresh and live tail.  Everything else works without this file.  All markup comes from the server.
+"use strict";
+
+const TAIL_ROWS_MAX = 500;
+const TAIL_MS_MIN = 1000;
+const TAIL_MS_MAX = 5000;
+const one = (selector, root = document) => root.querySelector(selector);
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+async function load(address) {
+  // `location` has no user name and password; `fetch` rejects an address that has them.
+  const target = new URL(address, location.origin + location.pathname);
+  const response = await fetch(target, { headers: { "X-Refresh": "1" }, signal: AbortSignal.timeout(30000) });
+  const page = new DOMParser().parseFromString(await response.text(), "text/html");
+  if (!response.ok) throw new Error(one("#error", page)?.textContent ?? response.statusText);
+  return page;
+}
+
+function shortcuts() {
+  let before = "";
+  document.addEventListener("keydown", (event) => {
+    if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches("input, select, textarea")) return;
+    if (before === "g") {
+      one(`[data-key="${CSS.escape(event.key)}"]`)?.click();
+    } else if (event.key === "/" && one("[type=search]")) {
+      event.preventDefault();
+      one("[type=search]").focus();
+    } else if (event.key === "j" || event.key === "k") {
+      const links = [...document.querySelectorAll("tbody tr")].map((row) => one("a", row)).filter(Boolean);
+      links[links.indexOf(document.activeElement) + (event.key === "j" ? 1 : -1)]?.focus();
+    }
+    before = before === "g" ? "" : event.key;
+  });
+}
+
+async function refresh(seconds) {
+  for (;;) {
+    await sleep(seconds * 1000);
+    if (document.hidden || !getSelection().isCollapsed) continue;
+    try {
+      const page = await load(location.search);
+      if (one("#live:active")) continue; // A click is under way.
+      for (const id of ["problems", "live", "age"]) replace(one(`#${id}`), one(`#${id}`, page));
+      one("#offline").hidden = true;
+    } catch {
+      one("#offline").hidden = false;
+    }
+  }
+}
+
+// Keeps the focus and the scroll position of wide tables.
+function replace(old, fresh) {
+  const focused = old.contains(document.activeElement) && document.activeElement.getAttribute("href");
+  const scrolled = [...old.querySelectorAll(".scroll")].map((table) => table.scrollLeft);
+  old.replaceWith(fresh);
+  fresh.querySelectorAll(".scroll").forEach((table, index) => (table.scrollLeft = scrolled[index] ?? 0));
+  if (focused) one(`a[href="${CSS.escape(focused)}"]`, fresh)?.focus({ preventScroll: true });
+}
+
+function tail(button) {
+  const status = one("#status");
+  const rows = one(".messages tbody");
+  let run = 0, arrived = 0, skipped = 0;
+
+  function show(batch) {
+    const fresh = [...batch.rows];
+    fresh.forEach((row) => row.classList.add("arrived"));
+    rows.prepend(...fresh);
+    if (fresh.length) {
+      rows.parentElement.hidden = false;
+      document.querySelectorAll(".nothing, #download-page, #pinned").forEach((outdated) => outdated.remove());
+    }
+    while (rows.rows.length > TAIL_ROWS_MAX) rows.lastElementChild.remove();
+    button.dataset.tail = batch.dataset.tail;
+    arrived += fresh.length;
+    skipped += Number(batch.dataset.skipped);
+    status.textContent = `Live: ${arrived} new` + (skipped ? `, ${skipped} offsets skipped to keep up.` : ".");
+    return fresh.length;
+  }
+
+  button.hidden = false;
+  button.addEventListener("click", async () => {
+    const mine = ++run;
+    const live = mine % 2 === 1;
+    button.setAttribute("aria-pressed", live);
+    status.textContent = live ? "Live: waiting for messages." : "Paused.";
+    for (let wait = TAIL_MS_MIN; live && mine === run; await sleep(wait)) {
+      if (document.hidden) continue;
+      wait = Math.min(wait * 1.2, TAIL_MS_MAX);
+      try {
+        const page = await load(button.dataset.tail);
+        if (mine === run && show(one("table", page))) wait = TAIL_MS_MIN;
+      } catch (error) {
+        if (mine === run) status.textContent = `Interrupted, trying again. ${error.message}`;
+      }
+    }
+  });
+}
+
+shortcuts();
+one(".finder")?.addEventListener("change", ({ target }) => target.type === "checkbox" && target.form.submit());
+if (one("#live")) refresh(Number(document.body.dataset.interval));
+if (one("button[data-tail]")) tail(one("button[data-tail]"));

@@ -1,0 +1,86 @@
+"""What the console costs: `python -m tests.bench.console [--topics N] [--groups N]`.
+
+It starts `odradek dev`, fills its broker, and asks a second console, with default options, for each page.
+"""
+
+import argparse
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from signal import SIGCONT, SIGSTOP
+from statistics import median
+
+from odradek.io.client import Client, Place
+from odradek.io.client_admin import create_topics
+from odradek.io.client_groups import commit
+from tests.bench.gauge import cpu_s
+from tests.console.scene import ask, order, topic, until
+
+PAGES = (
+    *("", "cluster", "topics", "topics?sort=-size&q=1", "groups", "group?group=group-0", "partitions?topic=orders"),
+    *("settings?topic=orders", "messages?topic=orders", "messages?topic=topic-0"),
+)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    for name, default in (("topics", 2000), ("groups", 500), ("messages", 100_000), ("seconds", 20)):
+        parser.add_argument(f"--{name}", type=int, default=default)
+    chosen = parser.parse_args()
+    began = time.perf_counter()
+    with started("dev", "--port=0", "--registry-port=0", "--console-port=0") as (dev, brokers):
+        print(f"odradek dev is ready after {time.perf_counter() - began:.2f} s")
+        broker = int(Path(f"/proc/{dev}/task/{dev}/children").read_text("ascii"))
+        os.kill(dev, SIGSTOP)  # Its own console would add to the broker's time.
+        fill(brokers, chosen)
+        with started("console", "-b", brokers, "--listen=127.0.0.1:0") as (console, url):
+            until(lambda: ask(f"{url}/metrics").status == 200)
+            for page in PAGES:
+                timed(console, url, page, 20)
+            timed(console, url, "messages?topic=orders&q=absent", 1)
+            before = {pid: cpu_s(pid) for pid in (broker, console)}
+            for _ in range(chosen.seconds):
+                time.sleep(1)
+                ask(url, headers={"X-Refresh": "1"})
+            for name, pid in (("broker", broker), ("console", console)):
+                print(f"ten open pages, {name}: {(cpu_s(pid) - before[pid]) / chosen.seconds:.1%} of a core")
+
+
+@contextmanager
+def started(*words: str) -> Iterator[tuple[int, str]]:
+    """The process id, and the first address that it prints."""
+    command = [sys.executable, "-P", "-m", "odradek.io.main", *words]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            yield process.pid, process.stdout.readline().split()[-1]
+        finally:
+            process.terminate()
+            process.send_signal(SIGCONT)
+
+
+def fill(brokers: str, chosen: argparse.Namespace) -> None:
+    names = [f"topic-{number}" for number in range(chosen.topics)]
+    with Client(brokers) as client:
+        for at in range(0, len(names), 200):
+            assert not any(create_topics(client, names[at : at + 200], configs={}).values())
+        topic(client, "orders", map(order, range(chosen.messages)), 6)
+        for number in range(chosen.groups):
+            commit(client, f"group-{number}", {Place(names[number % len(names)], 0): 0})
+
+
+def timed(pid: int, url: str, page: str, count: int) -> None:
+    times, before = [], cpu_s(pid)
+    for _ in range(count):
+        began = time.perf_counter()
+        assert ask(f"{url}/{page}").status == 200, page
+        times.append(1000 * (time.perf_counter() - began))
+    spent = 1000 * (cpu_s(pid) - before) / count
+    print(f"/{page:<32} median {median(times):4.0f} ms, slowest {max(times):4.0f} ms, processor {spent:4.0f} ms")
+
+
+if __name__ == "__main__":
+    main()
