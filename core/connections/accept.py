@@ -55,8 +55,8 @@ class Acceptor:
             self._look_at(now.mono + limits.idle_ms_max * MS)
 
     def _is_for_brokers(self, session: Session) -> bool:
-        config = self._broker.config
-        return not config.alone and len(config.listeners) > 1 and session.listener == config.inter_broker_listener_name
+        config, others = self._broker.config, len(self._broker.metadata.image.brokers) > 1
+        return others and len(config.listeners) > 1 and session.listener == config.inter_broker_listener_name
 
     def _full(self, host: str) -> bool:
         """Whether there are too many connections.  The settings may change while the broker runs."""
