@@ -129,7 +129,7 @@ def test_an_error_that_passes_is_tried_again():
 
 
 def test_an_error_that_does_not_pass_is_raised_with_its_partition():
-    with pytest.raises(ServerError, match="write to t-0: TOPIC_AUTHORIZATION_FAILED"):
+    with pytest.raises(ServerError, match=r"write to t-0: this user lacks a right.*TOPIC_AUTHORIZATION_FAILED"):
         produced(OneBroker(ErrorCode.TOPIC_AUTHORIZATION_FAILED), [b"a"])
 
 

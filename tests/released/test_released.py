@@ -32,7 +32,8 @@ COMMAND_TIMEOUT_S = 60
 def opened(archive: Path, home: Path) -> Broker | Cluster:
     """A broker or a cluster on the unpacked data, not started."""
     with tarfile.open(archive) as packed:
-        packed.extractall(home, filter="data")
+        packed.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12 has a Python without it.
+        packed.extractall(home)
     return Cluster(home=str(home)) if (home / "node-1").exists() else Broker(home=str(home))
 
 

@@ -47,7 +47,8 @@ def running(release: str, home: Path) -> Command:
         git = ["git", "-C", str(HERE.parents[2]), "archive", "--format=tar.gz", "-1", release]
         archive = subprocess.run(git, stdout=subprocess.PIPE, check=True, timeout=GIT_TIMEOUT_S).stdout
     with tarfile.open(fileobj=BytesIO(archive)) as packed:
-        packed.extractall(root, filter="data")
+        packed.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12 has a Python without it.
+        packed.extractall(root)
     return "env", f"PYTHONPATH={home}", sys.executable, "-P", "-m"
 
 
