@@ -5,7 +5,7 @@ Invariant: unless a login is in force, this is the `gate` of its session, and on
 After the first login the principal never changes.
 
     NEW ──handshake──▶ EXCHANGING ──proven──▶ IN ──handshake──▶ EXCHANGING …
-     └──────────────────────┴──wrong──▶ REFUSED ──delay──▶ closed
+     └──────────────────────┴──wrong──▶ REFUSED ──delay, answer──▶ closed
 """
 
 from __future__ import annotations
@@ -31,6 +31,9 @@ FRAMES_MAX: Final = 8
 """Before a login: ApiVersions up to three times, a handshake, and two messages."""
 
 GREETING_BYTES_MAX: Final = 4096
+LINGER_MS: Final = 1000
+"""From a refusal to the close.  kafka-python drops a response that arrives together with the end of the connection."""
+
 RENEW_MS_MIN: Final = 1000
 """Between two logins that renew a session, unless half of the session is shorter."""
 
@@ -68,9 +71,11 @@ class Login:
 
     def admits(self, frame: memoryview, now: Now, out: Out) -> bool:
         """Whether a frame may be served while no login is in force.  If not, it is dealt with here."""
-        if self.stage is LoginStage.REFUSED:
-            return False
         self._frames += 1
+        if self.stage is LoginStage.REFUSED:
+            if self._frames > FRAMES_MAX:
+                self._session.close(out)
+            return False
         key = AUTHENTICATE if self._raw else int.from_bytes(frame[:2])
         expected = (AUTHENTICATE,) if self.stage is LoginStage.EXCHANGING else (API_VERSIONS, HANDSHAKE)
         most = self._listener.frame_bytes_max if key == AUTHENTICATE else GREETING_BYTES_MAX
@@ -151,15 +156,18 @@ class Login:
     def _refuse(self, call: Call | None, response: Any, failure: LoginFailed, now: Now, out: Out) -> None:
         """The answer waits as well as the close: otherwise guessing would stay cheap (KAFKA-10798)."""
         self.stage, self._session.gate = LoginStage.REFUSED, self
+        self._session.held.clear()
         self._refusal = None if call is None else (call, response)
         self._broker.timers.set(self, now.mono + self._listener.delay_ms * MS)
         self._owner.failed(self._session, failure, now, out)
 
     def expire(self, now: Now, out: Out) -> None:
         """The timer is due."""
-        if self.stage is LoginStage.REFUSED:
-            if self._refusal is not None:
-                self._broker.reply(*self._refusal, out)
+        if self._refusal is not None:
+            refusal, self._refusal = self._refusal, None
+            self._broker.timers.set(self, now.mono + LINGER_MS * MS)
+            self._broker.reply(*refusal, out)
+        elif self.stage is LoginStage.REFUSED:
             self._session.close(out)
         elif self._logins:
             self._session.gate = self

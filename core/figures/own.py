@@ -107,6 +107,13 @@ def noted(name: str, help: str, *texts: str, flat: str = "") -> Figure:
 NOTED = Table(
     lambda source: (source.notes,),
     each=(
+        noted("odradek_logins_total", "SASL logins, with those that renew a session.", "logged in", "logged in again"),
+        noted(
+            "odradek_failed_authentications_total",
+            "SASL logins and TLS handshakes of clients that failed.",
+            "login failed",
+            "TLS handshake failed",
+        ),
         noted(
             "kafka_controller_controllerstats_uncleanleaderelections_total",
             "Leaders that this node, as the controller, elected though they were not in sync.",

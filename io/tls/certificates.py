@@ -78,7 +78,7 @@ class Certificates:
 
 
 def _check_renewal(settings: ListenerSettings, old: x509.Certificate, new: KeyPair) -> None:
-    if old.subject != new.chain[0].subject and not settings["ssl.allow.dn.changes"]:
+    if old.subject != new.subject and not settings["ssl.allow.dn.changes"]:
         raise settings.error(new.setting, "the subject has changed: restart the node, or use ssl.allow.dn.changes")
     if not _names(old) <= _names(new.chain[0]) and not settings["ssl.allow.san.changes"]:
         raise settings.error(new.setting, "a host name is missing now: restart the node, or use ssl.allow.san.changes")

@@ -28,6 +28,7 @@ class KeyPair(NamedTuple):
 
     key: Any
     chain: list[x509.Certificate]
+    subject: x509.Name
     setting: str
 
 
@@ -45,15 +46,19 @@ def key_pair(settings: ListenerSettings) -> KeyPair | None:
         key, chain = _key(settings, of_key, data), _certificates(settings, of_chain, _content(settings, of_chain))
     if key is None:
         raise settings.error(of_key, "it has no private key: add a PEM block 'PRIVATE KEY', or use ssl.key.location")
-    chain.sort(key=lambda one: one.public_key() != key.public_key())
-    if not chain or chain[0].public_key() != key.public_key():
+    try:
+        chain.sort(key=lambda one: one.public_key() != key.public_key())
+        subject = chain[0].subject
+    except (ValueError, UnsupportedAlgorithm):
+        raise settings.error(of_chain, "one of its certificates is damaged, or has an unknown kind of key") from None
+    if chain[0].public_key() != key.public_key():
         raise settings.error(of_chain, "none of its certificates belongs to the private key")
     begin, end = chain[0].not_valid_before_utc, chain[0].not_valid_after_utc
     if datetime.now(UTC) > end:
         raise settings.error(of_chain, f"the certificate expired at {end}: renew it")
     if datetime.now(UTC) < begin:
         raise settings.error(of_chain, f"the certificate is not valid before {begin}: check the clock")
-    return KeyPair(key, chain, of_chain)
+    return KeyPair(key, chain, subject, of_chain)
 
 
 def trusted(settings: ListenerSettings) -> list[x509.Certificate]:

@@ -53,6 +53,7 @@ def test_only_the_log_tells_an_unknown_user_from_a_wrong_password(mechanism):
         with pytest.raises(LoginFailed, match="invalid user name or password") as failed:
             log_in(lab.connect("127.0.0.9"), mechanism, user, "wrong")
         texts.add(str(failed.value))
+    lab.sleep(1000)
     first, second = (note.fields for note in lab.notes if note.fields.get("level") == "warning")
     assert (len(texts), lab.node.broker.sessions) == (1, {})
     assert (first["user"], first["peer"], first["why"]) == ("alice", "127.0.0.9", "wrong password")
@@ -107,7 +108,9 @@ def test_a_refusal_waits_and_no_second_guess_is_looked_at():
     client.lab.sleep(99)
     assert (is_served(client), client.is_closed) == (False, False)
     client.lab.sleep(1)
-    assert (client.take().error_code, client.answers(), client.is_closed) == (58, 0, True)
+    assert (client.take().error_code, is_served(client), client.is_closed) == (58, False, False)
+    client.lab.sleep(1000)
+    assert client.is_closed
 
 
 def test_a_mechanism_that_is_not_enabled_gets_those_that_are():
@@ -167,6 +170,8 @@ def test_a_renewal_with_anything_else_ends_the_connection(other):
     client = log_in(guarded(SHORT).connect())
     with pytest.raises(LoginFailed):
         log_in(client, *other)
+    assert not is_served(client)
+    client.lab.sleep(1000)
     assert client.is_closed
 
 
