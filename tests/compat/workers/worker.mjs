@@ -25,7 +25,7 @@ export async function serve (client) {
 
 // What an error and all those inside it say.
 function said (error) {
-  return [`${error.name}: ${error.message}`, ...(error.errors ?? []).map(said)].join(' < ')
+  return [`${error.name}: ${error.message}`, ...(error.errors ?? [error.cause].filter(Boolean)).map(said)].join(' < ')
 }
 
 // Counts records until every partition has reached the end it had when the reading began.
