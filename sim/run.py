@@ -29,7 +29,7 @@ from odradek.sim.checkers.superset import Superset
 from odradek.sim.checkers.waits import Waits
 from odradek.sim.checkers.watch import Watch
 from odradek.sim.clients.admins import admin, setup
-from odradek.sim.clients.client import Client, Program
+from odradek.sim.clients.client import Client, Login, Program
 from odradek.sim.clients.committers import committer
 from odradek.sim.clients.consumers import consumer, final_reader
 from odradek.sim.clients.history import Entry, History
@@ -142,6 +142,7 @@ class Run:
         self.waits = Waits(world, list(self.model.places), plan.next_ack_ms, lambda: not self._unsettled())
         if plan.next_ack_ms:
             self.watch.others.append(self.waits)
+        self.login: Login | None = None
         self.setup = self._client(_plain_plan("setup", 0))
         self.clients = [self._client(client) for client in plan.clients]
         self.programs: dict[str, Callable[[Client], Program]] = {}
@@ -165,6 +166,7 @@ class Run:
 
     def _client(self, plan: ClientPlan) -> Client:
         client = Client(self.world, self.net, plan, tuple(self.hosts), self.history)
+        client.login = self.login
         leads = self.model.leads
         client.guide.heard = lambda place, lead: leads.update({(place, lead.node): lead.epoch})
         return client

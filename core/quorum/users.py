@@ -9,10 +9,8 @@ from typing import Final
 import attrs
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.limits import Limits
 from odradek.core.quorum import level
-from odradek.core.quorum.image import Image
-from odradek.core.quorum.view import Decision
+from odradek.core.quorum.view import Decision, View
 from odradek.core.security.sasl.records import RemoveUserScramCredentialRecord, UserRecord, UserScramCredentialRecord
 from odradek.core.security.sasl.scram import BY_CODE, ITERATIONS_MAX, ITERATIONS_MIN
 from odradek.core.wire.scram import (
@@ -40,9 +38,10 @@ def by_user(request: AlterUserScramCredentialsRequest) -> dict[str, list[Change]
 
 
 def alter(
-    image: Image, limits: Limits, request: AlterUserScramCredentialsRequest
+    view: View, request: AlterUserScramCredentialsRequest
 ) -> Decision[tuple[AlterUserScramCredentialsResult, ...]]:
     """Decide AlterUserScramCredentials v0."""
+    image, limits = view.image, view.limits
     records: list[UserRecord] = []
     results = []
     room = limits.credentials_max - len(image.credentials.users)

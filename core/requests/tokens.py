@@ -10,9 +10,8 @@ from odradek.core.broker import Broker
 from odradek.core.connections.session import ANONYMOUS, Call, Session
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
-from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.tokens import TokenRules, may_change
-from odradek.core.quorum.view import Decision
+from odradek.core.quorum.view import Decision, View
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.sasl.records import DelegationTokenRecord
@@ -22,15 +21,15 @@ from odradek.core.wire import tokens as w
 
 def create(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer a CreateDelegationToken request (key 38)."""
-    body, requester = call.body, call.session.principal
-    owner = f"{body.owner_principal_type}:{body.owner_principal_name}" if body.owner_principal_name else requester
+    requester = call.session.principal
 
-    def decide(controller: Controller) -> Decision[w.CreateDelegationTokenResponse]:
+    def decide(view: View, body: Any) -> Decision[w.CreateDelegationTokenResponse]:
+        owner = f"{body.owner_principal_type}:{body.owner_principal_name}" if body.owner_principal_name else requester
         rules, admits = _rules(broker, call.session), broker.authorizer.admits
         if owner != requester and not admits(call, Operation.CREATE_TOKENS, ResourceType.USER, owner, out):
             raise Refused(ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED)
         renewers = _principals(body.renewers)
-        records, token = rules.create(controller.image, owner, requester, renewers, body.max_lifetime_ms, now.wall)
+        records, token = rules.create(view.image, owner, requester, renewers, body.max_lifetime_ms, now.wall)
         response = w.CreateDelegationTokenResponse(
             issue_timestamp_ms=token.issue_timestamp,
             expiry_timestamp_ms=token.expiration_timestamp,
@@ -39,31 +38,31 @@ def create(broker: Broker, call: Call, now: Now, out: Out) -> None:
         )
         return Decision(records, response)
 
-    respond(broker, call, decide, now, out, SPREAD_MS)
+    respond(broker, call, lambda it: it.decide(decide, call.body), now, out, SPREAD_MS)
 
 
 def renew(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer a RenewDelegationToken request (key 39)."""
-    body, session = call.body, call.session
+    session = call.session
 
-    def decide(controller: Controller) -> Decision[w.RenewDelegationTokenResponse]:
+    def decide(view: View, body: Any) -> Decision[w.RenewDelegationTokenResponse]:
         rules = _rules(broker, session)
-        records, end = rules.renew(controller.image, session.principal, body.hmac, body.renew_period_ms, now.wall)
+        records, end = rules.renew(view.image, session.principal, body.hmac, body.renew_period_ms, now.wall)
         return Decision(records, w.RenewDelegationTokenResponse(expiry_timestamp_ms=end))
 
-    respond(broker, call, decide, now, out, SPREAD_MS)
+    respond(broker, call, lambda it: it.decide(decide, call.body), now, out, SPREAD_MS)
 
 
 def expire(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer an ExpireDelegationToken request (key 40)."""
-    body, session = call.body, call.session
+    session = call.session
 
-    def decide(controller: Controller) -> Decision[w.ExpireDelegationTokenResponse]:
+    def decide(view: View, body: Any) -> Decision[w.ExpireDelegationTokenResponse]:
         rules, period_ms = _rules(broker, session), body.expiry_time_period_ms
-        records, end = rules.expire(controller.image, session.principal, body.hmac, period_ms, now.wall)
+        records, end = rules.expire(view.image, session.principal, body.hmac, period_ms, now.wall)
         return Decision(records, w.ExpireDelegationTokenResponse(expiry_timestamp_ms=end))
 
-    respond(broker, call, decide, now, out, SPREAD_MS)
+    respond(broker, call, lambda it: it.decide(decide, call.body), now, out, SPREAD_MS)
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:

@@ -41,7 +41,7 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer an AlterUserScramCredentials request (key 51)."""
     body = call.body
     blank = tuple(w.AlterUserScramCredentialsResult(user=name) for name in users.by_user(body))
-    settle(broker, call, lambda it: users.alter(it.image, broker.limits, body), blank, _altered, now, out)
+    settle(broker, call, lambda it: it.decide(users.alter, body), blank, _altered, now, out)
 
 
 def _altered(

@@ -55,6 +55,8 @@ class Throw(NamedTuple):
 
 Wish = Sleep | Connect | Ask | Throw
 Program = Generator[Wish, Any, None]
+Login = Callable[["Client", str], Generator[Wish, Any, bool]]
+"""Logs in to a connected node, if that is due; returns whether the connection can be used."""
 
 
 class Client:
@@ -70,6 +72,7 @@ class Client:
         self.rng = world.stream("client", plan.name)
         self.channels: dict[str, Channel] = {}
         """The open connections, by node."""
+        self.login: Login | None = None
         self.guide = Guide()
         self.coordinators: dict[str, str] = {}
         """By group or transactional id: the node that was said to coordinate it."""
@@ -197,10 +200,13 @@ class Client:
 
     def reached(self, node: str) -> Generator[Wish, Any, bool]:
         """Whether the client is connected to a node; tries once to connect if it is not."""
-        if node in self.channels:
-            return True
-        self.doing = f"connecting to {node}"
-        return bool((yield Connect(node)))
+        if node not in self.channels:
+            self.doing = f"connecting to {node}"
+            if not (yield Connect(node)):
+                return False
+        if self.login is not None and not (yield from self.login(self, node)):
+            self._hang_up(node)
+        return node in self.channels
 
     def connected(self) -> Generator[Wish, Any, str]:
         """Wait until connected to any node; returns it."""

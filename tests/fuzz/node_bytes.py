@@ -23,9 +23,11 @@ except ImportError:
 if atheris is not None:
     with atheris.instrument_imports(include=["odradek.core"]):
         from drawn import frames_from
+        from guarded_world import GuardedWorld
         from world import World
 else:
     from drawn import frames_from
+    from guarded_world import GuardedWorld
     from world import World
 
 VISITS_PER_WORLD = 100
@@ -35,7 +37,8 @@ INPUT_BYTES_MAX = 1024
 class Fuzzed:
     """Visits to one world after another: a node keeps what strangers leave behind lawfully, such as topics."""
 
-    def __init__(self):
+    def __init__(self, kind):
+        self.kind = kind
         self.visits = 0
         self.world = None
 
@@ -43,30 +46,39 @@ class Fuzzed:
         if self.visits % VISITS_PER_WORLD == 0:
             if self.world is not None:
                 self.world.begin_anew(clean=bool(self.visits // VISITS_PER_WORLD % 2))
-            self.world = World()
+            self.world = self.kind()
         self.visits += 1
+        if self.kind is GuardedWorld:
+            self.world.knock(data)
         half = len(data) // 2
         strangers = (data,) if half % 2 else (data[:half], data[half:])
         self.world.visit(*[frames_from(drawn, self.world.known()) for drawn in strangers])
 
 
+WORLDS = (Fuzzed(World), Fuzzed(GuardedWorld))
+
+
+def visit(data):
+    """The last byte chooses between a node that is open to all, and one with SASL and ACLs."""
+    WORLDS[sum(data[-1:]) % 2].visit(data)
+
+
 def random_visits(seconds, seed):
-    fuzzed, draw = Fuzzed(), Random(seed)
+    draw = Random(seed)
     until = time.monotonic() + seconds
     while time.monotonic() < until:
         data = draw.randbytes(draw.randrange(INPUT_BYTES_MAX))
         try:
-            fuzzed.visit(data)
+            visit(data)
         except BaseException:
             Path("crash-random").write_bytes(data)
             raise
-    print(f"{fuzzed.visits} visits of random bytes, seed {seed}: nothing found")
+    print(f"{sum(one.visits for one in WORLDS)} visits of random bytes, seed {seed}: nothing found")
 
 
 def guided_visits(seconds, corpus):
-    fuzzed = Fuzzed()
     options = [f"-max_total_time={seconds}", f"-max_len={INPUT_BYTES_MAX}", "-timeout=20", "-rss_limit_mb=2048"]
-    atheris.Setup([sys.argv[0], *options, *corpus], fuzzed.visit)
+    atheris.Setup([sys.argv[0], *options, *corpus], visit)
     atheris.Fuzz()
 
 
@@ -78,7 +90,7 @@ def main():
     parser.add_argument("--replay", type=Path)
     chosen = parser.parse_args()
     if chosen.replay:
-        Fuzzed().visit(chosen.replay.read_bytes())
+        visit(chosen.replay.read_bytes())
     elif atheris is None:
         random_visits(chosen.seconds, chosen.seed)
     else:

@@ -1,7 +1,10 @@
 """A short, deterministic part of the fuzzing, in every test run; `.ci/run` lets atheris look for longer."""
 
+from random import Random
+
 import pytest
 from drawn import KEYS, Draw, frames_from, request_of, spoiled
+from guarded_world import GuardedWorld
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from world import World
@@ -51,3 +54,12 @@ def test_what_many_visits_leave_behind_is_within_the_bounds_and_outlives_a_resta
         half = len(data) // 2
         world.visit(frames_from(data[:half], world.known()), frames_from(data[half:], world.known()))
     world.begin_anew(clean=len(visits) % 2 == 0)
+
+
+def test_with_authentication_no_stranger_gets_in_and_no_member_does_harm():
+    world, chance = GuardedWorld(), Random(1)
+    for _ in range(400):
+        data = chance.randbytes(chance.randrange(300))
+        world.knock(data)
+        world.visit(frames_from(data, world.known()))
+    world.begin_anew(clean=False)

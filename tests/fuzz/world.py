@@ -95,7 +95,9 @@ class Files:
 class World:
     """One node, serving, with a topic "t" of two partitions and a bystander connected."""
 
-    def __init__(self):
+    def __init__(self, config=None, users=()):
+        self.config = {"num.partitions": "2", "offsets.topic.num.partitions": "2"} | (config or {})
+        self.identity = Identity("a-cluster-of-the-fuzzer", bytes(range(16)), users)
         self.files = Files()
         self.mono = 1_000_000_000
         self.completions = deque()
@@ -112,12 +114,14 @@ class World:
 
     def begin(self):
         """A new process on the files there are, and the bystander connects."""
-        config = parse_broker({"num.partitions": "2", "offsets.topic.num.partitions": "2"})
-        self.node = Node(config, SMALL, Random(1), Identity("a-cluster-of-the-fuzzer", bytes(range(16))))
+        self.node = Node(parse_broker(self.config), SMALL, Random(1), self.identity)
         self.step(ev.Started())
         self.run_out()
         assert self.node.stage is Stage.SERVING, self.node.stage
-        self.step(ev.Opened(BYSTANDER, PEER, LOCAL))
+        self.connect(BYSTANDER)
+
+    def connect(self, conn):
+        self.step(ev.Opened(conn, PEER, LOCAL))
 
     def begin_anew(self, clean):
         """Stop, or die, and come back: nothing that strangers had written may keep a node from starting."""
@@ -176,12 +180,12 @@ class World:
 
     # -- clients
 
-    def ask_as_bystander(self, key, version, body):
+    def ask_as_bystander(self, key, version, body, conn=BYSTANDER):
         frame = b"".join(map(bytes, encode_request(key, version, 7, "bystander", body)))[4:]
-        self.step(ev.Received(BYSTANDER, memoryview(bytearray(frame))))
+        self.step(ev.Received(conn, memoryview(bytearray(frame))))
         self.run_out()
-        assert BYSTANDER not in self.closed, "the bystander was thrown out"
-        (answer,) = self.sent.pop(BYSTANDER)
+        assert conn not in self.closed, "the bystander was thrown out"
+        (answer,) = self.sent.pop(conn)
         correlation_id, decoded = decode_response(key, version, memoryview(answer)[4:])
         assert correlation_id == 7
         return decoded
@@ -203,7 +207,7 @@ class World:
         asked = {}
         for _ in strangers:
             asked[self.next_stranger] = []
-            self.step(ev.Opened(self.next_stranger, PEER, LOCAL))
+            self.connect(self.next_stranger)
             self.next_stranger += 1
         for turn in range(FRAMES_PER_VISIT):
             for conn, frames in zip(asked, strangers, strict=True):
