@@ -33,6 +33,7 @@ from tests.bench import (
     plan,
     profiled,
     registry,
+    secured,
     sides,
     small,
     startup,
@@ -60,6 +61,7 @@ MEASURES = (
     "controller",
     "registry",
     "metrics",
+    "tls",
     "lag",
 )
 KINDS = ("odradek", "floor", "mock")
@@ -180,6 +182,7 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
         "registry": lambda: registry.measure(made, tally),
         "controller": lambda: controller.measure(made, tally),
         "lag": lambda: lag.measure(made, tally),
+        "tls": lambda: secured.measure(made, tally),
         "metrics": lambda: metrics.measure(made, tally),
     }
     failures = []

@@ -26,10 +26,12 @@ def main() -> None:
     parser.add_argument("--partitions", type=int, required=True)
     parser.add_argument("--records", type=int, required=True)
     parser.add_argument("--record-bytes", type=int, default=1024)
+    parser.add_argument("--security", type=json.loads, default={}, help="settings of TLS and SASL, as JSON")
     options = parser.parse_args()
 
     settings: dict[str, Any] = {
         "bootstrap.servers": options.bootstrap,
+        **options.security,
         "group.id": "bench",
         "enable.auto.commit": False,
         "auto.offset.reset": "error",

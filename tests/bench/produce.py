@@ -33,12 +33,14 @@ def main() -> None:
     parser.add_argument("--record-bytes", type=int, default=1024)
     parser.add_argument("--shape", choices=sorted(SHAPES), default="default")
     parser.add_argument("--no-check", action="store_true", help="a broker that forgets (the mock) is not asked its end")
+    parser.add_argument("--security", type=json.loads, default={}, help="settings of TLS and SASL, as JSON")
     options = parser.parse_args()
 
     records = options.megabytes * gauge.MB // options.record_bytes
     failures: list[str] = []
     settings: dict[str, Any] = {
         "bootstrap.servers": options.bootstrap,
+        **options.security,
         "acks": "all",
         "delivery.report.only.error": True,
         "on_delivery": lambda error, _record: failures.append(str(error)),

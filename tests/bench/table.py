@@ -47,6 +47,8 @@ REACHES = (
     Reach("transactions *: p50 beyond 3 fdatasyncs", "odradek", "≤", 1),
     Reach("transactions of 1, 64 producers: rate", "odradek", "≥", 2000),
     Reach("transactions of 30 MB: rate / plain rate", "odradek", "≥", 0.9),
+    Reach("*SSL / PLAINTEXT, *: MB/s", "odradek", "≥", 0.50),
+    Reach("*SSL / PLAINTEXT, *: requests", "odradek", "≥", 0.85),
     Reach("start-up", "odradek", "≤", 0.4),
     Reach("start after * / 100 MB*", "odradek", "≤", 1.2),
     Reach("4,000 partitions serve after *", "odradek", "≤", 3),
