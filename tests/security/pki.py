@@ -19,7 +19,7 @@ class Authority:
         self.key = ec.generate_private_key(ec.SECP256R1())
         usage = x509.KeyUsage(*[False] * 5, True, True, False, False)
         self.certificate = self._signed(self.name, self.key, 30, x509.BasicConstraints(True, None), usage)
-        self.file = self._written(name, self.certificate.public_bytes(Encoding.PEM))
+        self.file = self.written(name, self.certificate.public_bytes(Encoding.PEM))
 
     def pair(self, subject, days=30, host="127.0.0.1"):
         """A key and its certificate."""
@@ -31,13 +31,13 @@ class Authority:
         """The path of a PEM file with a new key and its certificate."""
         key, certificate = self.pair(subject or f"CN={name}", **more)
         private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-        return self._written(name, private + certificate.public_bytes(Encoding.PEM))
+        return self.written(name, private + certificate.public_bytes(Encoding.PEM))
 
     def settings(self, name, **more):
         """Those of a node or a client with a new certificate."""
         return {"ssl.keystore.location": self.issue(name, **more), "ssl.truststore.location": self.file}
 
-    def _written(self, name, data):
+    def written(self, name, data):
         fresh = self.folder / "fresh"
         fresh.write_bytes(data)
         return str(fresh.replace(self.folder / f"{name}.pem"))

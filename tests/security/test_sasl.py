@@ -1,6 +1,7 @@
 """SASL on a real broker, with our client and an identity provider of the test."""
 
 import json
+import ssl
 import threading
 import time
 from base64 import b64encode
@@ -10,6 +11,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 from logins import ADD_SCRAM, PLAIN_USERS, SCRAM, Issuer
 from outside import PATIENCE_S, Peer, resident
+from pki import Authority
 from talk import batch, creation, produced, production
 
 from odradek.core.config.authentication import KEYS_URL, MECHANISMS, TOKEN_URL
@@ -153,6 +155,20 @@ def test_only_the_named_address_is_read_and_only_a_token_is_sent(broker, provide
             connect(broker, "", of_alice(provider) | {TOKEN_URL: url}).any()
     with pytest.raises(BrokerFailed, match="HTTP status 302"):
         Broker(config=broker.config | {KEYS_URL: f"{provider.url}/moved"}).start()
+
+
+def test_a_provider_with_https_must_be_trusted(broker, provider, tmp_path):
+    ca, context = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(ca.issue("provider"))
+    with HTTPServer(("127.0.0.1", 0), Page) as server:
+        server.issuer, server.issued, server.timeout = provider.issuer, [], PATIENCE_S
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=lambda: [server.handle_request() for _ in range(2)], daemon=True).start()
+        texts = of_alice(provider) | {TOKEN_URL: f"https://127.0.0.1:{server.server_port}/token"}
+        with pytest.raises(NotAuthenticated, match="certificate verify failed"):
+            connect(broker, "", texts).any()
+        texts["sasl.jaas.config"] = texts["sasl.jaas.config"].replace(";", f' ssl.truststore.location="{ca.file}";')
+        connect(broker, "", texts).any().close()
 
 
 def test_nodes_log_in_to_one_another_with_tokens_of_the_provider(provider):
