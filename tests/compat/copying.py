@@ -210,7 +210,8 @@ def main() -> int:
     for name in [chosen.library] if chosen.library else TRANSACTORS:
         verdict, wrong, events = copy_under_kills(TRANSACTORS[name], chosen.records, chosen.kills, chosen.seed)
         print(f"{name}: {len(wrong)} lost or doubled; {', '.join(f'{n} {what}' for what, n in sorted(events.items()))}")
-        print(verdict.text().partition("\n")[0] if verdict.valid else verdict.text(), flush=True)
+        for line in verdict.text().splitlines()[: 1 if verdict.valid else None]:
+            print(line[:300], flush=True)
         failed |= bool(wrong) or not verdict.valid
     return int(failed)
 

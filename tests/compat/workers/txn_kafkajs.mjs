@@ -16,7 +16,11 @@ await serve({
   },
   async begin () { transaction = await producer.transaction() },
   async send ({ topic, records }) {
-    await transaction.send({ topic, acks: -1, messages: records.map(([partition, value]) => ({ partition, value })) })
+    // One call for each partition: a retry of kafkajs leaves out a partition that moved to a broker which has answered.
+    for (const [partition, some] of Map.groupBy(records, ([partition]) => partition)) {
+      const acked = await transaction.send({ topic, acks: -1, messages: some.map(([, value]) => ({ partition, value })) })
+      if (acked.length === 0) throw new Error(`partition ${partition} was not written`)
+    }
   },
   async offsets ({ offsets }) {
     const partitions = offsets.map(([partition, offset]) => ({ partition, offset: String(offset) }))

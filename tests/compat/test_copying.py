@@ -1,0 +1,16 @@
+"""A slice of `copying.py`: the application, its coordinator and a leader are killed once each."""
+
+import pytest
+from copying import copy_under_kills
+from transactors import TRANSACTORS
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("library", ["librdkafka", "aiokafka"])
+def test_every_record_is_copied_exactly_once_through_kills(library):
+    verdict, wrong, events = copy_under_kills(TRANSACTORS[library], records=2_000, kills=3, seed=1)
+
+    assert verdict.valid, verdict.text()[:5_000]
+    assert wrong == {}
+    assert events["starts of the application"] >= 2
+    assert events["aborts"] > 0
