@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from odradek.core.records.read import Record
 from odradek.io.client import Client, Place
-from odradek.io.client_fetcher import PARTITION_BYTES_MAX, Fetcher
+from odradek.io.client_fetcher import PARTITION_BYTES_MAX, Fetcher, unpacked
 from odradek.io.console.contents import Lens, Message
 from odradek.io.console.filters import Filter
 
@@ -52,17 +52,17 @@ class Found(NamedTuple):
 class _Lane:
     """One partition: its messages on the page, and its unread offsets.  `closed`: it has more than the page takes."""
 
-    def __init__(self, number: int, left: range, search: Search) -> None:
+    def __init__(self, number: int, left: range, search: Search, share: int) -> None:
         self.number = number
         self.left = left
         self.search = search
         self.hits: list[Message] = []
         self.closed = False
         self.reached_ms: int | None = None
-        self.step = max(1, min(search.limit, PARTITION_BYTES_MAX // max(1, search.record_bytes)))
+        self.step = max(1, min(share, PARTITION_BYTES_MAX // max(1, search.record_bytes)))
 
     def window(self) -> range:
-        return self.left[-self.step :] if self.search.backward else self.left
+        return self.left[-self.step :] if self.search.backward else self.left[: self.step]
 
     def take(self, records: list[Record], covered: range) -> None:
         search = self.search
@@ -95,7 +95,8 @@ class _Lane:
 
 def find(read: Callable[[Ranges, bool], Windows], ranges: Ranges, search: Search) -> Found:
     """Partitions are merged by time; each stays in the order of its offsets.  `read` is `windows` for a topic."""
-    lanes = [_Lane(number, left, search) for number, left in ranges.items()]
+    share = min(search.limit, 2 + 2 * search.limit // max(1, len(ranges)))
+    lanes = [_Lane(number, left, search, share) for number, left in ranges.items()]
     waiting = deque(lane for lane in lanes if lane.left)
     page: list[Message] = []
     looked, by = 0, monotonic() + SEARCH_S
@@ -131,16 +132,29 @@ def _merged(lanes: list[_Lane], search: Search) -> tuple[list[Message], bool]:
 def windows(client: Client, topic: str, committed: bool, wanted: Ranges, backward: bool) -> Windows:
     """A first part of each range, or with `backward` a last part.  It never waits for new records."""
     positions = {Place(topic, number): offsets.start for number, offsets in wanted.items()}
-    fetcher = Fetcher(client, positions, committed=committed, wait_ms=0)
     found: Windows = {number: ([], offsets) for number, offsets in wanted.items()}
+
+    def take(place: Place, batches: list[memoryview]) -> None:
+        """Only the batches that the window needs are unpacked."""
+        records, covered = found[place.partition]
+        size = sum(map(_size, records))
+        for batch in batches:
+            for record in unpacked(place, batch):
+                if record.offset >= covered.stop:
+                    return
+                if record.offset >= positions[place]:
+                    records.append(record)
+                    size += _size(record)
+            if size > WINDOW_BYTES_MAX:
+                first = records, range(covered.start, records[-1].offset + 1)
+                records, covered = found[place.partition] = _newest(records, covered) if backward else first
+                size = 0
+
+    fetcher = Fetcher(client, positions, committed=committed, wait_ms=0, raw=take)
     while positions:
         before = dict(positions)
         fetcher.ends.clear()
-        for chunk in fetcher.poll():
-            records, covered = found[chunk.place.partition]
-            records += [record for record in chunk.records if record.offset in covered]
-            if backward:
-                found[chunk.place.partition] = _newest(records, covered)
+        fetcher.poll()
         stuck = positions == before  # Compaction can leave the last offsets of a log without a batch.
         for place, at in list(positions.items()):
             records, covered = found[place.partition]

@@ -1,10 +1,12 @@
 """Who may see and change what, and what a page costs: over HTTP, against one broker."""
 
 import json
+import sys
 from base64 import b64encode
 from contextlib import ExitStack
 from functools import partial
 from ipaddress import ip_network
+from pathlib import Path
 from random import Random
 from urllib.parse import urlencode
 
@@ -20,7 +22,10 @@ from odradek.io.registry.client import RegistryClient
 from odradek.io.testing import Broker, held_port
 from odradek.io.web.site import Site, bound
 from odradek.io.web.users import Users
-from tests.console.scene import MARKUP, ask, order, topic, until
+
+sys.path.insert(0, str(Path(__file__).parent))  # importlib mode: the folders of tests are no packages
+
+from console_scene import MARKUP, ask, order, topic, until, write
 
 NAMES = {"topic": "orders", "group": "orders", "partition": 0, "offset": 1, "setting": "retention.ms", "id": 1}
 FORM = {"name": "new", "confirm": "orders", "partitions": 9, "value": "1", "old": "604800000", "offsets": "orders:0:0"}
@@ -137,6 +142,17 @@ def test_a_broker_that_hangs_is_not_called_healthy(serve, broker, monkeypatch):
         assert "Healthy" not in ask(url).text
     finally:
         broker.resume()
+
+
+@pytest.mark.parametrize("origin", ["oldest", "newest"])
+def test_a_download_is_complete_when_reads_are_cut_by_size(serve, broker, monkeypatch, origin):
+    monkeypatch.setattr("odradek.io.console.search.WINDOW_BYTES_MAX", 500)
+    with Client(broker.bootstrap_servers) as client:
+        topic(client, origin)
+        for first in range(0, 60, 5):
+            write(client, origin, map(order, range(first, first + 5)))
+    lines = ask(f"{serve()}/download?topic={origin}&from={origin}&scope=all").body.splitlines()
+    assert [json.loads(line)["offset"] for line in lines] == sorted(range(60), reverse=origin == "newest")
 
 
 def test_it_serves_pages_and_lag_under_a_path(serve):

@@ -8,9 +8,11 @@ import json
 import os
 import re
 import shutil
+import sys
 import time
 from datetime import datetime
 from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 from urllib.parse import quote
 from zoneinfo import ZoneInfo
@@ -34,7 +36,10 @@ from odradek.io.registry.client import RegistryClient
 from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Cluster
 from odradek.io.web.site import Site, bound
-from tests.console.scene import MARKUP, WAIT_S, ask, order, record, register, topic, until, write
+
+sys.path.insert(0, str(Path(__file__).parent))  # importlib mode: the folders of tests are no packages
+
+from console_scene import MARKUP, WAIT_S, ask, order, record, register, topic, until, write
 
 FLAGS = ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
 """Playwright itself disables background networking, updates and sync."""

@@ -6,12 +6,16 @@ import socket
 import subprocess
 import sys
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
 from odradek.io.cli.console import options_of, parser
 from odradek.io.main import main
-from tests.console.scene import WAIT_S, ask, register, until
+
+sys.path.insert(0, str(Path(__file__).parent))  # importlib mode: the folders of tests are no packages
+
+from console_scene import WAIT_S, ask, register, until
 
 DEV = ("dev", "--port=0", "--registry-port=0", "--console-port=0")
 

@@ -5,8 +5,10 @@ import html
 import io
 import json
 import re
+import sys
 from contextlib import suppress
 from datetime import UTC
+from pathlib import Path
 
 import pytest
 from hypothesis import given
@@ -19,7 +21,10 @@ from odradek.io.console.errors import Rejected
 from odradek.io.console.filters import compiled
 from odradek.io.console.jsontext import MASK, indented, masked
 from odradek.io.console.wording import highlighted, moment, visible
-from tests.console.scene import order, record
+
+sys.path.insert(0, str(Path(__file__).parent))  # importlib mode: the folders of tests are no packages
+
+from console_scene import order, record
 
 TEXTS = st.text('ab"\\:,]}é <&\n', max_size=6)
 DOCUMENTS = st.recursive(
