@@ -42,6 +42,7 @@ def upgrade(running: Broker | Cluster) -> None:
     command = [sys.executable, "-P", "-m", "odradek.io.main", "cluster", "upgrade", "-b", running.bootstrap_servers]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=COMMAND_TIMEOUT_S)
     assert f"{level.FEATURE} was upgraded to {level.NEWEST}." in done.stdout
+    assert "transaction.version was upgraded to 2." in done.stdout
 
 
 def nodes(of: Broker | Cluster) -> tuple[Broker, ...]:

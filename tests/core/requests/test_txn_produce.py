@@ -1,8 +1,22 @@
 """Records of transactions: which are appended, and how Fetch, ListOffsets, retention and DeleteRecords treat them."""
 
 import pytest
-from talk import LATEST, MAX_TIMESTAMP, TS, batch, delete_records, fetch, fetched, fetching, listing, produce, produced
-from transacting import another, begun, hold_appends, let_go, restarted, visible
+from compacting import LARGE, Compacted
+from talk import (
+    LATEST,
+    MAX_TIMESTAMP,
+    TS,
+    batch,
+    coordinating,
+    delete_records,
+    fetch,
+    fetched,
+    fetching,
+    listing,
+    produce,
+    produced,
+)
+from transacting import ONE_SHARD, another, begun, hold_appends, let_go, restarted, visible
 
 from odradek.core.errors import ErrorCode as E
 from odradek.core.limits import Limits
@@ -99,6 +113,27 @@ def test_a_deep_truncation_opens_the_transaction_again(read_bytes: int) -> None:
     lab.act(lambda now, out: log.truncate(5, now, out))
     assert lab.noted("producer state read again after a truncation")
     assert (log.stable(5), [one[1:] for one in log.producers.txns.aborted(0, 9)]) == (4, [(0, 1), (2, 3)])
+
+
+@pytest.mark.parametrize("commit", [True, False])
+def test_only_a_committed_record_replaces_an_older_one_in_compaction(commit: bool) -> None:
+    topic = Compacted(ONE_SHARD)
+    topic.client.ask(coordinating("x", 6, 1))
+    p = another(topic.lab, "x")
+
+    def left() -> list[bytes]:
+        return [value for value in visible(topic.write(LARGE).wait().client) if len(value) < 10]
+
+    for value in (b"old", b"kept", b"aborted"):
+        p.write(value)
+        p.end(value != b"aborted")
+    topic.write(LARGE)
+    p.write(b"open")
+    assert left() == [b"kept"]
+    p.end(commit)
+    assert left() == [b"open" if commit else b"kept"]
+    topic.restart()
+    assert left() == [b"open" if commit else b"kept"]
 
 
 def test_records_of_an_open_transaction_are_not_deleted() -> None:

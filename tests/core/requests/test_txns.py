@@ -1,5 +1,7 @@
 """InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn, in their versions."""
 
+import struct
+
 import pytest
 from transacting import STATE, Transactor, another, begun, restarted, visible
 
@@ -106,3 +108,19 @@ def test_a_producer_gets_new_ids_as_its_epochs_run_out_and_retries_survive_a_res
     assert [epoch for _, epoch in pairs] == [1, 0, 1, 0]
     assert len(set(pairs)) == 4
     assert visible(p.client) == [b"a", b"b", b"c", b"d"]
+
+
+@pytest.mark.parametrize("name", ["x" * 32_767, "größe \0 😀"], ids=["longest", "odd"])
+def test_any_text_is_a_transactional_id(name: str) -> None:
+    lab, _ = begun()
+    p = another(lab, name)
+    p.write(b"a")
+    restarted(lab, p)
+    assert (p.end(), p.described().transactional_id) == (0, name)
+
+
+@pytest.mark.parametrize("name", [b"\x81\x80\x02" + b"x" * 32_768, b"\x02\xff"], ids=["too long", "no UTF-8"])
+def test_an_id_that_cannot_be_stored_closes_the_connection(name: bytes) -> None:
+    _, p = begun()
+    p.client.raw(struct.pack(">hhihb", 22, 2, 1, -1, 0) + name + struct.pack(">ib", 1000, 0))
+    assert p.client.is_closed
