@@ -1,12 +1,13 @@
 """What a client with some rights gets, and what it learns of the rest."""
 
 import pytest
-from secured import SETTINGS, acl, as_user, codes, grant, granting, revoking, secured
+from secured import SETTINGS, acl, as_user, codes, filled, grant, granting, revoking, secured
 from talk import (
     ask_metadata,
     batch,
     commit,
     committed,
+    coordinating,
     creation,
     fetch,
     fetched,
@@ -24,6 +25,8 @@ from odradek.core.security.repeats import WARNINGS_MAX
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.groups import DescribeGroupsRequest, ListGroupsRequest
 from odradek.core.wire.metadata import DescribeTopicPartitionsRequest, MetadataRequest, MetadataRequestTopic
+from odradek.core.wire.producers import InitProducerIdRequest
+from odradek.core.wire.registry import APIS
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 
 
@@ -88,6 +91,23 @@ def test_groups_and_offsets_of_others_are_left_out():
     assert [one.group_id for one in app.ask(ListGroupsRequest()).groups] == ["g"]
     grant(root, "DESCRIBE CLUSTER")
     assert len(app.ask(ListGroupsRequest()).groups) == 2
+
+
+def test_transactions_and_their_topics_are_shown_only_with_the_rights():
+    _, root, app = secured("x")
+    root.ask(coordinating("x", 4, 1), 4)
+    producer = root.ask(InitProducerIdRequest(transactional_id="x", transaction_timeout_ms=9_000), 4).producer_id
+    assert not codes(root.ask(filled(APIS[24].request, 3, v3_and_below_producer_id=producer), 3))
+
+    def shown():
+        (described,) = app.ask(filled(APIS[65].request, 0)).transaction_states
+        return len(app.ask(APIS[66].request()).transaction_states), described.error_code, len(described.topics)
+
+    assert shown() == (0, 53, 0)
+    grant(root, "DESCRIBE TRANSACTIONAL_ID x")
+    assert shown() == (1, 0, 0)
+    grant(root, "DESCRIBE TOPIC x")
+    assert shown() == (1, 0, 1)
 
 
 def test_a_creator_sees_settings_only_with_the_right():
