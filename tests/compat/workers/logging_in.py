@@ -1,7 +1,8 @@
 """The Python clients and kcat as workers that log in: each command makes a client, uses it once, and closes it.
 
 `login` has `servers`, `ca`, and either `certificate` or `mechanism` with `user` and `password` (the token, for
-OAUTHBEARER).  `write` is idempotent, and waits `pause_s` between its values; `read` is in a group, and commits.
+OAUTHBEARER); `wrong` if it will be refused, so that the client need not retry.
+`write` is idempotent, and waits `pause_s` between its values; `read` is in a group, and commits.
 """
 
 import asyncio
@@ -52,7 +53,7 @@ def fail(error, message=None):
 
 class Librdkafka:
     def __init__(self, login):
-        self.settings = of_librdkafka(login) | {"error_cb": fail}
+        self.settings = of_librdkafka(login) | ({"error_cb": fail} if login.get("wrong") else {})
         if login.get("mechanism") == "OAUTHBEARER":
             self.settings["oauth_cb"] = lambda config: (login["password"], time.time() + 600)
 
