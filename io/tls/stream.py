@@ -17,6 +17,9 @@ from odradek.core.types import Buffer
 PIECE_BYTES = 64 * 1024
 """Encrypted and decrypted at once.  Larger pieces are slower, and OpenSSL's buffers never shrink."""
 
+OVERHEAD_BYTES = 512
+"""More than the headers and tags of the records in one piece."""
+
 BLOCK_BYTES = 4096
 ALERT_BYTES_MAX = 1024
 
@@ -68,26 +71,45 @@ class TlsStream:
         self.on_unread: Callable[[bool], None]
 
     def recv_into(self, view: memoryview) -> int:
-        """As of a socket.  While bytes are `unread`, the socket is not read."""
-        incoming, room, got = self._incoming, len(view), 0
-        came = 0 if self.unread else incoming.write(self._sock.recv(PIECE_BYTES))
-        if not came and not self.unread:
-            return 0
-        try:
-            got = more = self._read(room, view)
-            while more and got < room and incoming.pending:
-                more = self._read(room - got, view[got:])
-                got += more
-            unread = got == room or not more  # After a close_notify, the next call reports the end.
-        except ssl.SSLWantReadError:
-            unread = False
-        if unread != self.unread:
-            self.unread = unread
-            self.on_unread(unread)
+        """As of a socket.  While bytes are `unread`, the socket is not read.
+
+        It fills the view as far as it can, and reads little beyond it: the buffer of a large frame is sized by its
+        first read, and growing it costs more than decrypting.
+        """
+        room, got, was_unread = len(view), 0, self.unread
+        if was_unread:
+            got = self._decrypt(view)
+        while not was_unread and not self.unread:
+            wanted = min(PIECE_BYTES, room - got + OVERHEAD_BYTES)
+            try:
+                came = self._incoming.write(self._sock.recv(wanted))
+            except BlockingIOError:
+                break
+            if not came:
+                return got
+            more = self._decrypt(view[got:] if got else view)
+            got += more
+            if came < wanted or 2 * more < came:  # Records that are mostly padding must not hold the hub.
+                break
+        if self.unread != was_unread:
+            self.on_unread(self.unread)
         if self._outgoing.pending > ALERT_BYTES_MAX:
             raise OSError(errno.EPROTO, "asks for one renegotiation after the other")
-        if not got and not unread:
+        if not got and not self.unread:
             raise BlockingIOError
+        return got
+
+    def _decrypt(self, view: memoryview) -> int:
+        """After a close_notify the stream stays `unread`, so that the next call reports the end."""
+        room, got = len(view), 0
+        try:
+            got = more = self._read(room, view)
+            while more and got < room and self._incoming.pending:
+                more = self._read(room - got, view[got:])
+                got += more
+            self.unread = got == room or not more
+        except ssl.SSLWantReadError:
+            self.unread = False
         return got
 
     def send(self, data: Buffer) -> int:
