@@ -149,8 +149,8 @@ class Login:
         session.principal, session.by_token, session.gate = proven.principal, proven.by_token, None
         self.stage, self._verifier, self._raw, self._frames = LoginStage.IN, None, False, 0
         self._logins += 1
-        text = LOGGED_IN if self._logins == 1 else "logged in again"
-        out.note(text, level="debug", conn=session.conn, principal=proven.principal, peer=session.peer[0])
+        about = {"conn": session.conn, "principal": proven.principal, "peer": session.peer[0]}
+        out.note(LOGGED_IN if self._logins == 1 else "logged in again", level="debug", **about)
         return lifetime_ms
 
     def _refuse(self, call: Call | None, response: Any, failure: LoginFailed, now: Now, out: Out) -> None:

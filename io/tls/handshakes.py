@@ -29,6 +29,7 @@ HANDSHAKE_RECORD = 0x16
 FAIR_MS = 1000
 """A handshake has at least this long before it must make room for a newer one."""
 
+HANDSHAKE_FAILED = "TLS handshake failed"
 CLOSED = "the other side closed the connection: it may not speak TLS, or refuse this side's certificate"
 
 
@@ -186,7 +187,7 @@ class Handshakes:
     def _report(self, one: Handshake, why: str, now: Instant) -> None:
         """A client that has sent nothing is a health check or a port scan."""
         if not one.refused and (one.received or one.host is not None):
-            text = "TLS handshake failed" if one.host is None else "TLS handshake with another node failed"
+            text = HANDSHAKE_FAILED if one.host is None else "TLS handshake with another node failed"
             self.tell(text, **self._failures.fields(now, peer=one.peer, listener=one.listener, why=why))
         one.refused = True
 

@@ -6,6 +6,7 @@ from talk import batch, booted, create, fetching, produce, produced, production
 from town import Town
 
 from odradek.core import events as ev
+from odradek.core.connections.session import LOGGED_IN
 from odradek.core.figures.own import NOTED, TABLES
 from odradek.core.wire.topics import (
     CreatableReplicaAssignment,
@@ -13,6 +14,7 @@ from odradek.core.wire.topics import (
     CreatableTopicConfig,
     CreateTopicsRequest,
 )
+from odradek.io.tls.handshakes import HANDSHAKE_FAILED
 from odradek.sim.marks import marks
 
 
@@ -86,4 +88,4 @@ def test_figures_read_notes_that_the_core_leaves() -> None:
     asked = Asked()
     for figure in NOTED.each:
         figure.read(asked)
-    assert len(asked) > 2 and set(asked) <= set(marks())
+    assert len(asked) > 2 and set(asked) <= {*marks(), LOGGED_IN, HANDSHAKE_FAILED}
