@@ -103,6 +103,8 @@ class LogPicture:
         bases = [summary.base for summary, _ in found.segments]
         for base in [base for base in self.files if base not in bases]:
             del self.files[base]
+        for base in bases:
+            self.gone.pop(base, None)  # A truncation removed an earlier segment of this name.
         for summary, mark in found.segments:
             file = self.file(summary.base)
             file.certify(mark)

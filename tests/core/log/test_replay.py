@@ -117,3 +117,11 @@ def test_folding_twice_gives_the_same_as_once() -> None:
         other = twice.files[base]
         assert (file.proven, file.synced) == (other.proven, other.synced)
         assert put_back(file) == put_back(other)
+
+
+def test_a_segment_in_a_state_is_not_gone_although_an_earlier_one_of_its_name_is() -> None:
+    unsynced = tuple((Summary(base, 70, base + 5, 0, 0, 0, 0), Mark(0, base, 0, 0)) for base in (0, 5))
+    described = JournalEntry(journal.STATE, "t", 0, 0, state.encode(LogState(0, 10, unsynced, (), b"")))
+    pictures = Pictures()
+    pictures.fold([JournalEntry(journal.GONE, "t", 5, 0, b""), described])
+    assert not pictures.logs["t"].gone
