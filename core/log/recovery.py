@@ -383,6 +383,7 @@ class Scanner:
             return log
         if log.active is not None and log.active.size == self.directory.files[log.active.file]:
             yield from self._verify_last(log.active)
+        bases = yield from self._remove_deleted(bases)
         yield from self._remove_stale(bases)
         for base in bases:
             if log.active is not None and base < log.active.base:
@@ -427,6 +428,18 @@ class Scanner:
             if size < file.proven:
                 return f"the segment at {base} has {size} bytes, {file.proven} were durable"
         return ""
+
+    def _remove_deleted(self, bases: list[Offset]) -> Generator[list[Effect], Values, list[Offset]]:
+        """Remove the segments that retention had dropped, and whose `file.delete.delay.ms` was not over.  A marker or
+        a newer journal no longer names them.  Returns the other bases."""
+        log = self.log
+        first = min(log.start, log.end, *log.bases[:1], *self.picture.files)
+        deleted = [self._file(base) for base in bases if base < first]
+        for file in deleted:
+            self.directory.files.drop(file)
+        if deleted:
+            yield [Remove(file, None) for file in deleted]
+        return bases[len(deleted) :]
 
     def _remove_stale(self, bases: list[Offset]) -> Generator[list[Effect], Values, None]:
         """Remove the index files of segments that are scanned or missing, because they may refer to bytes that no

@@ -137,3 +137,20 @@ def test_a_journal_frame_that_a_killed_process_left_in_the_page_cache_alone_prom
 
     assert promised == 2
     assert world.power().log("t").end == promised
+
+
+def test_deleted_segments_that_waited_for_their_delay_are_removed_at_the_next_start() -> None:
+    world = World(7).boot()
+    log = world.create("t", retention_ms=0, file_delete_delay_ms=60_000)
+    world.append("t", batch(2))
+    world.run()
+    out = Out()
+    log.retain(world.now, log.end, out)
+    world.take(out)
+    world.append("t", batch(2))
+    world.run()
+
+    world = world.stop()
+
+    assert [name for name in world.disk.names() if name.startswith("t/")] == [f"t/{2:020}.log"]
+    assert [one.base_offset for one in world.headers("t")] == [2]
