@@ -12,6 +12,7 @@ from odradek.core.config import foreign
 from odradek.core.config.access import check_access
 from odradek.core.config.authentication import AUTHENTICATION, HOST_CHECK, row_of
 from odradek.core.config.broker import ALONE, BROKER
+from odradek.core.config.cleaner import STRICTER
 from odradek.core.config.node import Listener, Place, QuorumVoter, place
 from odradek.core.config.operating import http_address
 from odradek.core.config.setting import (
@@ -315,7 +316,7 @@ def check_broker_settings(texts: Mapping[str, str]) -> None:
     for name, text in texts.items():
         try:
             if foreign.why_refused(name) is None or not _is_harmless(name, texts):
-                read(check_broker_setting(name), text)
+                read(STRICTER.get(name) or check_broker_setting(name), text)
         except ConfigError as error:
             wrong.append(error)
     if wrong:

@@ -29,12 +29,15 @@ class Dirt(NamedTuple):
     due: bool
 
 
+NO_DIRT: Final = Dirt([], 0.0, 0, False)
+
+
 def dirt_of(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -> Dirt:
     """Unlike in Kafka, a log without new records gets a pass too, when all its tombstones have expired."""
     cleaned = replica.log.cleaned
     segments = cleanable(replica, config, now)
     if not segments or segments[-1].next < cleaned.end:
-        return Dirt([], 0.0, 0, False)
+        return NO_DIRT
     dirty = [segment for segment in segments if segment.next > cleaned.end]
     ratio = sum(segment.size for segment in dirty) / sum(segment.size for segment in segments)
     late_ms = max([0, *(lateness(segment, config, now) for segment in dirty)])

@@ -46,11 +46,13 @@ class Setback(NamedTuple):
 
 
 class Cleaner:
-    """Looks at the logs every `log.cleaner.backoff.ms`, and after each pass, as long as one of them is compacted."""
+    """Looks at the logs every `log.cleaner.backoff.ms`, and when its queue is empty, as long as one is compacted."""
 
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
         self._due: Instant | None = None
+        self._queue: list[tuple[int, float, str]] = []
+        """Lateness, dirty ratio and name of the logs that need a pass, the next one last."""
         self._revision = 0
         self._stopped = False
         """The driver was asked to end the pass in flight."""
@@ -77,6 +79,7 @@ class Cleaner:
     def expire(self, now: Now, out: Out) -> None:
         """The backoff is over."""
         self._due = None
+        self._survey(now, out)
         running = self.running
         if running is None:
             self._choose(now, out)
@@ -89,27 +92,35 @@ class Cleaner:
 
     # Beginning a pass --------------------------------------------------------------------------------------------
 
-    def _choose(self, now: Now, out: Out) -> None:
+    def _survey(self, now: Now, out: Out) -> None:
+        """Look at every compacted log.  The queue is filled only when it is empty, so that each log gets its turn."""
         broker = self._broker
         if not broker.ready or not level.reached(broker.metadata.image, level.COMPACTION):
             return
         compacted = [one for one in broker.replicas.by_partition.values() if one.log.config.compaction is not None]
         self.setbacks = {name: self.setbacks[name] for one in compacted if (name := one.log.name) in self.setbacks}
-        found = [(one, self._look(one, now, out)) for one in compacted if one.failure is None and _is_usable(one.log)]
+        found = [(one.log.name, self._look(one, now, out)) for one in compacted]
         self.dirtiest = max((dirt.ratio for _, dirt in found), default=0.0)
         self.late_ms = max((dirt.late_ms for _, dirt in found), default=0)
         if compacted:
             self.poke(now)
-        due = [pair for pair in found if pair[1].due and self._is_ready(pair[0].log, pair[1].segments, now, out)]
-        if due:
-            replica, dirt = max(due, key=lambda pair: (pair[1].late_ms, pair[1].ratio))
-            self._begin(replica, dirt.segments, now, out)
+        if not self._queue:
+            self._queue = sorted((dirt.late_ms, dirt.ratio, name) for name, dirt in found if dirt.due)
+
+    def _choose(self, now: Now, out: Out) -> None:
+        while self._queue and self.running is None:
+            replica = self._broker.replicas.by_log.get(self._queue.pop()[2])
+            if replica is not None:
+                dirt = self._look(replica, now, out)
+                if dirt.due and self._is_ready(replica.log, dirt.segments, now, out):
+                    self._begin(replica, dirt.segments, now, out)
 
     def _look(self, replica: Leader | Follower, now: Now, out: Out) -> choice.Dirt:
         """Close the active segment if it is overdue, or was cleaned already: after a restart or a truncation."""
         log = replica.log
         config, active = log.config.compaction, log.active
-        assert config is not None
+        if config is None or replica.failure is not None or not _is_usable(log):
+            return choice.NO_DIRT
         if active is not None and (active.revision or choice.lateness(active, config, now.wall) > 0):
             log.roll(now, out)
         return choice.dirt_of(replica, config, now.wall)
@@ -216,6 +227,9 @@ class Cleaner:
         if replica is not None and replica.log is log and log.next_retention <= now.mono:
             retain(replica, now, out)
         self._choose(now, out)
+        if self.running is None:
+            self._survey(now, out)
+            self._choose(now, out)
 
 
 def _is_usable(log: Log) -> bool:

@@ -30,3 +30,11 @@ CLEANER = (
         )
     ),
 )
+
+STRICTER = {
+    row.name: row._replace(minimum=least, maximum=most)
+    for name, least, most in (("max.compaction.lag.ms", 1, None), ("min.cleanable.ratio", 0, 1))
+    for row in CLEANER
+    if row.name == f"log.cleaner.{name}"
+}
+"""Kafka's ranges, for values that a client sets now."""

@@ -190,8 +190,7 @@ class Follower:
         if thin.any_thinned(buffer):
             buffer = compacted.continuing(buffer, log.end)
             if not self._copying and compacted.lacks_deletions(buffer):
-                number = self.partition.partition
-                out.note("replica missed expired tombstones, it is copied again", topic=self.name, partition=number)
+                out.note("replica missed expired tombstones, it is copied again", topic=self.name, log=log.name)
                 self._begin_at(data.log_start_offset, now, out)
                 return False
         try:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 from compacting import EAGER, LARGE, Compacted, read_through
-from talk import TOPIC, alter, commit, committed, create, delete_records, deletion, find
+from talk import BROKER, TOPIC, alter, commit, committed, create, delete_records, deletion, find
 
 from odradek.core.effects import Clean, StopCleaning
 
@@ -99,3 +99,19 @@ def test_the_offsets_of_groups_are_compacted_and_replayed() -> None:
     topic.wait().restart()
     assert topic.lab.node.broker.leader_of("__consumer_offsets", 0).log.size < 1500
     assert [committed(topic.client, group, "t").committed_offset for group in ("quiet", "g")] == [7, 99]
+
+
+def test_a_log_that_is_always_overdue_lets_others_take_turns() -> None:
+    topic = Compacted(max_compaction_lag_ms="1")
+    create(topic.client, "u", **EAGER)
+    topic.lab.hold = lambda effect: type(effect) is Clean
+    topic.write("a=1", "a=2", LARGE, topic="u")
+    for _ in range(2):
+        topic.write("a=1").wait().write("a=2").wait().lab.release()
+    assert read_through(topic.client, topic="u") == "1:a=2"
+
+
+def test_a_dirty_ratio_above_one_is_refused() -> None:
+    client = Compacted().client
+    assert "no more than 1" in alter(client, BROKER, "", log_cleaner_min_cleanable_ratio="50").error_message
+    assert "no more than 1" in alter(client, TOPIC, "t", min_cleanable_dirty_ratio="50").error_message
