@@ -25,6 +25,7 @@ from odradek.sim.net import Conn, End, Net
 from odradek.sim.plan import NodePlan, Options
 from odradek.sim.socket import Sent, Socket
 from odradek.sim.spindle import DiskEffect, Spindle
+from odradek.sim.worker import SimulatedWorker
 from odradek.sim.world import Violation, World
 
 EPOCH_WALL_MS = 1_700_000_000_000
@@ -70,6 +71,8 @@ class Host:
         self.disk = Disk(world.stream("disk", plan.name), int(disk_options["sector"]))
         self.capacity = self.disk.capacity
         self.spindle = Spindle(world, plan.name, self.disk, disk_options, self._completed)
+        self.worker: SimulatedWorker | None = None
+        """Without one, nothing is compacted."""
         self.node: Node | None = None
         self.lives = 0
         self.sockets: dict[ConnId, Socket] = {}
@@ -143,7 +146,7 @@ class Host:
         self.watcher.began(self)
         self.boots += self.spindle.failed
         self.spindle.failed = False
-        self.post(ev.Started(f"boot {self.boots}"))
+        self.post(ev.Started(f"boot {self.boots}", cleans=self.worker is not None))
 
     @property
     def served(self) -> bool:
@@ -290,6 +293,10 @@ class Host:
                     self.sockets[conn].paused = True
             case ef.Resume(conn):
                 self._resume(conn)
+            case ef.Clean() if self.worker is not None:
+                self.worker.begin(effect)
+            case ef.StopCleaning() if self.worker is not None:
+                self.worker.stopped = True
             case ef.Note(text):
                 self.notes[text] = self.notes.get(text, 0) + 1
             case ef.Halt(why):

@@ -15,6 +15,7 @@ from odradek.core.log.log import Log
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image
 from odradek.core.records.batch import ATTRIBUTES_AT, Header, check_crc, scan
+from odradek.core.records.thin import is_thinned
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.disk import Disk
@@ -38,10 +39,11 @@ class Committed(NamedTuple):
 class Reading:
     """How far one log of one process has been read."""
 
-    __slots__ = ("at", "log", "next", "segment")
+    __slots__ = ("at", "cleaned", "log", "next", "segment")
 
     def __init__(self, log: Log) -> None:
         self.log = log
+        self.cleaned = log.cleaned
         self.segment = -1
         self.at = 0
         self.next = 0
@@ -188,7 +190,8 @@ class Agreement:
         if log.config.durability is not Durability.SYNC:
             self.loose[log.name] = None
         reading = self.readings.get((host.name, log.name))
-        if reading is None or reading.log is not log:  # A replica that was moved away and back begins anew.
+        # A replica that was moved away and back, or compacted, begins anew.
+        if reading is None or reading.log is not log or reading.cleaned is not log.cleaned:
             reading = self.readings[host.name, log.name] = Reading(log)
         if reading.next >= high:
             return
@@ -196,6 +199,8 @@ class Agreement:
         for header in reading.fresh(log, host.disk, high):
             if header.base_offset < log.start:
                 continue  # Deleted records: if the leader deleted them, a follower may have other records there.
+            if is_thinned(header) or header.has_delete_horizon:
+                continue  # Each replica compacts by itself.
             here = Committed(header.next_offset, header.leader_epoch, header.crc, host.name)
             there = known.setdefault(header.base_offset, here)
             if there[:3] != here[:3] and header.base_offset < self.doubted.get(log.name, 0):

@@ -53,7 +53,8 @@ class Recovery:
                 if log.start == log.end and not log.steady:
                     must = 0  # The log is being reset: the old one may reappear, and no fetch has promised more.
                 loose = log.config.durability is not Durability.SYNC
-                self.stood[log.name] = Stood(log.start, must, log.durable, loose, batches(log, disk, log.end))
+                plain = [one for one in batches(log, disk, log.end) if one.base >= log.cleaned.thinned_end]
+                self.stood[log.name] = Stood(log.start, must, log.durable, loose, plain)
 
     def lost(self) -> None:
         """A node lost committed records; if it leads, the others lose them too."""
@@ -88,11 +89,11 @@ class Recovery:
                 raise Violation(
                     "FlushedPrefixSurvives", f"{topic} {log.name}: ends at {log.end}, {stood.must} was kept"
                 )
-            now = [Batch(header.base_offset, header.next_offset, header.crc) for header in found]
+            now = [Batch(one.base_offset, one.next_offset, one.crc) for one in found if not one.has_delete_horizon]
             known = {batch.base: batch for batch in stood.before}
             for batch in now:
                 before = known.get(batch.base)
-                if before is not None and before != batch and batch.base < stood.must:
+                if before is not None and before != batch and log.cleaned.thinned_end <= batch.base < stood.must:
                     raise Violation("RecoveredIsPrefix", f"{topic}: {before} became {batch}")
         check_derived(topic, log, disk)
 
@@ -110,7 +111,8 @@ def check_derived(topic: str, log: Log, disk: Disk) -> None:
     if log.start == 0:
         for producer_id, (epoch, seen) in producers_of(found).items():
             known = log.producers.by_id.get(producer_id)
-            if known is None or known.epoch != epoch or seen_of(known) != seen:
+            last = -1 if log.cleaned.thinned_end else 0  # Compaction may keep only the last batch.
+            if known is None or known.epoch != epoch or seen_of(known)[last:] != seen[last:]:
                 raise Violation(
                     "StateEqualsReplayOfLog",
                     f"{topic} {log.name}: producer {producer_id} is {known}, its batches show {epoch} {seen}",

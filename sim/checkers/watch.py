@@ -58,6 +58,8 @@ class Watch:
         for effect in effects:
             if type(effect) is ef.Note and effect.text == "replica removed":
                 self.recoveries[host.name].left(effect.fields["log"])
+            elif type(effect) is ef.Note and effect.text == "replica missed expired tombstones, it is copied again":
+                marks.logs.pop(effect.fields["log"], None)
             elif type(effect) is ef.Note and effect.text == "group removed":
                 for tell in self.on_group_removed:
                     tell(effect.fields["group"])

@@ -29,6 +29,7 @@ CLASSES = {
     "precommitted-read": "a transaction read its own write before it committed",
     "unseen": "an acked value was never read, the final reading included",
     "vanished": "a value that had been read was missing from the final reading",
+    "resurrected": "a deleted record key of a compacted topic has a value in a final reading",
     "lost-write": "a committed value was never read, though later ones were",
     "int-poll-skip": "one operation read past a value",
     "int-nonmonotonic-poll": "one operation read backwards or twice",

@@ -17,6 +17,7 @@ from odradek.sim.history.leg import Leg, check_order
 from odradek.sim.history.losses import check_lost, check_torn, check_unseen, check_vanished
 from odradek.sim.history.points import check_aborted_reads, check_acks, check_fields, check_own_reads, check_strangers
 from odradek.sim.history.reader import Reader
+from odradek.sim.history.tables import check_resurrected, removable, rows
 from odradek.sim.history.terms import Terms, stated
 from odradek.sim.history.walks import Walks
 
@@ -56,6 +57,8 @@ def legs(book: Book) -> Iterable[Leg]:
 
 
 def _judge_leg(leg: Leg, terms: Terms, findings: Findings) -> None:
+    table = rows(leg.book, terms)
+    leg.removable.update(removable(leg, table))
     check_order(leg, findings)
     check_strangers(leg, findings)
     check_aborted_reads(leg, findings)
@@ -63,6 +66,7 @@ def _judge_leg(leg: Leg, terms: Terms, findings: Findings) -> None:
     check_lost(leg, findings)
     if terms.complete:
         check_torn(leg, findings)
+        check_resurrected(leg, table, findings)
     if leg.primary:
         check_acks(leg, findings)
         check_fields(leg, findings)

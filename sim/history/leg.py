@@ -30,6 +30,7 @@ class Leg:
         self.at = array("q", [UNKNOWN]) * len(book.values)  # value → the first offset it was seen at
         self.more: dict[int, list[int]] = {}  # value → all its offsets, where it has several
         self.ok_read = bytearray(len(book.values))
+        self.removable: dict[int, int] = {}  # value → the line from which on compaction may have removed it
         self._note_reads()
         self._note_sends()
         self.offsets: list[list[int]] = [[] for _ in book.key_names]

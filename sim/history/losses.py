@@ -26,6 +26,8 @@ def check_lost(leg: Leg, findings: Findings) -> None:
             writer = book.value_writer[vid]
             if leg.ok_read[vid] or writer < 0 or leg.last(vid) > bound or not leg.committed(writer):
                 continue
+            if vid in leg.removable:
+                continue
             told = told or Witnesses(leg, [farthest])
             reader = told.readers(farthest, OK)[0]
             key, value, place = book.key_names[kid], book.values[vid], leg.first(vid)
@@ -46,7 +48,7 @@ def check_unseen(leg: Leg, findings: Findings) -> None:
     """unseen: acked, and never read by the end of a history that is said to be complete."""
     book = leg.book
     for vid, op in enumerate(book.value_writer):
-        if op >= 0 and book.types[op] == OK and not leg.ok_read[vid]:
+        if op >= 0 and book.types[op] == OK and not leg.ok_read[vid] and vid not in leg.removable:
             key, value = book.key_names[book.value_key[vid]], book.values[vid]
             text = f"key {key} value {value!r}: sent by {book.op_text(op)}, never read by any ok operation"
             findings.add("unseen", text, key=key, lines=book.op_lines(op), value=value)
@@ -70,6 +72,7 @@ def check_vanished(leg: Leg, findings: Findings, *, complete: bool) -> None:
         vid
         for vid, kid in enumerate(book.value_key)
         if leg.ok_read[vid] and not again[vid] and kid in book.final_keys and book.value_line[vid]
+        if vid not in leg.removable
         if complete or leg.at[vid] < farthest[kid]
     ]
     told = Witnesses(leg, gone)
@@ -89,7 +92,7 @@ def check_torn(leg: Leg, findings: Findings) -> None:
     for op, type_ in enumerate(book.types):
         if type_ not in {OK, INFO} or not book.transactional[op]:
             continue
-        vids = book.writes(op)
+        vids = [vid for vid in book.writes(op) if leg.ok_read[vid] or vid not in leg.removable]
         seen = [vid for vid in vids if leg.ok_read[vid]]
         if not seen or len(seen) == len(vids):
             continue

@@ -20,6 +20,9 @@ class Terms:
     """Keys (or all) of topics without compaction, retention and deleted records: where no transaction wrote, the
     offsets begin at 0 and have no gaps."""
 
+    compacted: tuple[str, ...] = ()
+    """Keys of compacted topics: a value may be missing once a newer one has its record key (see tables.py)."""
+
     transactional: bool = False
     """Every operation ran in a transaction, not only those with `f: txn`."""
 
@@ -43,8 +46,8 @@ def stated(terms: Terms, value: Mapping[str, Any]) -> Terms:
     for name, wanted in value.items():
         if name == "isolation" and wanted in {"read_committed", "read_uncommitted"}:
             changes["uncommitted"] = wanted == "read_uncommitted"
-        elif name == "gapless" and isinstance(wanted, list | tuple):
-            changes["gapless"] = tuple(str(key) for key in wanted)
+        elif name in {"compacted", "gapless"} and isinstance(wanted, list | tuple):
+            changes[name] = tuple(str(key) for key in wanted)
         elif name in {"complete", "deposed", "gapless", "transactional", "ww_deps"} and isinstance(wanted, bool):
             changes[name] = wanted
         else:

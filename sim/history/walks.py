@@ -148,6 +148,10 @@ class Walks:
 
     def _report(self, error: str, op: int, kid: int, story: str, before: int, after: int, allowed: str = "") -> None:
         book, key = self.book, self.book.key_names[kid]
+        if error.endswith("poll-skip") and self.leg.removable:
+            ended, removable = book.completed[op], self.leg.removable
+            if all(removable.get(vid, ended) < ended for vid in self.leg.order[kid][before + 1 : after]):
+                return
         skipped = [book.values[vid] for vid in self.leg.order[kid][before + 1 : min(after, before + 9)]]
         past = f", past {', '.join(map(repr, skipped))}" if after - before > 1 else ""
         more = f" and {after - before - 9} more" if after - before > 9 else ""

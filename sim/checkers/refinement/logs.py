@@ -438,5 +438,5 @@ def given_up(effects: Iterable[ef.Effect]) -> dict[str, list[int]]:
     for effect in effects:
         if type(effect) is ef.Remove and type(effect.then) is Removed and effect.file.endswith(".log"):
             directory, _, base = effect.file.removesuffix(".log").rpartition("/")
-            found.setdefault(directory, []).append(int(base))
+            found.setdefault(directory, []).append(int(base.partition(".")[0]))
     return found

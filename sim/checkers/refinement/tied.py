@@ -57,6 +57,7 @@ class Tied:
         self.producers: dict[str, dict[str, ProducerWalk]] = {}
         self.places: dict[Place, ProducerWalk] = {}
         self.shards: dict[tuple[str, int], ShardWalk] = {}
+        self.compacted: dict[str, None] = {}
         self.serving: dict[str, bool] = {}
         self.glances: dict[str, Glances] = {}
         self.branches = Branches([logs.module(True), logs.module(False), producers.module(), groups.module()])
@@ -88,7 +89,7 @@ class Tied:
         touched = self.glances.setdefault(host.name, Glances()).changed(node, event)
         for name in dict.fromkeys([*touched, *appended, *removed]):
             log = node.store.logs.get(name)
-            if log is None:
+            if log is None or self._is_compacted(host, log):
                 continue
             leader = node.broker.replicas.by_log.get(name)
             leads = leading_quorum(node) if name == METADATA_LOG else leader
@@ -116,6 +117,12 @@ class Tied:
                     f"{host.name} shard {index}", self.world.count
                 )
             shard.stepped(shard_host)
+
+    def _is_compacted(self, host: Host, log: Log) -> bool:
+        """Such a log is tied to `Compaction`, even after its policy has changed."""
+        if host.worker is not None and log.config.compaction is not None:
+            self.compacted[log.name] = None
+        return log.name in self.compacted
 
     def _met(self, host: Host, log: Log, leader: Leader | Follower | None, effects: list[ef.Effect]) -> LogWalk:
         """A log that was not seen before: it is followed if it has just been made."""

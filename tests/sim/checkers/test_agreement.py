@@ -24,6 +24,7 @@ class Replica:
             name="t-0",
             start=0,
             quarantined="",
+            cleaned=None,
             segments=[SimpleNamespace(base=0, file="t-0/0.log")],
             config=LogConfig(durability=Durability[durability.upper()]),
         )

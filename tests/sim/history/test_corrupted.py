@@ -60,4 +60,4 @@ def test_the_corruptions_reach_all_rules_that_a_sample_can_break() -> None:
     """The rest needs write-write edges, or is never an error; a golden history shows each."""
     reached = {error for corruption in CORRUPTIONS.values() for error in corruption.found_by}
 
-    assert set(CLASSES) - reached == {"int-send-skip", "G0", "G0-process", "G0-realtime"}
+    assert set(CLASSES) - reached == {"resurrected", "int-send-skip", "G0", "G0-process", "G0-realtime"}

@@ -1,0 +1,111 @@
+"""Known bugs of compaction, each as a small patch of the core.
+
+Knows: the safeguard that each removes.  Does not know: how it is found.
+"""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import attrs
+
+from odradek.core.compaction import choice
+from odradek.core.compaction.copying import CleaningPass
+from odradek.core.log import swap
+from odradek.core.log.log import Log
+from odradek.core.log.replay import LogPicture
+from odradek.core.records.batch import Header
+from odradek.core.replica import compacted
+from odradek.sim.canaries.planted import Canary, Patch
+from odradek.sim.clients.tables import TABLE
+from odradek.sim.plan import FaultPlan, Plan
+
+ALONE: Final = ("compaction",)
+BOTH: Final = ("compaction", "transactions")
+EARLY: Final = ("TombstoneKeptForDeleteRetention", "LatestPerKeyPreserved")
+
+
+def _markers_have_keys() -> list[Patch]:
+    """KAFKA-14055.  Every marker is looked up under a key that the simulated producers use."""
+    whole = CleaningPass._marker
+
+    def marker(self: CleaningPass, header: Header, batch: memoryview) -> None:
+        if self.map.fates_of_older([b"k1"], [])[0]:
+            whole(self, header, batch)
+        else:
+            self.outputs.skip(header, False)
+
+    return [Patch(CleaningPass, "_marker", marker)]
+
+
+def _index_dropped_to_the_end() -> list[Patch]:
+    """KAFKA-13727."""
+    whole = swap.replace
+
+    def replace(log: Log, revision: int, copies: Any, *more: Any) -> None:
+        whole(log, revision, copies, *more)
+        log.producers.txns.forget_aborted(copies[-1][0].next)
+
+    return [Patch(swap, "replace", replace)]
+
+
+def _unbounded() -> list[Patch]:
+    """KAFKA-13194."""
+    return [Patch(choice, "cleanable", lambda replica, config, now: replica.log.segments[:-1])]
+
+
+def _no_horizon() -> list[Patch]:
+    return [Patch(CleaningPass, "_is_expired", lambda self, header: True)]
+
+
+def _swap_not_replayed() -> list[Patch]:
+    """The old files are removed, and recovery still expects them."""
+    whole = LogPicture.begin
+
+    def begin(self: LogPicture, found: Any) -> None:
+        whole(self, found._replace(revisions=()))
+
+    return [Patch(LogPicture, "swap", lambda self, new: None), Patch(LogPicture, "begin", begin)]
+
+
+def _deletions_missed() -> list[Patch]:
+    return [Patch(compacted, "lacks_deletions", lambda batches: False)]
+
+
+def _eager(map_bytes: int = 1 << 20) -> Callable[[Plan], Plan]:
+    """Passes as often as possible, judged by the specification."""
+    settings = {"backoff.ms": 20, "min.cleanable.ratio": 0, "dedupe.buffer.size": map_bytes}
+    config = {f"log.cleaner.{name}": str(value) for name, value in settings.items()}
+
+    def shape(plan: Plan) -> Plan:
+        nodes = [
+            attrs.evolve(node, lives=tuple(attrs.evolve(life, config=life.config | config) for life in node.lives))
+            for node in plan.nodes
+        ]
+        return attrs.evolve(plan, nodes=tuple(nodes), tied=True)
+
+    return shape
+
+
+def _long_away(plan: Plan) -> Plan:
+    """Many keys are written and deleted while one node is down, and nothing else happens."""
+    brief = {"delete.retention.ms": "0", "min.compaction.lag.ms": "0", "min.cleanable.dirty.ratio": "0"}
+    topics = [attrs.evolve(one, config=one.config | brief) if one.name == TABLE[0] else one for one in plan.topics]
+    clients = [
+        attrs.evolve(one, gap_ms=60, options=one.options | {"keys": 80, "deletes": 0.5})
+        for one in plan.clients
+        if one.kind == "table-keeper"
+    ]
+    away = FaultPlan(at_ms=6000, kind="kill", on="n3", options={"down_ms": 6000, "pending": 0, "lag_us": 0, "mood": 0})
+    plan = attrs.evolve(_eager()(plan), topics=tuple(topics), clients=tuple(clients), faults=(away,), tied=False)
+    net, disk = plan.net | {"delay_us_max": 1000}, plan.disk | {"sync_us_max": 2000}
+    return attrs.evolve(plan, safety_ms=12_000, dead=(), net=net, disk=disk)
+
+
+COMPACTION_CANARIES: Final = (
+    Canary("C1", "a key replaces markers", ("MarkerKeptWhileDataRemains",), _markers_have_keys, _eager(), 1, BOTH),
+    Canary("C2", "a short pass loses aborts", ("AbortedStaysAborted",), _index_dropped_to_the_end, _eager(0), 1, BOTH),
+    Canary("C4", "unstable records are compacted", ("NothingAboveMinCleaned",), _unbounded, _eager(), 1, BOTH),
+    Canary("C6", "tombstones go at once", EARLY, _no_horizon, _eager(), 1, ALONE),
+    Canary("C7", "recovery forgets a swap", ("RecoveredIsPrefix",), _swap_not_replayed, _eager(), 1, ALONE),
+    Canary("C8", "a follower misses a tombstone", ("resurrected",), _deletions_missed, _long_away, 3, ALONE),
+)

@@ -1,0 +1,252 @@
+"""Ties every replica of every compacted partition to `Compaction`.
+
+    log, stamps   the records and delete horizons of `Append` effects; after a swap or a crash, those in the files
+    aborted       the records that `PartitionTxns.aborted` covers
+    dirty, job    `Log.cleaned.end`; the job of a `Clean`
+    Record        the first old file of a swap is removed
+
+A walk begins again where a log is emptied or loses compacted records, and where a crash interrupts a truncation or
+moves the start back.  The module's follower is not mapped: the history checker compares the replicas.
+"""
+
+from collections import deque
+from collections.abc import Iterable
+from functools import cache
+from pathlib import Path
+from time import process_time_ns
+from typing import Final, NamedTuple
+
+from odradek import specs
+from odradek.core import effects as ef
+from odradek.core import events as ev
+from odradek.core.log.log import Log
+from odradek.core.log.tokens import Appended, Copied
+from odradek.core.records.batch import scan
+from odradek.core.records.read import records
+from odradek.sim.checkers.refinement.walk import Seen, Walk
+from odradek.sim.disk import Disk
+from odradek.sim.host import Host
+from odradek.sim.world import Violation, World
+from odradek.specs.spec import Spec
+from odradek.specs.tla.values import Value, from_python
+
+PLAIN: Final = -1
+ABORT_KEY: Final = bytes(4)
+SWAPS: Final = "log compacted"
+
+
+@cache
+def module() -> Spec:
+    home = Path(specs.__path__[0])
+    return Spec.load(home / "Compaction.tla", home / "Compaction_tie.cfg")
+
+
+class Stored(NamedTuple):
+    """One record: as the module sees it, its transaction unless it is a marker, and its delete horizon."""
+
+    value: Value
+    txn: int
+    horizon: int | None
+
+
+def stored(chunks: Iterable[bytes], start: int) -> dict[int, Stored]:
+    """The records from `start` on, by offset."""
+    found = {}
+    for data in chunks:
+        for at, header in scan(data):
+            txn = header.producer_id if header.is_transactional else PLAIN
+            for one in records(memoryview(data)[at:]):
+                kind = "value" if one.value is not None else "tombstone"
+                if header.is_control:
+                    kind = "abort" if one.key == ABORT_KEY else "commit"
+                key = "" if one.key is None else repr(one.key)
+                value = from_python({"off": one.offset, "kind": kind, "key": key, "txn": txn})
+                horizon = None if kind == "value" else header.delete_horizon
+                found[one.offset] = Stored(value, PLAIN if header.is_control else txn, horizon)
+    return {offset: one for offset, one in found.items() if offset >= start}
+
+
+def _in_files(log: Log, disk: Disk, upto: int) -> dict[int, Stored]:
+    return stored([disk.read(one.file, 0, one.size) or b"" for one in log.segments if one.base < upto], log.start)
+
+
+def _values(found: dict[int, Stored]) -> Value:
+    return frozenset(one.value for one in found.values())
+
+
+def _stamps(found: dict[int, Stored]) -> Value:
+    return frozenset((offset, one.horizon) for offset, one in found.items() if one.horizon is not None)
+
+
+class ReplicaWalk:
+    """One log of one machine, across its restarts."""
+
+    def __init__(self, title: str, world: World, log: Log, held: dict[int, Stored], end: int) -> None:
+        self.log = log
+        self.held = held
+        self.start, self.end, self.high = log.start, max(end, log.start), log.start
+        self.dirty, self.generation = log.cleaned.end, log.generation
+        self.steady = True
+        self.first_input = ""
+        self.unrecorded: deque[str] = deque()
+        """The first old file of each swap that is not durable."""
+        self.walk = Walk(module(), title, module().initial()[0], world.count)
+        self.walk.stand({**self._seen(), "history": _values(held), "hw": self.high})
+
+    def _seen(self) -> Seen:
+        seen: Seen = {"start": self.start, "end": self.end, "dirty": self.dirty}
+        return seen | {"log": _values(self.held), "stamps": _stamps(self.held), "aborted": self._aborted()}
+
+    def _aborted(self) -> Value:
+        return frozenset(
+            offset
+            for one in self.log.producers.txns.aborted(0, self.end)
+            for offset in range(one.first, one.marker)
+            if offset in self.held and self.held[offset].txn == one.producer_id and one.marker < self.end
+        )
+
+    def _take(self, action: str, *witnesses: Value) -> None:
+        self.walk.take([(action, witnesses)], {})
+
+    def truncated(self, to: int) -> None:
+        self.generation = self.log.generation
+        if to < self.end:
+            self._take("Truncate", to)
+            self.end, self.high = to, min(self.high, to)
+            self.held = {offset: one for offset, one in self.held.items() if offset < to}
+
+    def moved(self, appended: list[bytes], high: int) -> None:
+        log = self.log
+        if log.end > self.end:
+            new = stored(appended, self.start)
+            self._take("Write", _values(new), log.end, _stamps(new))
+            self.held |= new
+            self.end = log.end
+        high = max(high, self.start)
+        if high != self.high:
+            self._take("Commit", high)
+            self.high = high
+        self._deleted()
+        self.steady = log.steady and log.name not in log.ledger.recorder.uncut
+
+    def _deleted(self) -> None:
+        if self.log.start > self.start:
+            self.start = self.log.start
+            self._take("Delete", self.start)
+            self.held = {offset: one for offset, one in self.held.items() if offset >= self.start}
+
+    def asked(self, effect: ef.Effect) -> None:
+        if type(effect) is ef.Clean:
+            job = effect.job
+            self._take("Begin", job.inputs[-1][1].next, job.now, job.horizon)
+            self.first_input = job.inputs[0][0]
+        elif type(effect) is ef.Remove and self.unrecorded and effect.file == self.unrecorded[0]:
+            self.unrecorded.popleft()
+            self._take("Record")
+
+    def abandoned(self) -> None:
+        self._take("Abandon")
+
+    def swapped(self, disk: Disk, upto: int) -> None:
+        """The files hold the result of a pass below `upto`.  If no action explains it, the rule that it breaks says
+        more than the guard does."""
+        before, self.dirty = self.held, self.log.cleaned.end
+        self.held = _in_files(self.log, disk, upto) | {offset: one for offset, one in before.items() if offset >= upto}
+        gone = _values({offset: one for offset, one in before.items() if offset not in self.held})
+        stamped = frozenset(offset for offset, one in self.held.items() if one != before.get(offset))
+        seen = self._seen()
+        try:
+            self.walk.take([("Swap", (self.dirty, gone, stamped))], seen)
+        except Violation:
+            self.walk.show(seen)
+            if not self.walk.would_hold(["AbortedStaysAborted"], seen):
+                raise Violation("AbortedStaysAborted", f"{self.walk.name}: after a pass to {self.dirty}") from None
+            raise
+        self.unrecorded.append(self.first_input)
+
+    def recovered(self, log: Log, disk: Disk) -> None:
+        """The next process has opened the log."""
+        self.log, self.generation = log, log.generation
+        self.held, self.end, self.dirty = _in_files(log, disk, log.end), log.end, log.cleaned.end
+        self.high = min(self.high, self.end)
+        files = [segment.file for segment in log.segments]
+        kept = next((at for at, file in enumerate(self.unrecorded) if file in files), len(self.unrecorded))
+        self.unrecorded.clear()
+        self.walk.take([("Crash", (kept, self.end, self.dirty))], self._seen())
+
+
+class Compacting:
+    """The tie of one run."""
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.walks: dict[str, dict[str, ReplicaWalk]] = {}
+        self.booting: dict[str, None] = {}
+        self.spent_ns = 0
+
+    def began(self, host: Host) -> None:
+        self.booting[host.name] = None
+
+    def dies(self, host: Host, power: bool) -> None:
+        """A crash is labelled when the next process has read the files."""
+
+    def wiped(self, host: Host) -> None:
+        self.walks.pop(host.name, None)
+
+    def ends(self) -> None:
+        """The walks have counted their actions already."""
+
+    def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        node = host.node
+        if node is None or (host.name in self.booting and node.store.committer.refusal):
+            return
+        began = process_time_ns()
+        walks = self.walks.setdefault(host.name, {})
+        if host.name in self.booting:
+            del self.booting[host.name]
+            self._booted(host, node.store.logs)
+        for name, log in node.store.logs.items():
+            if log.quarantined:
+                walks.pop(name, None)
+            elif log.config.compaction is not None or name in walks:
+                replica = node.broker.replicas.by_log.get(name)
+                self._follow(host, log, log.start if replica is None else replica.high, event, effects)
+        for name in [name for name in walks if name not in node.store.logs]:
+            del walks[name]
+        self.spent_ns += process_time_ns() - began
+
+    def _booted(self, host: Host, logs: dict[str, Log]) -> None:
+        walks = self.walks[host.name]
+        for name, walk in list(walks.items()):
+            log = logs.get(name)
+            if log is not None and not log.quarantined and walk.steady and log.start == walk.start:
+                walk.recovered(log, host.disk)
+            else:
+                del walks[name]
+
+    def _follow(self, host: Host, log: Log, high: int, event: ev.Event, effects: list[ef.Effect]) -> None:
+        walks, name = self.walks[host.name], log.name
+        own = [one for one in effects if type(one) is ef.Append and type(one.then) is Appended and one.then[0] == name]
+        appended = [b"".join(one.chunks) for one in own]
+        end = int.from_bytes(appended[0][:8]) if appended else log.end
+        walk = walks.get(name)
+        if walk is not None and (walk.log is not log or walk.generation != log.generation):
+            if walk.log is log and walk.dirty <= end and log.start == walk.start < end:
+                walk.truncated(end)
+            else:
+                del walks[name]
+                walk = None
+        if walk is None:
+            if log.written != end or not log.steady or log.cleaning or log.ledger.recorder.burials.has(name):
+                return
+            held = _in_files(log, host.disk, end)
+            walk = walks[name] = ReplicaWalk(f"{host.name} {name}", self.world, log, held, end)
+        walk.moved(appended, high)
+        if isinstance(event, ev.Done | ev.Failed) and type(event.then) is Copied and event.then.name == name:
+            if isinstance(event, ev.Done) and any(type(one) is ef.Note and one.text == SWAPS for one in effects):
+                walk.swapped(host.disk, event.value.outputs[-1][0].next)
+            else:
+                walk.abandoned()
+        for effect in effects:
+            if type(effect) is ef.Remove or (type(effect) is ef.Clean and effect.job.name == name):
+                walk.asked(effect)

@@ -1,0 +1,195 @@
+"""Clients of compacted topics: writers of a few keys, readers that jump about, and an admin that changes the policy.
+
+Knows: the protocol.  Does not know: what compaction has removed; the history checker judges what was read.
+Invariant: every record names itself in a header, so that a tombstone can be told from any other.
+"""
+
+from collections.abc import Generator, Sequence
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.quorum.image import TOPIC_RESOURCE
+from odradek.core.records.batch import scan
+from odradek.core.records.build import Record, build
+from odradek.core.types import MS
+from odradek.core.wire.configs import (
+    IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsRequestAlterableConfig,
+    IncrementalAlterConfigsRequestAlterConfigsResource,
+)
+from odradek.core.wire.producers import InitProducerIdRequest
+from odradek.sim.chance import between, chosen
+from odradek.sim.clients import words
+from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.host import EPOCH_WALL_MS
+from odradek.sim.model import Place
+from odradek.sim.world import Violation
+
+TABLE: Final = ("table", 0)
+"""No fault within the budget may lose a record of this partition."""
+
+WINDOW: Final = ("window", 0)
+"""This one has retention too, and any durability."""
+
+PATIENCE_MS: Final = 3000
+
+
+class Tables:
+    """The programs of one run.  `beyond`: records may be lost, so none is reported to the history."""
+
+    def __init__(self, beyond: bool) -> None:
+        self.beyond = beyond
+        self.sent: dict[str, Record] = {}
+        self.end = 0
+        """Of the acknowledged records of TABLE."""
+
+    def writer(self, client: Client) -> Program:
+        """Sends each batch once."""
+        while client.more():
+            yield client.gap()
+            place, process = chosen(client.rng, (TABLE, WINDOW)), client.history.process()
+            records, batch = self._batch(client, place, process)
+            base = yield from self._produce(client, place, batch)
+            self._completed(client, place, process, records, base)
+
+    def keeper(self, client: Client) -> Program:
+        """An idempotent producer.  It sometimes repeats a batch much later, when compaction may have emptied it."""
+        request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0)
+        while (answer := (yield from client.one(request, PATIENCE_MS, 5))) is None or answer.error_code:
+            yield client.pause()
+        process, sequence = client.history.process(), 0
+        while client.more():
+            yield client.gap()
+            own = {"producer_id": answer.producer_id, "producer_epoch": 0, "base_sequence": sequence}
+            records, batch = self._batch(client, TABLE, process, **own)
+            sequence += len(records)
+            while (base := (yield from self._produce(client, TABLE, batch))) is None:
+                yield client.pause()
+            self._completed(client, TABLE, process, records, base)
+            if client.rng.random() < 0.05 and not client.final:
+                yield Sleep(between(client.rng, 0, 8000))
+                again = yield from self._produce(client, TABLE, batch)
+                if again not in (None, base) and not self.beyond:
+                    raise Violation("NoDuplicate", f"{client.name}: a batch at offset {base} got offset {again} too")
+
+    def _batch(self, client: Client, place: Place, process: int, **more: Any) -> tuple[list[Record], bytes]:
+        rng, options, records = client.rng, client.plan.options, []
+        for index in range(between(rng, 1, 3)):
+            name = f"{client.name}.{len(self.sent)}"
+            key = b"k%d" % between(rng, 1, between(rng, 1, options["keys"]))
+            value = None if rng.random() < options["deletes"] else rng.randbytes(between(rng, 0, 200))
+            time_ms = EPOCH_WALL_MS + client.world.now // MS - between(rng, 0, 100)
+            self.sent[name] = Record(index, time_ms, key, value, ((b"name", name.encode()),))
+            records.append(self.sent[name])
+        sends = [
+            ["send", client.history.key(*place), _name(one), {"key": repr(one.key), "tombstone": one.value is None}]
+            for one in records
+        ]
+        self._record(client, place, "invoke", process, "send", sends)
+        return records, bytes(build(records, compression=options["codec"], **more))
+
+    def _produce(self, client: Client, place: Place, batch: bytes) -> Generator[Wish, Any, int | None]:
+        node = yield from client.leader(place)
+        answer = yield from client.one(words.produce(place, batch, -1), PATIENCE_MS, words.BY_NAME, node)
+        code = ErrorCode.REQUEST_TIMED_OUT if answer is None else words.produced(answer).error_code
+        client.doing = f"writing to {place}: {ErrorCode(code).name}"
+        if not code:
+            return int(words.produced(answer).base_offset)
+        if code not in RETRIABLE and not self.beyond:
+            raise Violation("RetryIsAnswered", f"{client.name} {client.doing}")
+        client.guide.forget(place)
+        return None
+
+    def _completed(self, client: Client, place: Place, process: int, records: list[Record], base: int | None) -> None:
+        if base is None:
+            self._record(client, place, "info", process, "send", None)
+            return
+        if place == TABLE:
+            self.end = max(self.end, base + len(records))
+        sends = [["send", client.history.key(*place), [base + one.offset, _name(one)]] for one in records]
+        self._record(client, place, "ok", process, "send", sends)
+
+    def reader(self, client: Client) -> Program:
+        """Reads a little from any offset of any replica (KIP-392), or looks for a timestamp."""
+        rng = client.rng
+        while client.more():
+            yield client.gap()
+            place, node = chosen(rng, (TABLE, TABLE, WINDOW)), chosen(rng, client.nodes)
+            if not (yield from client.reached(node)):
+                continue
+            if rng.random() < 0.2:
+                time_ms = EPOCH_WALL_MS + between(rng, 0, client.world.now // MS)
+                yield from client.one(words.list_offsets([place], time_ms), PATIENCE_MS, at=node)
+                continue
+            offset = between(rng, 0, self.end)
+            process = self._seek(client, place, offset)
+            for _ in range(between(rng, 1, 3)):
+                offset, _ = yield from self._poll(client, place, process, node, offset, chosen(rng, (1, 500, 1 << 20)))
+
+    def auditor(self, client: Client, nodes: Sequence[str]) -> Program:
+        """Reads the whole of TABLE from each of these nodes."""
+        for node in nodes:
+            process, offset, high = self._seek(client, TABLE, 0), 0, -1
+            while not self.end <= high <= offset:
+                client.doing = f"reading {TABLE} at {node}, offset {offset} of {self.end}"
+                yield client.gap()
+                if (yield from client.reached(node)):
+                    offset, high = yield from self._poll(client, TABLE, process, node, offset, 1 << 20)
+
+    def _seek(self, client: Client, place: Place, offset: int) -> int:
+        process = client.history.process()
+        for kind in ("invoke", "ok"):
+            self._record(client, place, kind, process, "seek", {str(client.history.key(*place)): offset})
+        return process
+
+    def _poll(
+        self, client: Client, place: Place, process: int, node: str, offset: int, size: int
+    ) -> Generator[Wish, Any, tuple[int, int]]:
+        """Returns the offset after the last record, and the high watermark."""
+        self._record(client, place, "invoke", process, "poll", [["poll"]])
+        request = words.fetch([(place, words.Stand(offset))], words.Wants(100, 1, size))
+        answer = yield from client.one(request, PATIENCE_MS, words.BY_NAME, node)
+        part = answer.responses[0].partitions[0] if answer is not None and answer.responses else None
+        served = part is not None and not part.error_code
+        found = self._checked(place, bytes(part.records), offset) if part is not None and served else []
+        read = {str(client.history.key(*place)): [[one.offset, _name(one)] for one in found]}
+        self._record(client, place, "ok", process, "poll", [["poll", read]])
+        client.world.count("reads that began at a removed record", bool(found) and found[0].offset > offset)
+        return (found[-1].offset + 1 if found else offset), (part.high_watermark if part is not None and served else -1)
+
+    def _checked(self, place: Place, data: bytes, offset: int) -> list[Record]:
+        try:
+            found = [record for record, _ in words.fetched(data, offset)]
+        except words.Torn as torn:
+            if self.beyond:
+                return []
+            raise Violation("NeverWrongData", f"{place}: {torn}") from None
+        for one in found:
+            if one[1:] != self.sent[_name(one)][1:]:
+                raise Violation("NeverWrongData", f"{place} has {one}, sent was {self.sent[_name(one)]}")
+        if found and not all(header.count for _, header in scan(data)):
+            raise Violation("NoEmptyBatchForConsumers", f"{place} from offset {offset}")
+        return found
+
+    def _record(self, client: Client, place: Place, kind: str, process: int, f: str, value: Any) -> None:
+        if place == TABLE and not self.beyond:
+            client.history.add(kind, process, f, value)
+
+
+def tuner(client: Client) -> Program:
+    """Switches the compaction of TABLE off and on."""
+    while client.more() and not client.final:
+        yield client.gap()
+        for policy in ("delete", "compact"):
+            setting = IncrementalAlterConfigsRequestAlterableConfig(
+                name="cleanup.policy", config_operation=0, value=policy
+            )
+            resource = IncrementalAlterConfigsRequestAlterConfigsResource(
+                resource_type=TOPIC_RESOURCE, resource_name=TABLE[0], configs=(setting,)
+            )
+            yield from client.one(IncrementalAlterConfigsRequest(resources=(resource,)), PATIENCE_MS)
+            yield client.pause()
+
+
+def _name(record: Record) -> str:
+    return (record.headers[0][1] or b"").decode()

@@ -1,0 +1,74 @@
+"""Rules about compacted topics: which values may be missing, and which must be.
+
+Knows: the record key of each value, from its fields `{"key": …, "tombstone": true or false}`.  Does not know: when
+compaction ran, `delete.retention.ms`: the final reading must not take longer than that.
+Invariant: the newest value of a record key is never excused.
+"""
+
+import json
+from collections.abc import Iterator
+
+from odradek.sim.history.book import INFO, OK, Book
+from odradek.sim.history.findings import Findings
+from odradek.sim.history.leg import Leg
+from odradek.sim.history.reader import NEVER, canonical
+from odradek.sim.history.terms import Terms
+
+Row = list[tuple[int, bool]]
+"""The values that were sent with one record key to one key, each with whether it is a tombstone."""
+
+
+def rows(book: Book, terms: Terms) -> list[Row]:
+    compacted = {book.key_ids[name] for name in terms.compacted if name in book.key_ids}
+    found: dict[tuple[int, str], Row] = {}
+    for vid, text in book.fields.items() if compacted else ():
+        fields = json.loads(text) if book.value_key[vid] in compacted else None
+        if isinstance(fields, dict) and "key" in fields:
+            row = found.setdefault((book.value_key[vid], canonical(fields["key"])), [])
+            row.append((vid, bool(fields.get("tombstone"))))
+    return list(found.values())
+
+
+def removable(leg: Leg, table: list[Row]) -> Iterator[tuple[int, int]]:
+    """The values that compaction may remove, each with the line from which on: where a newer one was sent.
+
+    A send whose offset no client learned may be the newer one, if it is a tombstone or was replaced in its turn.
+    """
+    book = leg.book
+    for row in table:
+        unplaced = [
+            (book.value_line[vid], tombstone)
+            for vid, tombstone in row
+            if leg.at[vid] < 0 and book.types[book.value_writer[vid]] in {OK, INFO}
+        ]
+        earliest = min((line for line, _ in unplaced), default=NEVER)
+        since = earliest if any(tombstone for _, tombstone in unplaced) else NEVER
+        for vid, tombstone in sorted(row, key=lambda one: leg.at[one[0]], reverse=True):
+            op = book.value_writer[vid]
+            if tombstone or (book.transactional[op] and not leg.committed(op)):
+                yield vid, 0
+            elif since < NEVER:
+                yield vid, since
+            if leg.at[vid] >= 0 and book.types[op] in {OK, INFO}:
+                since = min(since, earliest, book.value_line[vid])
+
+
+def check_resurrected(leg: Leg, table: list[Row], findings: Findings) -> None:
+    """resurrected: a final reading ends with a value of a record key, although a later tombstone was committed."""
+    book = leg.book
+    if not table or not book.final_line:
+        return
+    readings: dict[int, dict[int, int]] = {}  # process → value → the operation that read it
+    for op, type_ in enumerate(book.types):
+        if type_ == OK and leg.judged[op] and book.invoked[op] > book.final_line:
+            readings.setdefault(book.processes[op], {}).update(dict.fromkeys(book.reads(op), op))
+    for row in table:
+        deleted = [leg.at[vid] for vid, tombstone in row if tombstone and leg.committed(book.value_writer[vid])]
+        for read in readings.values() if deleted else ():
+            seen = [(leg.at[vid], vid, tombstone) for vid, tombstone in row if vid in read]
+            offset, vid, tombstone = max(seen, default=(0, 0, True))
+            if not tombstone and offset < max(deleted):
+                key, value = book.key_names[book.value_key[vid]], book.values[vid]
+                text = f"key {key} value {value!r} (offset {offset}): deleted at offset {max(deleted)}, and still read"
+                text += f" as the newest by {book.op_text(read[vid])}"
+                findings.add("resurrected", text, key=key, lines=book.op_lines(read[vid]), value=value)

@@ -1,0 +1,110 @@
+"""The workload `compaction`: compacted topics with small segments, and a worker on every machine.
+
+Knows: what may be varied, and how far.  Does not know: what the programs do (`clients.tables`).
+Invariant: the final reading sees every living replica as compaction left it.
+"""
+
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+import attrs
+
+from odradek.sim.chance import between, chosen
+from odradek.sim.checkers.refinement.compaction import Compacting
+from odradek.sim.clients.client import Client, Program
+from odradek.sim.clients.tables import TABLE, WINDOW, Tables, tuner
+from odradek.sim.host import Host
+from odradek.sim.plan import ClientPlan, Life, Plan, TopicPlan
+from odradek.sim.worker import SimulatedWorker
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+GAPS_MS: Final = {"table-writer": 120, "table-keeper": 200, "table-reader": 400, "table-tuner": 10_000}
+
+SLOWER: Final = 4
+"""The clients of the standard profile do so much less, so that a run does not take twice as long."""
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """The plan with the topics, clients and settings of compaction.  Each process has a cleaner of its own kind, so
+    that replicas differ."""
+    nodes = [attrs.evolve(node, lives=tuple(_cleaning(rng, life) for life in node.lives)) for node in plan.nodes]
+    power = any(fault.kind in ("power", "fsync_fail") for fault in plan.faults)
+    retention = {"cleanup.policy": "compact,delete", "retention.bytes": "2000", "retention.ms": "20000"}
+    topics = (
+        _topic(rng, TABLE[0], {"cleanup.policy": "compact"} | ({"durability": "sync"} if power else {})),
+        _topic(rng, WINDOW[0], retention),
+    )
+    clients = [_beside(client) for client in plan.clients]
+    keys = chosen(rng, (3, 12, 40))
+    for kind, gap_ms in GAPS_MS.items():
+        options = {"keys": keys, "deletes": chosen(rng, (0.1, 0.4)), "codec": chosen(rng, (0, 0, 1, 3, 4))}
+        start_ms, ops = between(rng, 1000, 3000), plan.safety_ms // gap_ms
+        clients.append(ClientPlan(name=kind, kind=kind, start_ms=start_ms, ops=ops, gap_ms=gap_ms, options=options))
+    return attrs.evolve(plan, nodes=tuple(nodes), topics=(*plan.topics, *topics), clients=tuple(clients))
+
+
+def _cleaning(rng: Random, life: Life) -> Life:
+    settings = {
+        "backoff.ms": (100, 300, 2000),
+        "dedupe.buffer.size": (120, 500, 1 << 27),
+        "io.buffer.size": (0, 300, 1 << 19),
+        "min.cleanable.ratio": (0, 0.2, 0.5),
+        "delete.retention.ms": (3000, 86_400_000),
+    }
+    config = {f"log.cleaner.{name}": str(chosen(rng, values)) for name, values in settings.items()}
+    return attrs.evolve(life, config=life.config | config)
+
+
+def _topic(rng: Random, name: str, given: dict[str, str]) -> TopicPlan:
+    config = {
+        "durability": chosen(rng, ("sync", "replicated", "interval")),
+        "segment.bytes": chosen(rng, ("1024", "2048")),
+        "index.interval.bytes": chosen(rng, ("64", "4096")),
+        "delete.retention.ms": chosen(rng, ("0", "500", "5000")),
+        "min.compaction.lag.ms": chosen(rng, ("0", "0", "0", "1000")),
+        "max.compaction.lag.ms": chosen(rng, ("4000", "86400000")),
+    }
+    return TopicPlan(name=name, partitions=1, config=config | given)
+
+
+def _beside(client: ClientPlan) -> ClientPlan:
+    if client.kind == "mover":
+        topics = [*client.options["topics"], [TABLE[0], 1], [TABLE[0], 1], [WINDOW[0], 1]]
+        return attrs.evolve(client, options={**client.options, "topics": topics})
+    if client.kind in ("plain", "idempotent", "consumer", "admin", "monitor", "hostile"):
+        return attrs.evolve(client, gap_ms=client.gap_ms * SLOWER, ops=max(1, client.ops // SLOWER))
+    return client
+
+
+def attach(run: "Run") -> None:
+    """Give a run its workers, programs and checkers.  `Model` does not judge these partitions: it expects a record at
+    every offset."""
+    workers = []
+    for host in run.hosts.values():
+        host.worker = SimulatedWorker(host.spindle)
+        workers.append(host.worker)
+    made = run.model.places.pop(TABLE, None) is not None
+    run.model.places.pop(WINDOW, None)
+    run.history.add("info", 0, "config", {"compacted": [run.history.key(*TABLE)]})
+    tables = Tables(run.plan.beyond)
+    run.programs |= dict(zip(GAPS_MS, (tables.writer, tables.keeper, tables.reader, tuner), strict=True))
+
+    def auditor(client: Client) -> Program:
+        for worker in workers:
+            worker.frozen = True  # No tombstone may expire between two fetches.
+        return tables.auditor(client, [name for name, host in run.hosts.items() if _has_table(host)])
+
+    if made:
+        run.finals["table-auditor"] = auditor
+    if run.plan.tied:
+        tie = Compacting(run.world)
+        run.faults.wiped.append(tie.wiped)
+        run.tie(tie, lasting=True)
+
+
+def _has_table(host: Host) -> bool:
+    if host.node is None or not host.ready:
+        return False
+    return any(one.name == TABLE[0] for one in host.node.broker.replicas.by_log.values())

@@ -1,0 +1,36 @@
+"""Seeds with compacted topics: none breaks a rule, and together they take every action that is mapped."""
+
+from functools import cache
+
+import pytest
+
+from odradek.sim.box import box
+from odradek.sim.draw import draw_plan, shape
+from odradek.sim.fleet import total
+from odradek.sim.run import OK, perform
+
+SAFETY_MS = 40_000
+ALONE, BOTH = ("compaction",), ("compaction", "transactions")
+RUNS = (("7", 1, ALONE), ("12", 1, ALONE), ("31", 1, BOTH), ("5", 3, ALONE), ("34", 3, BOTH))
+ACTIONS = ("Write", "Commit", "Truncate", "Delete", "Begin", "Abandon", "Swap", "Record", "Crash")
+
+
+@cache
+def outcome_of(seed, nodes, workloads):
+    outcome = perform(draw_plan(seed, SAFETY_MS, nodes=nodes, workloads=workloads))
+    outcome.history = []
+    return outcome
+
+
+@pytest.mark.parametrize(("seed", "nodes", "workloads"), RUNS)
+def test_a_seed_breaks_no_rule(seed, nodes, workloads):
+    outcome = outcome_of(seed, nodes, workloads)
+
+    assert outcome.code == OK, "\n" + box(outcome, seed, f"sim run --seed {seed}{shape(SAFETY_MS, nodes, workloads)}")
+
+
+def test_the_seeds_take_every_action_and_crash_during_passes():
+    met = total([outcome_of(*run).tallies | outcome_of(*run).notes for run in RUNS])
+    wanted = ["files left by compaction removed", "reads that began at a removed record"]
+
+    assert [name for name in (*wanted, *(f"spec Compaction.{one}" for one in ACTIONS)) if not met.get(name)] == []
