@@ -322,6 +322,10 @@ def _explain(
             del told[name]
         return
     factor, brokers = default_shape(name, broker.config)[1], len(broker.metadata.image.brokers)
+    if brokers >= factor > len(broker.metadata.image.live_brokers()):
+        for one in found:  # As in a rolling restart: clients must retry.
+            one.error_message = f"{name} is created when {factor} brokers run: start those that are stopped"
+        return
     if name not in told and call.received - broker.uncreated.setdefault(name, call.received) >= TOO_FEW_MS * MS:
         told[name] = None
         out.note(why, level="error", factor=factor, brokers=brokers)

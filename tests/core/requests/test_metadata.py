@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 from lab import Client, Lab
 from talk import ask_metadata, batch, booted, coordinating, create, creation, fetch, find, produce
+from town import Town
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
@@ -378,3 +379,13 @@ def test_the_offsets_topic_survives_a_restart() -> None:
     again = Lab(files=lab.stop()).boot()
     assert "__consumer_offsets" in again.node.broker.topics
     assert len(again.node.broker.coordinator.hosts) == again.node.broker.config.offsets_topic_num_partitions
+
+
+def test_clients_retry_while_a_broker_for_the_first_coordinator_is_stopped() -> None:
+    town = Town()
+    assert town.run(20_000, lambda: town.ready)
+    town.stop(3)
+    for _ in range(3):
+        town.run(2 * TOO_FEW_MS)
+        told = town.ask(1, coordinating("g", 3), 3)
+        assert (told.error_code, "stopped" in told.error_message) == (ErrorCode.COORDINATOR_NOT_AVAILABLE, True)
