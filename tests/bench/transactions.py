@@ -52,5 +52,7 @@ def _measure_side(plan: Plan, tally: Tally, side: sides.Side, broker: sides.Brok
         tally.add(f"{name}: p99", "ms", side, figures["p99_ms"])
         if (records, producers) == (1, 64):
             tally.add(f"{name}: broker CPU for one", "µs", side, figures["cpu_us"])
-    ratio = run(*LARGE, "--plain")["p50_ms"] / run(*LARGE)["p50_ms"]
+    run(*LARGE, "--plain")  # The first large batches are slower, of either kind.
+    before, transacted, after = (run(*LARGE, *kind)["p50_ms"] for kind in (["--plain"], [], ["--plain"]))
+    ratio = (before + after) / 2 / transacted
     tally.add("transactions of 30 MB: rate / plain rate", "ratio", side, ratio)
