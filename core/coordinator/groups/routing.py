@@ -1,8 +1,7 @@
 """Maps a group, or a transactional id, to its shard.
 
 Knows: the hash that every Kafka tool computes.  Does not know: which node leads the shard.
-Invariant: equal to Kafka's `toPositive(groupId.hashCode()) % n`, so that lag monitors find the group in the same
-partition.
+Invariant: the shard of a name never changes, because stored records depend on it.
 """
 
 from functools import lru_cache
@@ -26,7 +25,8 @@ _cached_hash = lru_cache(4096)(java_hash)
 def shard_of(group_id: str, shards: int) -> int:
     """The partition of `__consumer_offsets` that contains this group.  `shards` >= 1 is the topic's partition count.
 
-    Like Kafka, it makes the hash positive by masking the sign bit, not by taking the absolute value.
+    It masks the sign bit of the hash.  Kafka takes the absolute value, so a group with a negative hash is in another
+    partition there; clients ask FindCoordinator, and do not notice.
     """
     assert shards >= 1
     return (java_hash(group_id) & 0x7FFFFFFF) % shards

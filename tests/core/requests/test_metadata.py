@@ -384,6 +384,7 @@ def test_the_offsets_topic_survives_a_restart() -> None:
 def test_clients_retry_while_a_broker_for_the_first_coordinator_is_stopped() -> None:
     town = Town()
     assert town.run(20_000, lambda: town.ready)
+    town.ask(1, creation("t", 3))
     town.stop(3)
     for _ in range(3):
         town.run(2 * TOO_FEW_MS)

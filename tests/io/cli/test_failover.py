@@ -9,7 +9,7 @@ from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsRes
 from odradek.io import client as asking
 from odradek.io import client_link
 from odradek.io.client import Client, Place
-from odradek.io.client_admin import DEFAULT_CONFIG
+from odradek.io. import DEFAULT_CONFIG
 from odradek.io.client_groups import commit, committed_offsets
 from odradek.io.client_producer import Producer
 from odradek.io.client_throttles import BROKER, RATES
