@@ -9,7 +9,7 @@ from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsRes
 from odradek.io import client as asking
 from odradek.io import client_link
 from odradek.io.client import Client, Place
-from odradek.io. import DEFAULT_CONFIG
+from odradek.io.client_configs import SOURCES
 from odradek.io.client_groups import commit, committed_offsets
 from odradek.io.client_producer import Producer
 from odradek.io.client_throttles import BROKER, RATES
@@ -71,4 +71,4 @@ def test_a_partition_moves_away_from_a_node_that_is_gone_with_a_throttle(client,
     at_cluster.start()
     wanted = DescribeConfigsResource(resource_type=BROKER, resource_name="2", configuration_keys=RATES)
     (told,) = client.persist(lambda: client.node(2).ask(DescribeConfigsRequest(resources=(wanted,)))).results
-    assert [(one.name, one.config_source) for one in told.configs] == [(name, DEFAULT_CONFIG) for name in sorted(RATES)]
+    assert {one.name: SOURCES[one.config_source] for one in told.configs} == dict.fromkeys(RATES, "DEFAULT_CONFIG")
