@@ -81,7 +81,7 @@ class Follower:
         self._reads = reads
         self._errors = 0
         self._copying = False
-        """The log was empty in this epoch, and has not reached the high watermark since.  Meanwhile the leader lets no
+        """The log was empty in this epoch, and has not caught up with the leader since.  Meanwhile the leader lets no
         tombstone or marker expire that this log still needs (`Progress.copying`)."""
         self._turned_down = False
         """The log refused records of the leader, and a note has reported it."""
@@ -161,7 +161,8 @@ class Follower:
             self._turned_down = False
         self._errors = 0
         self.leader_high = data.high_watermark
-        if self.log.end >= data.high_watermark:
+        # The high watermark of a new leader may lie before what it has compacted; its first own record does not.
+        if self.log.end >= data.high_watermark and self.log.latest_epoch == self.epoch:
             self._copying = False
         if data.log_start_offset > self.log.start:
             self.log.raise_start(data.log_start_offset, now, out)

@@ -373,7 +373,8 @@ class Leader:
         one.session = session
         one.high = asked.high_watermark
         one.takes = asked.partition_max_bytes > 0
-        one.copying = end < self.high or asked.last_fetched_epoch == NO_EPOCH
+        last = asked.last_fetched_epoch
+        one.copying = end < self.high or last == NO_EPOCH or (one.copying and last != self.epoch)
         one.fetched(end, asked.log_start_offset, followers.end, now.mono)
         self.deleted(out)
         has_log = end >= self.high or asked.last_fetched_epoch != NO_EPOCH

@@ -54,7 +54,7 @@ class Progress:
         """Where the leader's log ended at that time."""
         self.session: Clock | None = None
         self.copying = False
-        """At its last fetch its log was empty, or lacked committed records."""
+        """Its log was empty or lacked committed records, and it has not caught up to a record of this epoch since."""
         self.takes = True
         """Whether it has disk space for records; if not, it requests no bytes."""
 

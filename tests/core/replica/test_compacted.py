@@ -3,7 +3,7 @@
 from typing import Any
 
 from compacting import EAGER, LARGE, keyed, read_through
-from talk import creation, produced, production
+from talk import TOPIC, altering, creation, produced, production
 from town import Town
 
 from odradek.core.compaction.choice import purge_end
@@ -105,3 +105,17 @@ def test_after_an_unclean_election_a_replica_gets_back_what_it_removed_for_lost_
     topic.bring_back(second)
     topic.bring_back(first)
     assert topic.read(first) == topic.read(second) == "0:b=1 1:a=1 2:c=1"
+
+
+def test_a_copy_goes_on_beyond_the_high_watermark_of_a_leader_that_has_just_restarted() -> None:
+    topic = Replicated(2, delete_retention_ms="100", min_insync_replicas="1")
+    first, second = topic.state.replicas
+    topic.write("b=1", "a=1")
+    topic.kill(second)
+    topic.write("c=1", "a", LARGE)
+    topic.town.ask(first, altering(TOPIC, "t", min_insync_replicas="2"))
+    topic.town.kill(first)
+    topic.bring_back(first)
+    assert topic.town.labs[first].node.broker.leader_of("t", 0).high == 0
+    topic.bring_back(second)
+    assert topic.read(second) == "0:b=1 2:c=1"
