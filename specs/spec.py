@@ -44,6 +44,7 @@ class Spec:
         self.steps = Steps(self.program)
         self.explainer = Explainer(self.program)
         self.checks: dict[str, Callable[..., Any]] = {}
+        self.operators: dict[str, Operator] = {}
         self.marks: dict[str, int] = {}
         self.init, self.next, self.subscript = self.behaviour()
 
@@ -120,11 +121,14 @@ class Spec:
 
     def operator(self, name: str) -> Operator:
         """The definition with that name; `Inst!Op` reaches into an instance."""
+        if name in self.operators:
+            return self.operators[name]
         *path, last = name.split("!")
         place = self.modules.root.module.at
         _, entity = self.modules.resolve(self.modules.root, tuple(path), last, place)
         if not isinstance(entity, Operator):
             raise SpecError(place, f"{name} is not a definition of the module {self.modules.root.name}")
+        self.operators[name] = entity
         return entity
 
     def optional(self, name: str) -> Operator | None:

@@ -5,7 +5,7 @@ Invariant: two states that a permutation of the group maps onto each other have 
 """
 
 from odradek.specs.tla.sets import Described
-from odradek.specs.tla.values import EvalError, Fn, Value, function, items_of, show
+from odradek.specs.tla.values import EvalError, Fn, Value, function, items_of, rank, show
 
 
 class Symmetry:
@@ -24,7 +24,7 @@ class Symmetry:
         for table in self.tables:
             image = renamed(state, table)
             code = hash(image)
-            if code < least:
+            if code < least or (code == least and image != best and rank(image) < rank(best)):
                 best, least = image, code
         return best
 

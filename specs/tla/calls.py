@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.specs.tla import library
 from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.context import Binding, Context, Local, LocalOperator, Replaced, Whole
-from odradek.specs.tla.facts import ACTION, CONSTANT, Facts, names_used
+from odradek.specs.tla.facts import ACTION, CONSTANT, Facts, is_range, names_used
 from odradek.specs.tla.scope import Modules, Operator, Standard
 from odradek.specs.tla.syntax import Bound, Definition, Expr, Param, SpecError
 
@@ -305,7 +305,7 @@ class Calls:
         return parts[0] if len(parts) == 1 else "(" + ", ".join(parts) + ")"
 
     def elements(self, node: Expr, cx: Context, in_order: bool = False) -> str:
-        """A Python iterable of a set's elements."""
+        """A Python iterable of a set's elements.  Unless they are `in_order`, one may come more than once."""
         is_span = isinstance(node, tla.Builtin) and node.op == "dots_2"
         if is_span and isinstance(node, tla.Builtin):
             first, last = [self.value(arg, cx) for arg in node.args]
@@ -315,10 +315,20 @@ class Calls:
         if isinstance(node, tla.SetFilter) and not in_order and self.facts.uses_locals(node, cx):
             loops, inner = self.loops((node.bound,), cx, node.body)
             return f"[{self.element(node.bound, inner)} {loops} if {self.test(node.body, inner)}]"
+        if isinstance(node, tla.Name) and not in_order and self.calls_range(node, cx):
+            return f"values_of({self.value(node.args[0], cx)})"  # Making the set would hash each value.
         py = self.value(node, cx)
         if in_order:
             return f"ordered({py})"
         return py if self.facts.is_set(node, cx) else self.sure(py)
+
+    def calls_range(self, node: tla.Name, cx: Context) -> bool:
+        """Whether this is the set of the values of its one argument."""
+        called = None if node.path or node.name in cx.env else cx.scope.names.get(node.name)
+        if not isinstance(called, Operator) or not len(called.params) == len(node.args) == 1:
+            return False
+        body = called.definition.body
+        return isinstance(body, tla.SetMap) and is_range(body) and names_used(body, called.params[0].name) > 0
 
     def sure(self, py: str) -> str:
         """The text of a set, which is refused at run time when it is none."""

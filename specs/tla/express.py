@@ -12,7 +12,7 @@ from typing import Final
 from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.calls import SIMPLE, Calls
 from odradek.specs.tla.context import Context, Growing, Lazy, LazyOperator, Local, LocalOperator, Partly, Replaced
-from odradek.specs.tla.facts import ACTION, CONSTANT, names_used, surely
+from odradek.specs.tla.facts import ACTION, CONSTANT, is_range, names_used, surely
 from odradek.specs.tla.scope import Constant, Inner, Operator, Standard, Substituted, Variable
 from odradek.specs.tla.syntax import Bound, Definition, Expr, SpecError
 
@@ -206,7 +206,8 @@ class Expressions(Calls):
         if node.op == "mul":
             a, b = [side if is_one else f"number({side})" for side, is_one in zip((a, b), known, strict=True)]
         elif not any(known):
-            a, b = (self.checked(a), b) if SIMPLE.fullmatch(a) or not SIMPLE.fullmatch(b) else (a, self.checked(b))
+            cheaper = SIMPLE.fullmatch(b) and (not SIMPLE.fullmatch(a) or b.count('"') < a.count('"'))  # Fewer fields.
+            a, b = (self.checked(a), b) if not cheaper else (a, self.checked(b))
         return f"({a} {sign} {b})"
 
     def checked(self, py: str) -> str:
@@ -221,6 +222,8 @@ class Expressions(Calls):
         if isinstance(node, tla.Builtin) and node.op == "dots_2" and self.hoisted(node, cx) is None:
             self.require(node, cx)
             return self.span(node, cx)
+        if isinstance(node, tla.SetLiteral) and self.hoisted(node, cx) is None:
+            return "{" + ", ".join([self.value(item, cx) for item in node.items]) + "}"
         py = self.value(node, cx)
         if self.facts.is_set(node, cx):
             return py
@@ -491,16 +494,3 @@ def extreme_of(node: tla.Choose) -> str | None:
     if not same_set or sorted(sides) != sorted((x, y)) or x == y or comparison.op not in ("leq", "geq"):
         return None
     return "largest" if (sides == [y, x]) == (comparison.op == "leq") else "smallest"
-
-
-def is_range(node: tla.SetMap) -> bool:
-    """{f[i] : i \\in DOMAIN f}"""
-    if len(node.bounds) != 1 or len(node.bounds[0].patterns) != 1 or not isinstance(node.body, tla.Apply):
-        return False
-    bound, function, place = node.bounds[0], node.body.function, node.body.arg
-    if bound.tupled or not isinstance(bound.set, tla.Builtin) or bound.set.op != "domain":
-        return False
-    whole = bound.set.args[0]
-    plain = [one for one in (function, place, whole) if isinstance(one, tla.Name) and not one.args and not one.path]
-    names = [one.name for one in plain]
-    return len(names) == 3 and names[0] == names[2] and names[1] == bound.patterns[0][0] != names[0]

@@ -5,6 +5,7 @@ Does not know: values, Python.
 Invariant: what it says is true of every evaluation; where it cannot tell, it says the weaker thing.
 """
 
+from functools import cache
 from typing import Final
 
 from odradek.specs.tla import syntax as tla
@@ -70,6 +71,19 @@ def surely(node: Expr, name: str) -> bool:
     return any(surely(part.expr, name) for part in parts(node))
 
 
+def is_range(node: tla.SetMap) -> bool:
+    """{f[i] : i \\in DOMAIN f}"""
+    if len(node.bounds) != 1 or len(node.bounds[0].patterns) != 1 or not isinstance(node.body, tla.Apply):
+        return False
+    bound, function, place = node.bounds[0], node.body.function, node.body.arg
+    if bound.tupled or not isinstance(bound.set, tla.Builtin) or bound.set.op != "domain":
+        return False
+    whole = bound.set.args[0]
+    plain = [one for one in (function, place, whole) if isinstance(one, tla.Name) and not one.args and not one.path]
+    names = [one.name for one in plain]
+    return len(names) == 3 and names[0] == names[2] and names[1] == bound.patterns[0][0] != names[0]
+
+
 class Facts:
     """Answers about expressions of one specification, remembered per operator."""
 
@@ -78,6 +92,7 @@ class Facts:
         self.levels: dict[Operator, int] = {}
         self.shapes: dict[Operator, bool | None] = {}
         self.by_name: dict[Operator, frozenset[str]] = {}
+        self.primes = cache(self.is_primed)
 
     # -- levels
 
@@ -137,7 +152,7 @@ class Facts:
     ) -> bool:
         """Whether an argument that depends on the state is put where the definition primes it."""
         return any(
-            self.is_primed(body, param.name, home or cx.scope) and self.level(arg, cx, bound) >= STATE
+            self.primes(body, param.name, home or cx.scope) and self.level(arg, cx, bound) >= STATE
             for param, arg in zip(params, node.args, strict=False)
         )
 

@@ -74,7 +74,7 @@ def sequence(value: Value) -> tuple[Value, ...]:
 
 
 def length(q: Value) -> int:
-    return len(sequence(q))
+    return len(q if q.__class__ is tuple else sequence(q))
 
 
 def elements_of(q: Value) -> Iterator[tuple[int, Value]]:
@@ -111,12 +111,12 @@ def tail(q: Value) -> Value:
 
 def sub_sequence(q: Value, first: Value, last: Value) -> Value:
     """SubSeq: empty when last < first; otherwise both must lie inside, as TLC asks."""
+    if q.__class__ is tuple and first.__class__ is last.__class__ is int and first > 0 and 0 <= last <= len(q):
+        return q[first - 1 : last]
     size = len(sequence(q))
     if number(last) < number(first):
         return ()
-    if first < 1 or last > size:
-        raise EvalError(f"SubSeq of {show(q)} from {first} to {last}: outside 1..{size}")
-    return q[first - 1 : last]
+    raise EvalError(f"SubSeq of {show(q)} from {first} to {last}: outside 1..{size}")
 
 
 def selected(q: Value, test: Callable[[Value], Value]) -> Value:

@@ -6,6 +6,7 @@ Invariant: a tree is immutable; a node is itself and equal to no other, so it ca
 """
 
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import NamedTuple
 
 from attrs import evolve, frozen
@@ -278,8 +279,13 @@ def in_bounds(bounds: tuple[Bound, ...], body: Expr) -> Iterator[Part]:
     yield Part(body, tuple([name for bound in bounds for name in bound.names()]))
 
 
-def parts(node: Expr) -> Iterator[Part]:
-    """The direct parts of an expression in the order they are written."""
+@lru_cache(maxsize=16384)
+def parts(node: Expr) -> tuple[Part, ...]:
+    """The direct parts of an expression in the order they are written.  The compiler asks for them many times."""
+    return tuple(_parts(node))
+
+
+def _parts(node: Expr) -> Iterator[Part]:
     match node:
         case Name(args=items) | Builtin(args=items) | Temporal(args=items):
             yield from map(Part, items)

@@ -78,12 +78,6 @@ class ModelValue:
             made.name = name
         return made
 
-    def __hash__(self) -> int:
-        return hash(("model value", self.name))
-
-    def __eq__(self, other: object) -> bool:
-        return self is other
-
     def __repr__(self) -> str:
         return self.name
 

@@ -189,3 +189,18 @@ MEANINGLESS = [
 def test_an_expression_without_a_value_is_an_error(value_of, text):
     with pytest.raises(EvalError):
         value_of(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        (r"{x \in Range(<<2, 1, 2>>) : x > 1}", "{2}"),
+        (r"[x \in Range(<<2, 1, 2>>) |-> x]", "<<1, 2>>"),
+        (r"{x + 1 : x \in Range([a |-> 4, b |-> 4])}", "{5}"),
+        (r"{x + 1 : x \in Other(<<1>>)}", "{8}"),
+    ],
+)
+def test_a_loop_over_the_values_of_a_function_treats_them_as_a_set(value_of, text, shown):
+    definitions = [r"Range(q) == {q[i] : i \in DOMAIN q}", "F == <<7>>", r"Other(q) == {F[i] : i \in DOMAIN F}"]
+
+    assert show(value_of(text, "\n".join(definitions))) == shown
