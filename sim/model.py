@@ -6,6 +6,7 @@ Invariant: an offset that was acknowledged or read holds the same record forever
 """
 
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Final, NamedTuple, Protocol
 
 import attrs
@@ -30,6 +31,7 @@ class Payload(NamedTuple):
         return text + b"|" + pad[: self.size]
 
 
+@lru_cache(maxsize=4096)
 def read_payload(value: bytes | None) -> Payload | None:
     """The payload a value holds; None when no payload of ours looks like that."""
     if value is None:

@@ -12,6 +12,8 @@ from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import Readable
 from odradek.sim.world import Violation
 
+SYNC = Durability.SYNC
+
 
 class Marks:
     """What was observed of one process of a node."""
@@ -45,24 +47,30 @@ def check_replica(leader: Readable, marks: Marks, beyond: bool, lossy: bool) -> 
         marks.logs[name] = log
         marks.highs.pop(name, None)
         marks.starts.pop(name, None)
-    if log.quarantined:
-        return
+        if log.quarantined:
+            return
     check_log(log)
-    high = leader.high
+    high, start = leader.high, log.start
     if high > log.end:
         raise Violation("HighWithinLog", f"{leader.name} {name}: high {high}, end {log.end}")
-    may_promise = log.durable if log.config.durability is Durability.SYNC else log.written
-    if high > may_promise and high > log.start and isinstance(leader, Leader):
-        rule = "FlushedPrefixSurvives" if log.config.durability is Durability.SYNC else "AckedIsWritten"
+    leads, sync = type(leader) is Leader, log.config.durability is SYNC
+    may_promise = log.durable if sync else log.written
+    if high > may_promise and high > start and leads:
+        rule = "FlushedPrefixSurvives" if sync else "AckedIsWritten"
         raise Violation(rule, f"{leader.name} {name}: high {high}, may be promised up to {may_promise}")
-    forgiven = beyond or (lossy and log.config.durability is not Durability.SYNC)
-    if high < marks.highs.get(name, 0) and (isinstance(leader, Leader) or not forgiven):
-        raise Violation("HwMonotone", f"{leader.name} {name}: high {marks.highs[name]} then {high}")
-    if log.start > max(high, 0):
-        raise Violation("LogStartWithinHw", f"{leader.name} {name}: starts at {log.start}, high {high}")
-    if log.start < marks.starts.get(name, 0):
-        raise Violation("LogStartMonotone", f"{leader.name} {name}: start {marks.starts[name]} then {log.start}")
-    if isinstance(leader, Leader) and leader.for_high and leader.for_high[0].upto <= high:
+    if high != marks.highs.get(name):
+        forgiven = beyond or (lossy and not sync)
+        if high < marks.highs.get(name, 0) and (leads or not forgiven):
+            raise Violation("HwMonotone", f"{leader.name} {name}: high {marks.highs[name]} then {high}")
+        marks.highs[name] = high
+        marks.moved[name] = None
+    if start > high and start > 0:
+        raise Violation("LogStartWithinHw", f"{leader.name} {name}: starts at {start}, high {high}")
+    if start != marks.starts.get(name):
+        if start < marks.starts.get(name, 0):
+            raise Violation("LogStartMonotone", f"{leader.name} {name}: start {marks.starts[name]} then {start}")
+        marks.starts[name] = start
+    if type(leader) is Leader and leader.for_high and leader.for_high[0].upto <= high:
         raise Violation(
             "WriteResolved", f"{leader.name} {name}: a call waits for {leader.for_high[0].upto}, high {high}"
         )
@@ -70,10 +78,6 @@ def check_replica(leader: Readable, marks: Marks, beyond: bool, lossy: bool) -> 
         raise Violation(
             "EpochMonotone", f"{leader.name} {name}: log epoch {log.epochs.latest}, leads in {leader.epoch}"
         )
-    if high != marks.highs.get(name):
-        marks.highs[name] = high
-        marks.moved[name] = None
-    marks.starts[name] = log.start
 
 
 def check_log(log: Log) -> None:

@@ -34,6 +34,8 @@ class Lags:
         for name, log in logs.items():
             if log.config.flush_ms >= NEVER or log.quarantined:
                 continue
+            if log.written <= log.durable and not self.written.get(name):
+                continue
             marks = self.written.setdefault(name, deque())
             if log.written > log.durable and (not marks or marks[-1][0] < log.written):
                 marks.append((log.written, now))

@@ -15,7 +15,7 @@ from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.roles import Candidate, Prospective
 from odradek.core.raft.voters import NO_DIRECTORY, ReplicaKey, VoterSet
-from odradek.core.types import MS, Instant
+from odradek.core.types import MS, Instant, made
 from odradek.core.wire.frames import decode_request, decode_response, payload, peek
 from odradek.core.wire.quorum import VoteRequest, VoteResponse
 from odradek.sim.checkers.refinement.hearing import vote_of
@@ -80,7 +80,7 @@ class Quorum:
             return
         name, before = host.name, self.seen.get(host.name)
         self.durable[name], self.keys[name] = node.broker.metadata.log.durable, raft.key
-        after = self.seen[name] = Seen(raft.epoch, raft.high, is_durable(raft.ballot), raft.voters)
+        after = self.seen[name] = made(Seen, (raft.epoch, raft.high, is_durable(raft.ballot), raft.voters))
         if before is None:
             return
         if not (before.durable_vote and after.durable_vote) and isinstance(event, ev.Received):
@@ -90,7 +90,7 @@ class Quorum:
         # A voter that learns of a new epoch from its leader's resignation may become a candidate at once.
         if isinstance(raft.role, Prospective) and after.epoch > before.epoch and after.epoch not in self.elected:
             raise Violation("PreVoteChangesNothing", f"{name} asks for pre-votes in the new epoch {after.epoch}")
-        if isinstance(raft.role, Prospective | Candidate) and not may_vote(raft):
+        if isinstance(raft.role, (Prospective, Candidate)) and not may_vote(raft):
             raise Violation("OnlyVotersElectOrCount", f"{name} is a candidate, but the voters are {raft.voters.ids}")
         if isinstance(raft.role, RaftLeader):
             self._leads(host, node, raft, raft.role)

@@ -110,7 +110,7 @@ def check_derived(topic: str, log: Log, disk: Disk) -> None:
         raise Violation("EpochCacheMatchesLog", f"{topic} {log.name}: batches show {shown}, the log knows {held}")
     if log.start == 0:
         for producer_id, (epoch, seen) in producers_of(found).items():
-            known = log.producers.by_id.get(producer_id)
+            known = log.producers.table.find(producer_id)
             last = -1 if log.cleaned.thinned_end else 0  # Compaction may keep only the last batch.
             if known is None or known.epoch != epoch or seen_of(known)[last:] != seen[last:]:
                 raise Violation(

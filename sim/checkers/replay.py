@@ -5,6 +5,8 @@ Invariant: it checks only when all appends are written and no decision is in fli
 records.
 """
 
+from functools import lru_cache
+
 from odradek.core.coordinator.groups.ledger import GroupLedger
 from odradek.core.coordinator.groups.room import Room
 from odradek.core.log.log import Log
@@ -12,11 +14,15 @@ from odradek.core.metadata import snapshots
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.records import decode
-from odradek.core.records.batch import Header, check_crc, scan
-from odradek.core.records.build import Record, records
+from odradek.core.records.batch import Header, scan
+from odradek.core.records.build import Record
 from odradek.sim.clients.txn_words import ABORT_KEY
 from odradek.sim.disk import Disk
+from odradek.sim.unpacked import unpacked
 from odradek.sim.world import Violation
+
+decoded = lru_cache(maxsize=4096)(decode)
+"""Each replay reads the same metadata records again."""
 
 
 def records_of(log: Log, disk: Disk) -> list[tuple[Header, Record]] | None:
@@ -25,11 +31,12 @@ def records_of(log: Log, disk: Disk) -> list[tuple[Header, Record]] | None:
     end = log.start
     for segment in log.segments:
         file = disk.files.get(segment.file)
-        view = memoryview(bytes(file.cache or b"")) if file is not None else memoryview(b"")
-        for at, header in scan(view):
-            if not check_crc(view[at : at + header.size]):
+        data = bytes(file.cache or b"") if file is not None else b""
+        for at, header in scan(data):
+            records = unpacked(data[at : at + header.size])
+            if records is None:
                 return None
-            found += [(header, record) for record in records(view[at : at + header.size])]
+            found += [(header, record) for record in records]
             end = header.next_offset
     return found if end == log.end else None
 
@@ -55,7 +62,7 @@ def check_replay(node: Node, disk: Disk) -> int:
             image, begins = snapshot_of(node, disk)
             for header, record in found:
                 if record.value is not None and not header.is_control and record.offset >= begins:
-                    image.apply(decode(record.value))
+                    image.apply(decoded(record.value))
             if image != metadata.image:
                 raise Violation("StateEqualsReplay", "the metadata image differs from a replay of its log")
             compared += 1

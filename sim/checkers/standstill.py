@@ -91,8 +91,13 @@ def check_resolved(node: Node, leader: Leader) -> None:
     """Records that all required replicas have are committed."""
     followers = leader.followers
     assert followers is not None, "it has had others"
+    due = leader.log.acked_end
+    if leader.high >= due:
+        return
     maximal = {*leader.isr, *followers.asked}
-    due = min([leader.log.acked_end, *[one.end for one in followers.by_node.values() if one.node in maximal]])
+    for one in followers.by_node.values():
+        if one.end < due and one.node in maximal:
+            due = one.end
     if leader.high >= due or len(leader.isr) < min(leader.min_isr, len(leader.replicas)):
         return
     brokers = node.broker.metadata.image.brokers

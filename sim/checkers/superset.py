@@ -60,6 +60,8 @@ class Superset:
         self.names[NodeId(node.broker.config.node_id)] = host.name
         self.logs[host.name] = node.store.logs
         marks = self.marks[host.name]
+        if not marks.moved:
+            return []
         moved = [name for name in marks.moved if isinstance(node.broker.replicas.by_log.get(name), Leader)]
         marks.moved.clear()
         for name in moved:

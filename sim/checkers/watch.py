@@ -70,7 +70,7 @@ class Watch:
                 self.world.count("recoveries checked")
             check_step(node, marks, effects, self.beyond, self.lossy)
             slowest = max(host.spindle.slowest, host.stood)
-            self.lags[host.name].check(node.store.logs, host.now.mono, slowest, node.store.committer.fullness.full)
+            self.lags[host.name].check(node.store.logs, host.mono, slowest, node.store.committer.fullness.full)
             if marks.whole % REPLAY_EVERY == 0 and not self.beyond:
                 self.world.count("machines replayed", check_replay(node, host.disk))
                 for leader in node.broker.replicas.by_log.values():
@@ -79,7 +79,7 @@ class Watch:
         if isinstance(event, ev.Failed) and host.spindle.dead:
             marks.dead = True
         if marks.whole % GROUPS_EVERY == 0:
-            self.rebalances.check(host.name, node, host.now.mono)
+            self.rebalances.check(host.name, node, host.mono)
         for other in self.others:
             other.stepped(host, event, effects)
 

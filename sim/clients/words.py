@@ -9,8 +9,8 @@ from struct import Struct
 from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import Refused
-from odradek.core.records.batch import check_crc, scan
-from odradek.core.records.build import Record, build, records
+from odradek.core.records.batch import scan
+from odradek.core.records.build import Record, build
 from odradek.core.types import Buffer
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
@@ -24,6 +24,7 @@ from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, Fo
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.sim.model import Payload, Place
+from odradek.sim.unpacked import unpacked
 
 LATEST, EARLIEST = -1, -2
 BY_NAME = 12
@@ -114,16 +115,16 @@ def fetched(data: Buffer | None, offset: int) -> list[tuple[Record, int]]:
     at the end is left out."""
     if not data:
         return []
-    view = memoryview(bytes(data))
+    data = bytes(data)
     found: list[tuple[Record, int]] = []
-    for at, header in scan(view):
-        one = view[at : at + header.size]
-        if not check_crc(one):
-            raise Torn(f"CRC of the batch at offset {header.base_offset}")
+    for at, header in scan(data):
         try:
-            found += [(record, header.leader_epoch) for record in records(one) if record.offset >= offset]
+            held = unpacked(data[at : at + header.size])
         except Refused as refused:
             raise Torn(f"batch at offset {header.base_offset}: {refused}") from None
+        if held is None:
+            raise Torn(f"CRC of the batch at offset {header.base_offset}")
+        found += [(record, header.leader_epoch) for record in held if record.offset >= offset]
     return found
 
 

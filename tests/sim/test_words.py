@@ -24,6 +24,7 @@ def test_a_batch_cut_off_at_the_end_is_left_out():
 
 def test_a_batch_whose_checksum_does_not_hold_is_refused():
     data = bytearray(words.batch(TWO, [1, 1], b"k"))
+    assert words.fetched(data, 0), "it is remembered as it was"
     data[-1] ^= 1
 
     with pytest.raises(words.Torn):

@@ -8,7 +8,6 @@ Most steps touch one log or none, and looking at all would be much of what the t
 """
 
 from collections.abc import Iterable
-from operator import attrgetter
 from typing import Any, Final
 
 from odradek.core import events as ev
@@ -19,18 +18,19 @@ from odradek.core.log.rounds import FrameWritten
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.node import Node
 
-LOG: Final = attrgetter(
-    "end", "written", "durable", "start", "generation", "cutting", "active", "quarantined", "epochs.latest", "rebuild"
-)
-LEADER: Final = attrgetter("high", "epoch")
-PRODUCERS: Final = attrgetter("producers.by_id")
-VERDICTS: Final = attrgetter("producers.verdicts")
-
 APART: Final = frozenset([ReadFor, FrameWritten])
 """Tokens of what changes no log."""
 
 READS: Final = frozenset([(key).to_bytes(2, "big") for key in (1, 2, 3, 9, 10, 12, 15, 16, 18, 23, 32, 60, 75)])
 """The first bytes of read-only requests: Fetch, ListOffsets, Metadata, OffsetFetch, Heartbeat, and the like."""
+
+
+def glance(log: Log) -> tuple[Any, ...]:
+    """What a walk reads of a log."""
+    return (
+        log.end, log.written, log.durable, log.start, log.generation, log.cutting, log.active,
+        log.quarantined, log.epochs.latest, log.rebuild,
+    )  # fmt: skip
 
 
 class Glances:
@@ -52,7 +52,7 @@ class Glances:
             found = self._of_all(node)
         elif isinstance(event, ev.Done) and node.stage is Stage.SERVING:
             found = self._done(node, event.then)
-        elif isinstance(event, ev.Opened | ev.Closed):
+        elif isinstance(event, (ev.Opened, ev.Closed)):
             found = ()
         elif isinstance(event, ev.Received):
             found = self._of_all(node) if bytes(event.frame[:2]) not in READS else ()
@@ -73,7 +73,7 @@ class Glances:
         if name in logs:
             return (name,)
         here = [logs[name] for name in dict.fromkeys([METADATA_LOG, *self.moving]) if name in logs]
-        return [log.name for log in here if LOG(log) != self.logs[log.name] or self._went_on(log)]
+        return [log.name for log in here if glance(log) != self.logs[log.name] or self._went_on(log)]
 
     def _went_on(self, log: Log) -> bool:
         return log.name in self.moving and reached(log) != self.moving[log.name]
@@ -85,24 +85,21 @@ class Glances:
         if whole != self.whole:
             self.whole = whole
             return dict.fromkeys(logs)
-        found: dict[str, None] = {}
-        for now, last in (
-            (dict(zip(logs, map(LOG, logs.values()), strict=True)), self.logs),
-            (dict(zip(leaders, map(LEADER, leaders.values()), strict=True)), self.leaders),
-            (dict(zip(logs, map(len, map(PRODUCERS, logs.values())), strict=True)), self.producers),
-        ):
-            if now != last:
-                found |= {name: None for name, shown in now.items() if last.get(name) != shown and name in logs}
-        if any(map(VERDICTS, logs.values())):
-            found |= {name: None for name, log in logs.items() if log.producers.verdicts}
+        found = {name: None for name, log in logs.items() if glance(log) != self.logs.get(name)}
+        for name, leader in leaders.items():
+            if (leader.high, leader.epoch) != self.leaders.get(name) and name in logs:
+                found[name] = None
+        for name, log in logs.items():
+            if log.producers.verdicts or len(log.producers.table) != self.producers.get(name):
+                found[name] = None
         return found | {name: None for name in self.moving if name in logs and self._went_on(logs[name])}
 
     def _look(self, node: Node, name: str) -> None:
         log, leader = node.store.logs[name], node.broker.replicas.by_log.get(name)
-        self.logs[name] = LOG(log)
-        self.producers[name] = len(log.producers.by_id)
+        self.logs[name] = glance(log)
+        self.producers[name] = len(log.producers.table)
         if leader is not None:
-            self.leaders[name] = LEADER(leader)
+            self.leaders[name] = leader.high, leader.epoch
         if log.durable < log.end or log.lagging:
             self.moving[name] = reached(log)
         else:

@@ -271,7 +271,9 @@ class LogWalk:
         def look(variable: str, value: Value) -> Value:
             return frozenset([b for b in value if b["seg"] in marks]) if variable in ("cache", "disk") else value
 
-        dropped = not {b["seg"] for b in walk["cache"]} <= marks.keys()
+        last = self.mapped
+        kept = last is not None and walk["cache"] is last.cache[1] and last.marks.keys() <= marks.keys()
+        dropped = not kept and not {b["seg"] for b in walk["cache"]} <= marks.keys()
         walk.take(labels, self._seen(log, leader, marks), look if dropped else whole)
         if len(self.pieces) > BATCHES_MAX:
             self._shorten(walk, log, leader)
@@ -318,10 +320,12 @@ class LogWalk:
         mapped = self.mapped
         if mapped is None or mapped.marks != marks:
             cache, disk = walk["cache"], walk["disk"]
-            reached = [(item, marks.get(item.segment, NOTHING)) for item in before]
-            written = [item.batch for item, mark in reached if item.ends_at <= mark[0]]
+            old = mapped.marks if mapped is not None else {}  # What had reached these marks is in the walk.
+            moved = {base: old.get(base, NOTHING) for base, mark in marks.items() if mark != old.get(base)}
+            near = [item for item in before if item.segment in moved]
+            written = [item.batch for item in near if moved[item.segment][0] < item.ends_at <= marks[item.segment][0]]
             labels += [("Write", (batch,)) for batch in written if batch not in cache]
-            synced = [item.batch for item, mark in reached if item.ends_at <= mark[1]]
+            synced = [item.batch for item in near if moved[item.segment][1] < item.ends_at <= marks[item.segment][1]]
             fresh = frozenset([batch for batch in synced if batch not in disk])
         else:
             fresh = frozenset()
@@ -329,7 +333,7 @@ class LogWalk:
             labels.append(("Flush", (fresh, log.durable)))
         if leader is not None and leader.high > walk["hw"]:
             labels.append(("AdvanceHw", (leader.high,)))
-        if node.stage in (Stage.STOPPING, Stage.HALTED) and walk["phase"] == "up" and node.store.committer.refusal:
+        if node.store.committer.refusal and node.stage in (Stage.STOPPING, Stage.HALTED) and walk["phase"] == "up":
             labels.append(("Stop", ()))
         active = LastSegment(walk, labels, end)
         base = log.active.base if log.active is not None else log.end
@@ -361,10 +365,16 @@ class LogWalk:
         same_pieces = known is not None and known.pieces == self.pieces
         if known is not None and same_pieces and known.marks == marks:
             return known
-        mine = [(item, marks[item.segment]) for item in self.pieces if item.segment in marks]
-        mem = tuple([item.batch for item, _ in mine])
-        cache = [item.batch for item, mark in mine if item.ends_at <= mark[0]]
-        disk = [item.batch for item, mark in mine if item.ends_at <= mark[1]]
+        every, cache, disk = [], [], []
+        for item in self.pieces:
+            if mark := marks.get(item.segment):
+                batch, ends_at = item.batch, item.ends_at
+                every.append(batch)
+                if ends_at <= mark[0]:
+                    cache.append(batch)
+                if ends_at <= mark[1]:
+                    disk.append(batch)
+        mem = tuple(every)
         if known is None:
             known = Mapped([], {}, (), ([], frozenset()), ([], frozenset()))
         mem = known.mem if mem == known.mem else mem

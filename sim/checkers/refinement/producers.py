@@ -158,7 +158,7 @@ class ProducerWalk:
             if first > walk["files"]:
                 labels += [("Snapshot", (first,)), ("Delete", (first,))]
         if not new and not ended and log.rebuild is None and not self.rereading:
-            gone = [one for one in self.table if one not in log.producers.by_id]
+            gone = [one for one in self.table if one not in log.producers.table]
             kept = _places(walk["prodState"])
             labels += [("Expire", (one,)) for one in gone if one in kept and end >= walk["end"]]
         return labels
@@ -174,7 +174,7 @@ class ProducerWalk:
             known = self.known
             for producer_id, producer in by_id.items():
                 before = known.get(producer_id)
-                if before is None or before[0] is not producer:
+                if before is None or before[0] != producer:
                     known[producer_id] = (producer, remembered(producer))
             self.table = dict(by_id)
             self.mapped = function({producer_id: known[producer_id][1] for producer_id in by_id})

@@ -16,7 +16,6 @@ Invariant: it reads a node and the batches that it asks to be appended; what it 
 
 from collections.abc import Iterable, Sequence
 from copy import copy
-from operator import attrgetter
 from typing import Final, NamedTuple
 
 from odradek.core.log.config import Durability
@@ -36,7 +35,6 @@ NOTHING: Final[Value] = Fn({"leader": NO_ONE, "epoch": 0, "isr": frozenset(), "p
 
 Replica = Leader | Follower
 
-LOOKS: Final = attrgetter("log.end", "log.generation", "log.written", "log.durable", "log.steady", "high", "epoch")
 
 
 class Part(NamedTuple):
@@ -143,18 +141,20 @@ class Role:
 
     def look(self, node: Node, replica: Replica, disk: Disk, new: list[Piece], committed: Batches) -> bool:
         """Map a replica after a step of its node.  Returns whether it changed."""
+        log = replica.log
+        looks = (log.end, log.generation, log.written, log.durable, log.steady, replica.high, replica.epoch)
         if isinstance(replica, Leader):
             followers = replica.followers
-            progress = tuple(followers.by_node.values()) if followers is not None else ()
+            progress = followers.by_node.values() if followers is not None else ()
             heard = [(one.node, one.end, one.broker_epoch) for one in progress if one.end >= 0]
             asked = followers.asked if followers is not None else ()
-            glance: object = (LOOKS(replica), replica.partition_epoch, replica.isr, asked, heard)
+            glance: object = (looks, replica.partition_epoch, replica.isr, asked, heard)
         else:
-            glance = (LOOKS(replica), replica.leader_high, replica.cut_to)
+            glance = (looks, replica.leader_high, replica.cut_to)
         if not new and glance == self._glance:
             return False
         self._glance = glance
-        log = self.kept = replica.log
+        self.kept = log
         self.log.look(log, disk, new, committed)
         at = self.log.batches.at
         shown = Shown()

@@ -71,7 +71,7 @@ class Tied:
     def began(self, host: Host) -> None:
         """A process started."""
         self.serving[host.name] = False
-        self.glances.pop(host.name, None)
+        self.glances[host.name] = Glances()
 
     @clocked
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
@@ -86,7 +86,7 @@ class Tied:
         walks = self.logs.setdefault(host.name, {})
         producers = self.producers.setdefault(host.name, {})
         appended, removed = asked(effects), given_up(effects)
-        touched = self.glances.setdefault(host.name, Glances()).changed(node, event)
+        touched = self.glances[host.name].changed(node, event)
         for name in dict.fromkeys([*touched, *appended, *removed]):
             log = node.store.logs.get(name)
             if log is None or self._is_compacted(host, log):

@@ -9,6 +9,7 @@ must agree with the machine.  Variables that cannot be observed, such as the con
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
+from operator import is_not
 from typing import Any
 
 from odradek.sim.checkers.refinement.paper import Label, page_for
@@ -20,9 +21,6 @@ from odradek.specs.trace import ASSUME, OBSERVE
 
 Seen = dict[str, Value]
 """What the machine shows of the state, by variable."""
-
-Judged = tuple[str, frozenset[int]]
-"""A rule, and the variables that it reads."""
 
 Look = Callable[[str, Value], Value]
 """The observable part of a variable's value."""
@@ -57,13 +55,13 @@ class Walk:
         labels = list(labels)
         reached = [before]
         for action, witnesses in labels:
-            after: dict[State, None] = {}
+            after: list[State] = []
             for state in reached:
-                after.update(dict.fromkeys(self.spec.successors(state, action, witnesses)))
+                after += self.spec.successors(state, action, witnesses)
             if not after:
                 raise self.refused(action, witnesses, reached[0])
             self.count(f"spec {self.spec.modules.root.name}.{action}")
-            reached = list(after)
+            reached = after if len(after) == 1 else list(dict.fromkeys(after))
             if len(reached) == 1:
                 self._judge_step(before, reached[0], action)
                 before = reached[0]
@@ -193,10 +191,7 @@ class Walk:
     def _judge(self) -> None:
         """An invariant is judged again when a variable that it reads has another value."""
         state, last = self.state, self.judged
-        same = () if last is None else [i for i, value in enumerate(state) if value is last[i]]
-        for invariant, reads in self.invariants:
-            if reads.issubset(same):
-                continue
+        for invariant in self.invariants.all if last is None else self.invariants.between(last, state):
             wrong = self.spec.holds(invariant, state)
             if wrong is not None:
                 raise Violation(invariant, f"{self.name}: {wrong}")
@@ -204,21 +199,32 @@ class Walk:
 
     def _judge_step(self, before: State, after: State, action: str) -> None:
         """An action property is checked only if a variable that it reads changed: each allows stuttering."""
-        moved = [i for i, value in enumerate(after) if value is not before[i]]
-        for name, reads in self.steps:
-            if reads.isdisjoint(moved):
-                continue
+        for name in self.steps.between(before, after):
             wrong = self.spec.allows(name, (), before, after)
             if wrong is not None:
                 raise Violation(name, f"{self.name}: {action}: {wrong}")
 
 
+class Rules:
+    """Some rules of a module, and the variables that each reads."""
+
+    def __init__(self, spec: Spec, names: Iterable[str]) -> None:
+        self.all = list(names)
+        self._reads = {name: spec.reads(name) for name in self.all}
+        self._remembered = lru_cache(maxsize=1024)(self._reading)
+
+    def between(self, before: State, after: State) -> list[str]:
+        """Those that read a variable which is another object in the second state."""
+        return self._remembered(bytes(map(is_not, before, after)))
+
+    def _reading(self, moved: bytes) -> list[str]:
+        return [name for name in self.all if any(moved[index] for index in self._reads[name])]
+
+
 @lru_cache(maxsize=64)
-def _judged_of(spec: Spec) -> tuple[list[Judged], list[Judged]]:
+def _judged_of(spec: Spec) -> tuple[Rules, Rules]:
     """The action properties, and the invariants."""
-    steps = [_step_of(spec, name) for name in spec.config.properties]
-    found = [[(name, frozenset(spec.reads(name))) for name in names] for names in (steps, spec.config.invariants)]
-    return found[0], found[1]
+    return Rules(spec, [_step_of(spec, name) for name in spec.config.properties]), Rules(spec, spec.config.invariants)
 
 
 def _said(labels: Iterable[Label]) -> str:
