@@ -6,53 +6,66 @@ Invariant: equal values have the same text in every process: no `hash`, no `repr
 
 from collections.abc import Callable
 from enum import Enum
-from functools import partial
+from operator import attrgetter
 from typing import Any
 
 from crc32c import crc32c
 
 BYTES_SHOWN = 24
 
+Writer = Callable[[Any], str]
+
 
 def spelled(value: Any) -> str:
     """The value as text.  Long bytes are shown by length and CRC, internal objects of machines by their type."""
-    write = _WRITERS.get(type(value))
-    if write is not None:
-        return write(value)
-    if isinstance(value, Enum):
-        return value.name
-    if isinstance(value, tuple):
-        if hasattr(value, "_fields"):
-            write = _WRITERS[type(value)] = partial(_named, type(value).__name__)
-            return write(value)
-        return f"({','.join(map(spelled, value))})"
-    if isinstance(value, dict):
-        return "{" + ",".join(f"{spelled(key)}:{spelled(held)}" for key, held in value.items()) + "}"
-    if isinstance(value, list):
-        return f"[{','.join(map(spelled, value))}]"
-    if isinstance(value, int):
-        return str(int(value))
-    return f"<{type(value).__name__}>"
+    return _WRITERS[type(value)](value)
 
 
-def _named(name: str, value: Any) -> str:
-    return f"{name}({','.join(map(spelled, value))})"
+class Writers(dict[type, Writer]):
+    """The writer of each type, chosen when the type is first met."""
+
+    def __missing__(self, kind: type) -> Writer:
+        write = self[kind] = _writer(kind)
+        return write
+
+
+def _writer(kind: type) -> Writer:
+    if issubclass(kind, Enum):
+        return attrgetter("name")
+    if issubclass(kind, tuple):
+        return _named(kind.__name__, len(kind._fields)) if hasattr(kind, "_fields") else _sequence("(", ")")
+    if issubclass(kind, dict):
+        return lambda value: "{" + ",".join([f"{spelled(key)}:{spelled(held)}" for key, held in value.items()]) + "}"
+    if issubclass(kind, list):
+        return _sequence("[", "]")
+    if issubclass(kind, int):
+        return lambda value: str(int(value))
+    return lambda value: f"<{kind.__name__}>"
+
+
+def _named(name: str, fields: int) -> Writer:
+    """One format string for all fields: every event and effect is written, and a loop takes twice as long."""
+    parts = [f"{{x if type(x := value[{at}]) is int else writers[type(x)](x)}}" for at in range(fields)]
+    write: Writer = eval(f"lambda value: f'{name}({','.join(parts)})'", {"writers": _WRITERS})
+    return write
+
+
+def _sequence(opens: str, closes: str) -> Writer:
+    def write(value: Any) -> str:
+        text = ""
+        for item in value:
+            text += "," + _WRITERS[type(item)](item)
+        return f"{opens}{text[1:]}{closes}"
+
+    return write
 
 
 def _bytes(value: Any) -> str:
     size = len(value)
     if size <= BYTES_SHOWN:
         return bytes(value).hex() or "-"
-    return f"{size}b~{crc32c(value):08x}"
+    return f"{size}b~{crc32c(value).to_bytes(4).hex()}"
 
 
-_WRITERS: dict[type, Callable[[Any], str]] = {
-    int: str,
-    str: ascii,
-    bool: str,
-    float: repr,
-    type(None): lambda value: "None",
-    bytes: _bytes,
-    bytearray: _bytes,
-    memoryview: _bytes,
-}
+_WRITERS = Writers({int: repr, str: ascii, bool: repr, float: repr, type(None): repr})
+_WRITERS.update(dict.fromkeys((bytes, bytearray, memoryview), _bytes))

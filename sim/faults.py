@@ -165,7 +165,9 @@ class Faults:
     @property
     def given_up(self) -> bool:
         """Whether no node will ever serve again."""
-        return self.plan.beyond and all(self.refusals.get(name, 0) >= REFUSALS_MAX for name in self.hosts)
+        if not self.plan.beyond or len(self.refusals) < len(self.hosts):
+            return False
+        return all(self.refusals.get(name, 0) >= REFUSALS_MAX for name in self.hosts)
 
     def heal(self) -> None:
         """End all faults."""

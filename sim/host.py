@@ -18,7 +18,7 @@ from odradek.core.life import Stage
 from odradek.core.limits import Limits
 from odradek.core.node import Node
 from odradek.core.quorum.identity import Identity
-from odradek.core.types import MS, ConnId, Instant, Now
+from odradek.core.types import MS, ConnId, Instant, Now, made
 from odradek.sim.canon import spelled
 from odradek.sim.disk import Disk
 from odradek.sim.net import Conn, End, Net
@@ -85,6 +85,10 @@ class Host:
         self.stood: Instant = 0
         """The longest pause of this process."""
         self.armed: Instant | None = None
+        self._deadline: tuple[Instant | None, Instant] = (None, 0)
+        """The last deadline of this process, by its clock and in true time."""
+        self.mono: Instant = 0
+        """The monotonic clock at the node's last step."""
         self.boot_mono = 1_000_000_000
         self.boot_at: Instant = 0
         self.boots = 1
@@ -139,6 +143,7 @@ class Host:
         self.node = Node(config, limits, rng, self.identity)
         self.halted = None
         self.armed = None
+        self._deadline = (None, 0)
         self.awake = 0
         self.stood = 0
         self.world.step(self.name, f"starts, life {self.lives}")
@@ -211,7 +216,7 @@ class Host:
         if self.world.now < self.paused_until:
             return
         inbox = self.inbox
-        while inbox and self.running:
+        while inbox and self.node is not None and self.halted is None:
             event = inbox.popleft()
             if isinstance(event, FrameWaits):
                 self._read(event.conn)
@@ -222,16 +227,18 @@ class Host:
         deadline = self.node.deadline if self.node is not None and self.halted is None else None
         if deadline is None:
             self.awake = 0
-        else:
-            self._wake_if_due(deadline)
-            self._arm(deadline)
+            return
+        if deadline != self._deadline[0]:
+            self._deadline = (deadline, self._true(deadline))
+        self._wake_if_due(deadline)
+        self._arm(self._deadline[1])
 
     def _read(self, conn: ConnId) -> None:
         """Give the node the next frame of a connection that it reads from."""
         socket = self.sockets.get(conn)
         if socket is not None and socket.backlog and not socket.paused and not socket.closing:
             frame, self.sent = socket.take()
-            self._step(ev.Received(conn, memoryview(frame)))
+            self._step(made(ev.Received, (conn, memoryview(frame))))
             self.sent = None
 
     def _completed(self, event: ev.Event) -> None:
@@ -240,9 +247,12 @@ class Host:
     def _step(self, event: ev.Event) -> None:
         node = self.node
         assert node is not None
-        self.spindle.told(event)
+        if self.spindle.stuck:
+            self.spindle.told(event)
         self.world.taken = (self.name, event)
-        effects = node.step(event, self.now)
+        now = self.now
+        self.mono = now.mono
+        effects = node.step(event, now)
         self.world.step(self.name, f"{spelled(event)} -> {spelled(effects)}", event, effects)
         for effect in effects:
             if self.node is node:  # Effects after a Halt are not performed.
@@ -250,7 +260,7 @@ class Host:
         self.watcher.stepped(self, event, effects)
 
     def _wake_if_due(self, deadline: Instant) -> None:
-        if deadline > self.now.mono:
+        if deadline > self._mono(self.world.now):
             self.awake = 0
             return
         self.awake += 1
@@ -259,9 +269,9 @@ class Host:
         self.inbox.append(ev.Woke())
         self.world.after(1, self.name, self._drain)
 
-    def _arm(self, deadline: Instant) -> None:
-        """One wake-up for the node's deadline; one that comes too early does no harm."""
-        time = max(self.world.now + 1, self._true(deadline))
+    def _arm(self, due: Instant) -> None:
+        """One wake-up for the node's deadline, in true time; one that comes too early does no harm."""
+        time = due if due > self.world.now else self.world.now + 1
         if self.armed is not None and self.world.now < self.armed <= time:
             return
         self.armed = time
@@ -278,12 +288,13 @@ class Host:
     # Effects -----------------------------------------------------------------------------------------------------
 
     def _perform(self, effect: ef.Effect) -> None:
+        if isinstance(effect, ef.Send):
+            self._send(effect.conn, effect.chunks)
+            return
         if isinstance(effect, DiskEffect):
             self.spindle.ask(effect)
             return
         match effect:
-            case ef.Send(conn, chunks):
-                self._send(conn, chunks)
             case ef.Dial():
                 self._dial(effect)
             case ef.Close(conn):
@@ -396,7 +407,7 @@ class Host:
             self.socket_gone(socket)
 
     def frame_came(self, socket: Socket) -> None:
-        self.post(FrameWaits(socket.id))
+        self.post(made(FrameWaits, (socket.id,)))
 
     def size_refused(self, socket: Socket) -> None:
         self.world.count("frame refused by its size")

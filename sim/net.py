@@ -55,10 +55,12 @@ class Listener(Protocol):
 class Pipe:
     """One direction: the time before which nothing more arrives, and what is on its way."""
 
-    __slots__ = ("ended", "last", "owed", "queue", "sent", "stuck", "to", "way")
+    __slots__ = ("ended", "land", "last", "owed", "queue", "sent", "stuck", "to", "way")
 
-    def __init__(self, way: tuple[str, str]) -> None:
+    def __init__(self, way: tuple[str, str], land: Callable[[], None]) -> None:
         self.way = way
+        self.land = land
+        """The action that delivers one piece."""
         self.last: Instant = 0
         self.queue: deque[bytes] = deque()
         """On its way, in order."""
@@ -92,37 +94,39 @@ class Conn:
         self.server = server
         self.port = port
         self.rng = net.world.stream("link", client, server, str(net.dialled[client, server]))
-        self.pipes = {True: Pipe((client, server)), False: Pipe((server, client))}
+        self.pipes = {
+            True: Pipe((client, server), partial(self._land, True)),
+            False: Pipe((server, client), partial(self._land, False)),
+        }
         """By the end that reads."""
 
     def send(self, to_server: bool, data: bytes) -> None:
         """Give bytes to the network."""
-        if self.pipes[not to_server].to is None:
-            return
-        at = 0
-        while at < len(data):
-            size = len(data) - at
-            if self.net.cuts:
-                size = between(self.rng, 1, size)
-                size = size if self.rng.random() < 0.5 else min(size, 7)
-            self._fly(to_server, data[at : at + size])
-            at += size
+        if data and self.pipes[not to_server].to is not None:
+            self._fly(to_server, data, self.net.cuts)
 
-    def _fly(self, to_server: bool, piece: bytes) -> None:
-        """Queue a piece behind the earlier ones; nothing follows the close."""
-        net, pipe = self.net, self.pipes[to_server]
-        delay = self._delay()
-        if pipe.ended:
-            return
-        pipe.ended = not piece
-        pipe.queue.append(piece)
-        fault = net.blocked(pipe.way)
-        if fault:
-            pipe.hold(net.world.now)
-            net.world.felt(fault)
-            return
-        pipe.last = max(pipe.last, net.world.now + delay)
-        net.world.at(pipe.last, "net", partial(self._land, to_server))
+    def _fly(self, to_server: bool, data: bytes, cuts: bool = False) -> None:
+        """Queue bytes behind the earlier ones, with `cuts` in arbitrary pieces; nothing follows the close."""
+        net, pipe, rng = self.net, self.pipes[to_server], self.rng
+        world, fault, (low, high) = net.world, net.blocked(pipe.way), net.delay_us
+        while True:
+            size = len(data)
+            if cuts:
+                size = between(rng, 1, size)
+                size = size if rng.random() < 0.5 or size < 7 else 7
+            piece, data = data[:size], data[size:]
+            due = world.now + skewed(rng, low, high) * US
+            if not pipe.ended:
+                pipe.ended = not piece
+                pipe.queue.append(piece)
+                if fault:
+                    pipe.hold(world.now)
+                    world.felt(fault)
+                else:
+                    pipe.last = due if due > pipe.last else pipe.last
+                    world.at(pipe.last, "net", pipe.land)
+            if not data:
+                return
 
     def _delay(self) -> Instant:
         return skewed(self.rng, *self.net.delay_us) * US
@@ -148,14 +152,14 @@ class Conn:
         """A clog has ended: held pieces arrive with the next retransmission.  TCP doubles the time between
         retransmissions, so that may take as long as the clog did."""
         now = self.net.world.now
-        for to_server, pipe in self.pipes.items():
+        for pipe in self.pipes.values():
             if not pipe.owed or self.net.blocked(pipe.way):
                 continue
             pipe.last = max(pipe.last, now + between(self.rng, 0, now - (pipe.stuck or now)))
             owed, pipe.owed = pipe.owed, 0
             for _ in range(owed):
                 pipe.last = max(pipe.last, now + self._delay())
-                self.net.world.at(pipe.last, "net", partial(self._land, to_server))
+                self.net.world.at(pipe.last, "net", pipe.land)
 
     # How it ends -------------------------------------------------------------------------------------------------
 

@@ -230,6 +230,8 @@ class Run:
         self._until(lambda: self.setup.done, 60_000, "the topics of the plan", STUCK)
         for client in self.clients:
             client.begin(self.program(client))
+        if not self.plan.beyond:  # Otherwise the run may be given up after any action.
+            self.world.run_before(self.plan.safety_ms * MS, HAPPENINGS_MAX)
         self._until(lambda: self.world.now >= self.plan.safety_ms * MS, self.plan.safety_ms + 1, "", OK)
         self.faults.heal()
         movers = [client for client in self.clients if client.plan.kind in ("mover", "registrar")]

@@ -5,10 +5,13 @@ Invariant: a frame is whole when it enters `backlog`, and frames keep their orde
 """
 
 from collections import deque
-from typing import NamedTuple, Protocol
+from struct import Struct
+from typing import Final, NamedTuple, Protocol
 
-from odradek.core.types import ConnId
+from odradek.core.types import ConnId, made
 from odradek.sim.net import Conn
+
+frame_size: Final = Struct(">i").unpack_from
 
 
 class Sent(NamedTuple):
@@ -62,7 +65,7 @@ class Socket:
         """The next frame, and where it comes from, if a node has sent it."""
         assert self.conn is not None
         pipe = self.conn.pipes[self.server]
-        return self.backlog.popleft(), Sent(pipe.way[0], pipe.sent.popleft()) if pipe.sent else None
+        return self.backlog.popleft(), made(Sent, (pipe.way[0], pipe.sent.popleft())) if pipe.sent else None
 
     def close(self) -> None:
         """End it in order."""
@@ -76,14 +79,14 @@ class Socket:
         buffer = self.buffer
         buffer += data
         while len(buffer) >= 4:
-            size = int.from_bytes(buffer[:4], "big", signed=True)
+            (size,) = frame_size(buffer)
             if size < 0 or size > self.frame_bytes_max:
                 self.owner.size_refused(self)
                 self.close()
                 return
             if len(buffer) < 4 + size:
                 return
-            self.backlog.append(bytearray(buffer[4 : 4 + size]))
+            self.backlog.append(buffer[4 : 4 + size])
             del buffer[: 4 + size]
             self.owner.frame_came(self)
 

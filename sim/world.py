@@ -1,13 +1,13 @@
 """The simulated world: a heap of scheduled actions, a clock, and a rolling hash of all steps.
 
 Knows: the order of actions.  Does not know: what they do.
-Invariant: actions run in the order of their times, and at equal times in the order of scheduling; only `pop` moves the
-clock.
+Invariant: actions run in the order of their times, and at equal times in the order of scheduling; only `pop` and
+`run_before` move the clock.
 """
 
-import heapq
 from collections.abc import Callable
 from hashlib import blake2b
+from heapq import heappop, heappush
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -63,7 +63,7 @@ class World:
     def at(self, time: Instant, what: str, act: Callable[[], None]) -> None:
         """Schedule an action at an instant; never before now."""
         self._planned += 1
-        heapq.heappush(self._heap, (max(time, self.now), self._planned, what, act))
+        heappush(self._heap, (time if time > self.now else self.now, self._planned, what, act))
 
     def after(self, ns: int, what: str, act: Callable[[], None]) -> None:
         """Schedule an action `ns` from now."""
@@ -76,9 +76,19 @@ class World:
 
     def pop(self) -> None:
         """Run the next action."""
-        self.now, _, _, act = heapq.heappop(self._heap)
+        self.now, _, _, act = heappop(self._heap)
         self.happenings += 1
         act()
+
+    def run_before(self, time: Instant, happenings_max: int) -> None:
+        """Run all actions that are due before an instant, until `happenings` reaches its bound."""
+        heap = self._heap
+        while True:  # CPython 3.11 specializes a running function only in a loop without a condition.
+            if not heap or heap[0][0] >= time or self.happenings >= happenings_max:
+                return
+            self.now, _, _, act = heappop(heap)
+            self.happenings += 1
+            act()
 
     def count(self, what: str, by: int = 1) -> None:
         """Increase a counter."""

@@ -60,10 +60,12 @@ class Following:
     @property
     def deadline(self) -> Instant | None:
         """When `wake` must be called next; None for never."""
-        if not self._fetchers:
-            return None
-        due = [fetcher.deadline for fetcher in self._fetchers.values()]
-        return min([one for one in due if one is not None], default=None)
+        due = None
+        for fetcher in self._fetchers.values():
+            other = fetcher.deadline
+            if other is not None and (due is None or other < due):
+                due = other
+        return due
 
     def wake(self, now: Now, out: Out) -> None:
         """Let every fetcher do what is due."""

@@ -11,6 +11,7 @@ from odradek.core.wire.frames import decode_response, encode_request
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.registry import NAMES
 from odradek.sim.net import Conn
+from odradek.sim.socket import frame_size
 from odradek.sim.world import Violation
 
 
@@ -59,7 +60,7 @@ class Channel:
         if answered:
             self.questions.append(Question(api.key, version, self.correlation, place))
         chunks = encode_request(api.key, version, self.correlation, self.asker.name, body)
-        self.throw(b"".join(bytes(chunk) for chunk in chunks))  # type: ignore[arg-type]
+        self.throw(b"".join(chunks))  # type: ignore[arg-type]
 
     def throw(self, data: bytes) -> None:
         """Send bytes as they are."""
@@ -76,7 +77,7 @@ class Channel:
         buffer = self.buffer
         buffer += data
         while len(buffer) >= 4 and conn is self.conn:
-            size = int.from_bytes(buffer[:4], "big", signed=True)
+            (size,) = frame_size(buffer)
             if size < 4:
                 raise Violation("FrameWhole", f"{self.asker.name} was sent a frame of {size} bytes")
             if len(buffer) < 4 + size:

@@ -16,6 +16,17 @@ def test_the_earlier_goes_first_and_of_two_at_once_the_one_planned_first():
     assert world.now == 20
 
 
+def test_a_run_stops_before_its_instant_or_at_its_bound():
+    world, came = World("1"), []
+    for time in (10, 20, 30):
+        world.at(time, "x", lambda: came.append(world.now))
+
+    world.run_before(30, happenings_max=1)
+    assert came == [10]
+    world.run_before(30, happenings_max=9)
+    assert came == [10, 20]
+
+
 def test_nothing_happens_in_the_past():
     world, came = World("1"), []
     world.at(10, "x", lambda: world.at(3, "x", lambda: came.append(world.now)))
