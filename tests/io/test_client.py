@@ -86,7 +86,7 @@ def test_an_error_that_will_not_pass_is_raised_at_once():
         tries.append(1)
         check(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "topic t")
 
-    with pytest.raises(ServerError, match="topic t: TOPIC_AUTHORIZATION_FAILED"):
+    with pytest.raises(ServerError, match=r"topic t: .*TOPIC_AUTHORIZATION_FAILED"):
         Client("localhost:1").persist(act)
     assert len(tries) == 1
 

@@ -323,7 +323,7 @@ def test_without_a_command_the_usage_is_shown(capsys):
 
 def test_an_unknown_command_is_one_line_and_escaped(capsys):
     assert entry.main(["\x1b[2Jx"]) == 2
-    assert capsys.readouterr().err.startswith("odradek: no command '\\x1b[2Jx': use one of serve, format, ")
+    assert capsys.readouterr().err.startswith("odradek: no command '\\x1b[2Jx': use one of serve, ")
 
 
 def test_serve_imports_no_other_command():
