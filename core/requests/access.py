@@ -66,3 +66,8 @@ HANDLERS: Final[dict[int, Handler]] = {
     48: partial(_describe, lambda broker, request: quotas.describe(broker.access.quotas, request)),
     49: partial(_decide, quotas.alter),
 }
+
+
+def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer a request of one of these APIs."""
+    HANDLERS[call.api_key](broker, call, now, out)

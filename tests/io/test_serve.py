@@ -326,6 +326,14 @@ def test_an_unknown_command_is_one_line_and_escaped(capsys):
     assert capsys.readouterr().err.startswith("odradek: no command '\\x1b[2Jx': use one of serve, ")
 
 
+def test_a_node_starts_without_the_features_that_it_may_never_use():
+    late = ("groups.shard", "txns.hosting", "compaction", "quorum.acls", "authenticator", "cryptography", "h11")
+    code = f"import sys, odradek.io.serve, odradek.core.node; print([m for m in sys.modules if m.endswith({late})])"
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+
+    assert done.stdout == "[]\n"
+
+
 def test_serve_imports_no_other_command():
     code = "import sys, odradek.io.serve; print([m for m in sys.modules if 'odradek.io.cli' in m or 'asyncio' in m])"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

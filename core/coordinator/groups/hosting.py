@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 from odradek.core.coordinator.groups.config import GroupConfig
 from odradek.core.coordinator.groups.room import Room
 from odradek.core.coordinator.groups.routing import shard_of
-from odradek.core.coordinator.groups.shard import Shard
 from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.out import ShardOut
@@ -22,8 +21,9 @@ from odradek.core.types import Now
 
 if TYPE_CHECKING:
     from odradek.core.broker import Broker
+    from odradek.core.coordinator.groups.shard import Shard
 
-GroupCoordinator = ShardHosts[Shard]
+GroupCoordinator = ShardHosts["Shard"]
 
 
 def group_coordinator(broker: Broker, config: GroupConfig, rng: Random) -> GroupCoordinator:
@@ -31,6 +31,8 @@ def group_coordinator(broker: Broker, config: GroupConfig, rng: Random) -> Group
     room = Room(broker.limits.group_bytes_total)
 
     def make(leader: Leader, rng: Random) -> Shard:
+        from odradek.core.coordinator.groups.shard import Shard  # noqa: PLC0415 - start-up time
+
         return Shard(leader.partition.partition, config, broker.limits, rng, room)
 
     return ShardHosts(broker, ShardKind(OFFSETS_TOPIC, shard_of, make), rng, room)
