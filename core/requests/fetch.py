@@ -41,6 +41,7 @@ from odradek.core.wire.fetch import (
 )
 
 Replica = Leader | Follower
+ByTopic = dict[tuple[str, bytes], list[PartitionData]]
 
 NO_RECORDS = b""
 """Never null: librdkafka takes a null for a broken message set."""
@@ -390,7 +391,7 @@ class FetchCall:
 
     def enough(self, results: list[tuple[Key, Wanted, PartitionData]]) -> bool:
         """Whether the client need not wait: there are enough bytes, an error, or no partitions at all."""
-        if not self.session.wanted or sum(self.available.values()) >= self.body.min_bytes:
+        if self.is_empty() or sum(self.available.values()) >= self.body.min_bytes:
             return True
         for _, wanted, data in results:
             if _says_more(data) or data.high_watermark > wanted.partition.high_watermark:
@@ -398,6 +399,15 @@ class FetchCall:
             if self._is_cut(wanted, data.log_start_offset):
                 return True
         return False
+
+    def is_empty(self) -> bool:
+        """Whether the fetch has no partitions."""
+        return not self.session.wanted
+
+    def wanted_at(self, partition: TopicPartition) -> Wanted | None:
+        """What the client wants of a partition that this fetch waits for."""
+        known = self.replicas.get(partition)
+        return self.session.wanted_at(partition) if known is None else known[2]
 
     def _is_cut(self, wanted: Wanted, start: Offset) -> bool:
         """Whether the log start moved since the client was last told of it."""
@@ -426,8 +436,7 @@ class FetchCall:
     def poke(self, partition: TopicPartition, out: Out) -> None:
         """One partition has more to read, or is no longer here.  Answer if all partitions together have enough."""
         replica = self.broker.replicas.by_partition.get(partition)
-        known = self.replicas.get(partition)
-        wanted = self.session.wanted_at(partition) if known is None else known[2]
+        wanted = self.wanted_at(partition)
         if self.probes:
             return
         if replica is not None and replica.failure is None and wanted is not None:
@@ -473,7 +482,7 @@ class FetchCall:
     def answer(self, results: list[tuple[Key, Wanted, PartitionData]], out: Out) -> None:
         """Send the response.  In an incremental session it contains only what changed."""
         self.broker.unpark(self.call)
-        topics: dict[tuple[str, bytes], list[PartitionData]] = {}
+        topics: ByTopic = {}
         refused = []
         for key, wanted, data in results:
             if self.session.id:
@@ -491,13 +500,17 @@ class FetchCall:
             self.eyes.sends(self.broker, self.replicas, self.available)
         responses = tuple(
             FetchableTopicResponse(topic=name, topic_id=topic_id, partitions=tuple(partitions))
-            for (name, topic_id), partitions in topics.items()
+            for (name, topic_id), partitions in self.completed(topics).items()
         )
         response = FetchResponse(session_id=self.session.id, responses=responses)
         if refused and self.call.version >= NEW_LEADERS_SINCE:
             session = self.call.session
             response.node_endpoints = name_leaders(self.broker, session, refused, LeaderIdAndEpoch, NodeEndpoint)
         self.broker.reply(self.call, response, out)
+
+    def completed(self, topics: ByTopic) -> ByTopic:
+        """All partitions of the response, from those that were read (see `wide_fetch`)."""
+        return topics
 
     def _quieten(self, key: Key, wanted: Wanted) -> None:
         """The client reads this partition at its end: ignore it until there is more to read."""
@@ -529,7 +542,8 @@ def _says_more(data: PartitionData) -> bool:
     return bool(data.error_code) or data.diverging_epoch is not None or data.preferred_read_replica >= 0
 
 
-def _eyes(broker: Broker, call: Call) -> ClientView:
+def view_of(broker: Broker, call: Call) -> ClientView:
+    """How the fetch of a client sees partitions."""
     rack = call.body.rack_id
     if call.version < FOLLOWERS_SINCE:
         return AT_LEADERS
@@ -543,4 +557,4 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     except Refused as refused:
         broker.reply(call, FetchResponse(error_code=refused.code, session_id=0), out)
         return
-    FetchCall(broker, call, session, incremental, _eyes(broker, call)).begin(now, out)
+    FetchCall(broker, call, session, incremental, view_of(broker, call)).begin(now, out)

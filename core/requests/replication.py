@@ -17,7 +17,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
 from odradek.core.replica.followers import Followers
 from odradek.core.replica.leader import Leader
-from odradek.core.requests import fetch
+from odradek.core.requests import wide_fetch
 from odradek.core.requests.fetch import NO_RECORDS, FetchCall, Replica
 from odradek.core.types import Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import (
@@ -102,7 +102,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     state = body.replica_state
     node = body.replica_id if state is None else state.replica_id
     if node < 0:
-        fetch.serve(broker, call, now, out)
+        wide_fetch.serve(broker, call, now, out)
     elif node == broker.config.node_id or node not in broker.metadata.image.brokers:
         _refuse(broker, call, out)
     else:

@@ -43,6 +43,7 @@ from tests.bench import (
     terms,
     throughput,
     transactions,
+    wide,
 )
 
 MEASURES = (
@@ -50,6 +51,7 @@ MEASURES = (
     "consume",
     "small",
     "access",
+    "wide",
     "latency",
     "transactions",
     "startup",
@@ -173,6 +175,7 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
         "throughput": lambda: throughput.measure(made, tally, *both),
         "small": lambda: small.measure(made, tally),
         "access": lambda: access.measure(made, tally),
+        "wide": lambda: wide.measure(made, tally),
         "latency": lambda: synchronous.measure(made, tally),
         "transactions": lambda: transactions.measure(made, tally),
         "startup": lambda: startup.measure(made, tally),

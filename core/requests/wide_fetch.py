@@ -1,0 +1,141 @@
+"""The short way for a Fetch that names many partitions and has no fetch session, as those of librdkafka do.
+
+Knows: when a partition is quiet: this node leads it, the client may read it, and asks for its high watermark.  Does not
+know: records, errors, budgets.  Every other partition takes the general way (`fetch`).
+Invariant: a client gets the same bytes on both ways.  Nothing is kept between requests, and leaders, marks and rights
+are looked up again before the response is made.
+"""
+
+from typing import Final
+
+from odradek.core.broker import Broker
+from odradek.core.connections.fetch_sessions import FINAL_EPOCH, NO_SESSION, FetchSession, Key, Wanted
+from odradek.core.connections.session import Call
+from odradek.core.machine import Out
+from odradek.core.replica.leader import Leader
+from odradek.core.requests import fetch
+from odradek.core.requests.fetch import ANYWHERE, AT_LEADERS, NO_RECORDS, READ_COMMITTED, ByTopic, ClientView, FetchCall
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.types import NO_EPOCH, Now, TopicId, TopicPartition
+from odradek.core.wire.fetch import FetchPartition, FetchRequest, PartitionData
+from odradek.core.wire.schema import maker
+
+PARTITIONS_MIN: Final = 8
+"""With fewer, the short way saves nothing."""
+
+TopicKey = tuple[str, TopicId]
+"""The first two parts of a `Key`."""
+
+_READ: Final = int(Operation.READ)
+_TOPIC: Final = int(ResourceType.TOPIC)
+_data = maker(PartitionData)
+
+
+def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer a client's Fetch request (key 1), on the way that fits."""
+    named = _named(call.body, broker.limits.fetch_partitions_max)
+    if named and (eyes := fetch.view_of(broker, call)) in (ANYWHERE, AT_LEADERS):
+        WideFetch(broker, call, named, eyes).begin(now, out)
+    else:
+        fetch.serve(broker, call, now, out)
+
+
+def _named(body: FetchRequest, most: int) -> dict[TopicKey, list[int]] | None:
+    """The partitions of each topic, in the order of the response.  None for a request that uses a session, has too few
+    or too many partitions, or names one twice."""
+    if body.session_epoch != FINAL_EPOCH or body.session_id != NO_SESSION:
+        return None
+    if not PARTITIONS_MIN <= sum([len(entry.partitions) for entry in body.topics]) <= most:
+        return None
+    named: dict[TopicKey, list[int]] = {}
+    for entry in body.topics:
+        if entry.partitions:
+            named.setdefault((entry.topic, entry.topic_id), []).extend([one.partition for one in entry.partitions])
+    return named if all(len(set(indexes)) == len(indexes) for indexes in named.values()) else None
+
+
+class WideFetch(FetchCall):
+    """A fetch whose temporary session holds only the partitions that are not `quiet`."""
+
+    __slots__ = ("named", "quiet")
+
+    def __init__(self, broker: Broker, call: Call, named: dict[TopicKey, list[int]], eyes: ClientView) -> None:
+        super().__init__(broker, call, FetchSession(NO_SESSION, False), False, eyes)
+        self.named = named
+        self.quiet: dict[Leader, FetchPartition] = {}
+
+    def collect(self, out: Out) -> list[tuple[Key, Wanted, PartitionData]]:
+        """Set the quiet partitions aside, and read the others."""
+        broker = self.broker
+        quiet = self.quiet = {}
+        loud = self.session.loud = {}
+        for entry in self.body.topics:
+            topic = broker.topic_of(entry.topic, entry.topic_id, not entry.topic)
+            leaders: list[Leader | None] = []
+            if topic is not None and broker.authorizer.allows(self.call.session, _READ, _TOPIC, topic.name):
+                leaders = topic.leaders
+            count = len(leaders)
+            for asked in entry.partitions:
+                if (
+                    0 <= asked.partition < count
+                    and (leader := leaders[asked.partition]) is not None
+                    and leader.log.start <= asked.fetch_offset == leader.high <= asked.high_watermark
+                    and leader.failure is None
+                    and asked.current_leader_epoch in (leader.epoch, NO_EPOCH)
+                    and asked.last_fetched_epoch == NO_EPOCH
+                ):
+                    quiet[leader] = asked
+                else:
+                    loud[entry.topic, entry.topic_id, asked.partition] = Wanted(asked)
+        return super().collect(out)
+
+    def is_empty(self) -> bool:
+        """It is not, even if its session is."""
+        return False
+
+    def listen(self) -> None:
+        """Wait for the quiet partitions too."""
+        super().listen()
+        for leader in self.quiet:
+            leader.listeners[self] = None
+
+    def unlisten(self) -> None:
+        """Stop waiting for partitions."""
+        super().unlisten()
+        for leader in self.quiet:
+            leader.listeners.pop(self, None)
+
+    def wanted_at(self, partition: TopicPartition) -> Wanted | None:
+        """What the client wants of a partition that this fetch waits for."""
+        leader = self.broker.replicas.by_partition.get(partition)
+        asked = self.quiet.get(leader) if isinstance(leader, Leader) else None
+        return super().wanted_at(partition) if asked is None else Wanted(asked)
+
+    def completed(self, topics: ByTopic) -> ByTopic:
+        """Put the quiet partitions between the others.  This happens in the same step as the last `collect`."""
+        aborted = () if self.body.isolation_level == READ_COMMITTED else None
+        whole: ByTopic = {}
+        for key, indexes in self.named.items():
+            topic = self.broker.topic_of(key[0], key[1], not key[0])
+            if topic is None:
+                whole[key] = topics[key]
+                continue
+            read = {data.partition_index: data for data in topics[key]} if key in topics else {}
+            topic.traffic.fetches += len(indexes) - len(read)
+            partitions = whole[key] = []
+            for index in indexes:
+                if index in read:
+                    partitions.append(read[index])
+                    continue
+                leader = topic.leaders[index]
+                assert leader is not None
+                data = _data(
+                    partition_index=index,
+                    high_watermark=leader.high,
+                    last_stable_offset=leader.log.stable(leader.high),
+                    log_start_offset=leader.log.start,
+                    aborted_transactions=aborted,
+                    records=NO_RECORDS,
+                )
+                partitions.append(data)
+        return whole
