@@ -95,7 +95,7 @@ class ExpectedProduce:
         call.expected = self
         call.result = (index, info.first, leader.log.start)
         session.begin(call, out)
-        if broker.access.quotas:
+        if broker.access.quotas and not broker.throttler.covers(call, size, mono):
             broker.throttler.charge(call, size, out)
         served.left -= 1
         if not served.left:

@@ -144,6 +144,23 @@ class Throttler:
         if time is not None and time.paid > now and (key != PRODUCE or call.body.acks):
             self.delay(call, min(time.paid, now + self._config.quota_window_size_seconds * SECOND), out)
 
+    def covers(self, call: Call, size: int, now: Instant) -> bool:
+        """The short way of `charge`, for a Produce that stays within its quotas.  If it returns False, nothing is
+        charged."""
+        account = call.session.account
+        if account is None or account.client_id != call.client_id or account.changes != self._rules.changes:
+            return False
+        produce, _, time = account.allowances
+        if time is not None and time.paid > now:
+            return False
+        if produce is not None:
+            oldest = now - produce.burst
+            paid = (oldest if produce.paid < oldest else produce.paid) + floor(size * produce.price)
+            if paid > now:
+                return False
+            produce.paid = paid
+        return True
+
     def spent(self, session: Session | None, nanoseconds: int, now: Instant, out: Out) -> None:
         """The driver has worked this long for a connection."""
         if not self._rules.quotas:

@@ -16,7 +16,7 @@ CHANGES = (
     (revoking(), granting(acl("ALL TOPIC t"))),
     tuple(altering(2, "t", message_timestamp_type=kind) for kind in ("LogAppendTime", None)),
     tuple(altering(2, "t", max_message_bytes=most) for most in ("100", None)),
-    tuple(limiting({"user": "app"}, producer_byte_rate=rate) for rate in (5, None)),
+    tuple(limiting({"user": "app"}, producer_byte_rate=rate) for rate in (5, 300)),
 )
 
 
