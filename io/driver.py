@@ -32,6 +32,13 @@ if TYPE_CHECKING:
 ROUNDS_PER_TURN = 8
 """Rounds between two checkpoints, at which other tasks can run."""
 
+LINGER_MS = 1
+"""While requests follow one another within this time, the hub waits for the next one in its own poller.  A wake-up
+through trio costs as much as a small request ..."""
+
+TURN_MS = 2
+"""... but other tasks cannot run meanwhile, so it does this only for so long after they last could."""
+
 SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
 
@@ -138,7 +145,7 @@ class Hub:
         """Run rounds as long as there is work, and sleep when there is none.  Timers are checked before sleeping or, if
         there is always work, every few rounds."""
         poll = self.net.poller.poll
-        rounds = 0
+        rounds = linger_until = 0
         while self.why is None:
             ready = poll(0)
             if not ready and self.busy_poll_us and rounds:
@@ -148,17 +155,28 @@ class Hub:
                 rounds += 1
                 if rounds < self.rounds_per_turn:
                     continue
-            due = self._deadline()
-            if due is not None and due <= time.monotonic_ns():
+            due, mono = self._deadline(), time.monotonic_ns()
+            if due is not None and due <= mono:
                 self._expire()
                 rounds += 1
             elif not ready:
-                self._arm(due)
-                await trio.lowlevel.wait_readable(self.net.poller.fileno())
-                rounds = 0
+                if mono < linger_until and (ready := poll(LINGER_MS / 1000)):
+                    self._round(ready)
+                    rounds = 1
+                else:
+                    linger_until = await self._sleep(due, mono)
+                    rounds = 0
             if rounds >= self.rounds_per_turn:
                 await trio.lowlevel.checkpoint()
                 rounds = 0
+
+    async def _sleep(self, due: Instant | None, idle_since: Instant) -> Instant:
+        """Let other tasks run until there is work.  Returns until when the hub may then wait without them."""
+        self._arm(due)
+        await trio.lowlevel.wait_readable(self.net.poller.fileno())
+        mono = time.monotonic_ns()
+        is_busy = mono - idle_since < LINGER_MS * MS
+        return mono + TURN_MS * MS if is_busy and self.rounds_per_turn == ROUNDS_PER_TURN else 0
 
     def _round(self, ready: list[tuple[int, int]], *events: Event) -> None:
         """One batch: the events, what follows from them, and the responses."""

@@ -8,6 +8,7 @@ from toy_node import ToyNode
 
 from odradek.core import effects as do
 from odradek.core import events as ev
+from odradek.io import driver
 
 
 def kinds(hub):
@@ -237,3 +238,27 @@ def test_each_connection_is_closed_exactly_once(serve):
     closed = [event.conn for event in hub.node.seen if isinstance(event, ev.Closed)]
     assert sorted(closed[:3]) == [1, 2, 3]
     assert len(closed) == len(dict.fromkeys(closed))
+
+
+def test_other_tasks_run_while_a_client_sends_one_request_after_the_other(serve):
+    hub = serve()
+    client, ran = hub.client(), threading.Event()
+    for _ in range(20):
+        client.ask("echo")
+
+    hub.token.run_sync_soon(ran.set)
+
+    assert any(client.ask("echo") and ran.is_set() for _ in range(2_000))
+
+
+def test_a_busy_hub_waits_for_the_next_request_without_trio(serve, monkeypatch):
+    monkeypatch.setattr(driver, "LINGER_MS", 20_000)
+    monkeypatch.setattr(driver, "TURN_MS", 60_000)
+    sleeps, sleep = [], driver.Hub._sleep
+    monkeypatch.setattr(driver.Hub, "_sleep", lambda *given: sleeps.append(given) or sleep(*given))
+    client = serve().client()
+
+    for _ in range(100):
+        client.ask("echo")
+
+    assert len(sleeps) <= 1
