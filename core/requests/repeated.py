@@ -30,7 +30,6 @@ NAME_CHARS_MAX: Final = 512
 
 _WRITE: Final = int(Operation.WRITE)
 _TOPIC: Final = int(ResourceType.TOPIC)
-_new: Final = object.__new__
 
 
 def learn(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> None:
@@ -88,9 +87,8 @@ class ExpectedProduce:
 
         topic.traffic.produces += 1
         size = len(frame)
-        call = _new(RepeatedProduce)  # Calling the class costs twice as much.
-        Call.__init__(
-            call, session, PRODUCE, version, correlation_id, self.client_id, self.body, size + self.decoded_bytes, mono
+        call = RepeatedProduce(
+            session, PRODUCE, version, correlation_id, self.client_id, self.body, size + self.decoded_bytes, mono
         )
         call.expected = self
         call.result = (index, info.first, leader.log.start)
