@@ -5,6 +5,7 @@ response.  A fault is an event (`events.Failed`).  A bug halts the node (`assert
 """
 
 from enum import IntEnum
+from typing import NamedTuple
 
 
 class ErrorCode(IntEnum):
@@ -157,6 +158,21 @@ class Refused(Exception):
         super().__init__(code.name if message is None else f"{code.name}: {message}")
         self.code = code
         self.message = message
+
+
+class RecordError(NamedTuple):
+    """One refused record: `batch_index` counts records from 0 (KIP-467)."""
+
+    batch_index: int
+    message: str
+
+
+class InvalidRecords(Refused):
+    """A refusal that lists the records at fault, for Produce 8 and later (KIP-467)."""
+
+    def __init__(self, code: ErrorCode, message: str, errors: tuple[RecordError, ...]) -> None:
+        super().__init__(code, message)
+        self.errors = errors
 
 
 class Broken(Exception):

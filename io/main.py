@@ -5,6 +5,7 @@ Invariant: only the module of the chosen subcommand is imported.
 """
 
 import gc
+import os
 import signal
 import sys
 from importlib import import_module
@@ -36,12 +37,13 @@ COMMANDS = {
     "backup": ("odradek.io.backup.save", "save topics and the offsets of groups to files"),
     "restore": ("odradek.io.backup.restore", "write a backup into a cluster"),
     "fault": ("odradek.io.cli.fault", "let a broker fail on request, for tests"),
+    "compile": ("odradek.io.cli.compile", "compile the path of small requests, for a faster broker"),
     "shims": ("odradek.io.shims.install", "write kafka-topics.sh and Kafka's other tools, without Java"),
     "txn": ("odradek.io.cli.txn", "list, describe and abort transactions, and find those that hang"),
 }
 
 NEED_UNIX = (
-    *(["serve"], ["dev"], ["format"], ["log"]),
+    *(["serve"], ["dev"], ["format"], ["log"], ["compile"]),
     *(["cluster", "dev"], ["cluster", "serve"], ["cluster", "add-controller"]),
 )
 """The commands that run a node or use its data directory."""
@@ -71,6 +73,8 @@ def main(argv: list[str] | None = None) -> int:
         print(f"odradek: {USE_WSL}", file=sys.stderr)
         return 1
     if name == "serve":
+        if whole and not _use_build(os.environ.get("ODRADEK_COMPILED")):
+            return 1
         gc.disable()  # Until the node is ready: the objects created at the start stay.
         if whole:  # Signals wait until a node can handle them.
             signal.pthread_sigmask(signal.SIG_BLOCK, endings())
@@ -80,6 +84,19 @@ def main(argv: list[str] | None = None) -> int:
         return 128 + signal.SIGINT
     code: int = command.main(argv[1:])
     return code
+
+
+def _use_build(directory: str | None) -> bool:
+    """Use the modules of `odradek compile`, if a directory is given.  Returns False after an error message."""
+    if directory:
+        from odradek.io import compiled  # noqa: PLC0415 - start-up time
+
+        try:
+            compiled.use(directory)
+        except compiled.UnusableBuild as error:
+            print(f"odradek: {error}: run odradek compile for it, or unset ODRADEK_COMPILED", file=sys.stderr)
+            return False
+    return True
 
 
 def usage() -> str:

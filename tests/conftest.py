@@ -16,6 +16,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import odradek.core.types
+from odradek.io import compiled
 
 settings.register_profile("ci", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.register_profile("here", deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
@@ -29,6 +30,9 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
     signal.signal(signal.SIGHUP, lambda number, frame: None)
 
+
+if os.environ.get("ODRADEK_COMPILED"):  # The nodes in this process use the build too.
+    compiled.use(os.environ["ODRADEK_COMPILED"])
 
 ROOT = Path(__file__).parents[1]
 PACKAGES = ("core", "io", "sim", "specs")

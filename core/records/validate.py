@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 import attrs
 
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import ErrorCode, InvalidRecords, RecordError, Refused
 from odradek.core.records import compress
 from odradek.core.records.batch import (
     CODEC_NAMES,
@@ -65,21 +65,6 @@ _CLIENT_BITS: Final = COMPRESSION_MASK | TRANSACTIONAL_BIT
 
 ZSTD_PRODUCE_VERSION: Final = 7
 """The first version of Produce that may carry zstd (KIP-110)."""
-
-
-class RecordError(NamedTuple):
-    """One refused record: `batch_index` counts records from 0 (KIP-467)."""
-
-    batch_index: int
-    message: str
-
-
-class InvalidRecords(Refused):
-    """A refusal that lists the records at fault, for Produce 8 and later (KIP-467)."""
-
-    def __init__(self, code: ErrorCode, message: str, errors: tuple[RecordError, ...]) -> None:
-        super().__init__(code, message)
-        self.errors = errors
 
 
 @attrs.frozen(kw_only=True)

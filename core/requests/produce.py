@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterator
 
 from odradek.core.broker import Broker, Topic
 from odradek.core.connections.session import NO_ANSWER, Call
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import ErrorCode, InvalidRecords, Refused
 from odradek.core.log.log import Duplicate
 from odradek.core.machine import Out
 from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
-from odradek.core.records.validate import InvalidRecords, accept
+from odradek.core.records.validate import accept
 from odradek.core.replica.leader import Leader, Wait
 from odradek.core.requests.lazy import lazily
 from odradek.core.requests.new_leaders import name_leaders

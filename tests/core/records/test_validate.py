@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import ErrorCode, InvalidRecords, Refused
 from odradek.core.records.batch import (
     GZIP,
     HEADER_BYTES,
@@ -24,7 +24,7 @@ from odradek.core.records.batch import (
     seal,
 )
 from odradek.core.records.build import Record, build, records
-from odradek.core.records.validate import RECORD_ERRORS_MAX, InvalidRecords, Rules, accept, check, codec_named
+from odradek.core.records.validate import RECORD_ERRORS_MAX, Rules, accept, check, codec_named
 
 NOW = 1_700_000_000_000
 RULES = Rules()

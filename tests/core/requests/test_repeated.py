@@ -8,7 +8,6 @@ from talk import altering, batch, creation, deletion, fetching, production
 
 from odradek.core.effects import Append, Sync
 from odradek.core.limits import Limits
-from odradek.core.requests import repeated
 from odradek.core.wire.metadata import MetadataRequest
 
 CHANGES = (
@@ -20,11 +19,14 @@ CHANGES = (
 )
 
 
-def lived(seed):
+def lived(seed, short=True):
     """What a producer was sent, and what is stored, while its topic, rights, quota and disk change."""
     rng = Random(seed)
     lab, root, app = secured("t", limits=Limits(parked_requests=6))
     grant(root, "ALL TOPIC t")
+    if not short:
+        for served in lab.node.broker.served[0].values():
+            served.original = None
     version, acks, sequence, topic = 7 + seed % 7, (-1, 1)[seed % 2], 0, lab.node.broker.topics["t"]
     for step in range(400):
         if step % 40 in (30, 36):
@@ -54,9 +56,8 @@ def lived(seed):
 
 
 @pytest.mark.parametrize("seed", range(14))
-def test_both_ways_send_and_store_the_same(seed, monkeypatch):
+def test_both_ways_send_and_store_the_same(seed):
     mixed, general = lived(seed)
-    monkeypatch.setattr(repeated, "NAME_CHARS_MAX", -1)
 
-    assert lived(seed) == (mixed, 400)
+    assert lived(seed, short=False) == (mixed, 400)
     assert 30 < general < 350
