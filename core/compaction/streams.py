@@ -74,12 +74,13 @@ def _belongs(header: Header, offset: Offset, start: Offset, epochs: Epochs) -> b
 class Outputs:
     """The new segments.  Each begins where an input begins."""
 
-    __slots__ = ("_buffer", "_files", "_gap", "_job", "_segment", "made")
+    __slots__ = ("_buffer", "_buffered", "_files", "_gap", "_job", "_segment", "made")
 
     def __init__(self, files: CleaningFiles, job: CleaningJob) -> None:
         self._files = files
         self._job = job
-        self._buffer = bytearray()
+        self._buffer: list[bytes] = []
+        self._buffered = 0
         self._gap: tuple[Offset, Offset, int, bool] | None = None
         """The arguments of a filler that may still grow."""
         self.made: list[tuple[Summary, Mark]] = []
@@ -138,10 +139,11 @@ class Outputs:
         at, end = segment.size, header.next_offset
         segment.add(end, len(batch), header.max_timestamp, header.base_offset, self._job.index_interval_bytes, 1)
         segment.written = Mark(segment.size, end, at, header.crc)
-        self._buffer += batch
-        if len(self._buffer) >= self._job.read_bytes:
+        self._buffer.append(bytes(batch))  # A view would keep all bytes of its read in memory.
+        self._buffered += len(batch)
+        if self._buffered >= self._job.read_bytes:
             self._flush()
 
     def _flush(self) -> None:
-        self._files.write(self._segment.file, self._buffer)
-        self._buffer = bytearray()
+        self._files.write(self._segment.file, b"".join(self._buffer))
+        self._buffer, self._buffered = [], 0

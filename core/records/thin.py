@@ -14,7 +14,17 @@ from struct import Struct
 from typing import Final
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.records.batch import DELETE_HORIZON_BIT, HEADER_BYTES, LENGTH_OVERHEAD, LOG_APPEND_BIT, NONE, Header
+from odradek.core.records import compress
+from odradek.core.records.batch import (
+    DELETE_HORIZON_BIT,
+    HEADER_BYTES,
+    LENGTH_OVERHEAD,
+    LOG_APPEND_BIT,
+    NONE,
+    Header,
+    pack,
+    seal,
+)
 from odradek.core.records.build import build, packed_again
 from odradek.core.records.read import body_of, malformed
 from odradek.core.records.varint import get_varint, put_varint
@@ -86,7 +96,7 @@ def thinned(header: Header, body: bytes, stays: Iterable[int], horizon: WallMs |
     accepted `body`.  Records are copied as bytes; only a new horizon changes their timestamp deltas."""
     base = header.base_timestamp if horizon is None else horizon
     moved = header.base_timestamp - base
-    kept = bytearray()
+    kept: list[Buffer] = [bytes(HEADER_BYTES)]
     deltas = []
     stop = 0
     for stay in stays:
@@ -109,16 +119,22 @@ def thinned(header: Header, body: bytes, stays: Iterable[int], horizon: WallMs |
             shift += 7
         deltas.append((raw >> 1) ^ -(raw & 1))
         if moved:
-            head = bytearray((body[at],))
+            size, head = bytearray(), bytearray((body[at],))
             put_varint(head, _wrapped(deltas[-1] + moved))
-            put_varint(kept, len(head) + stop - last - 1)
-            kept += head
+            put_varint(size, len(head) + stop - last - 1)
+            kept += (size, head)
             began = last + 1
-        kept += body[began:stop]
-    if not header.attributes & LOG_APPEND_BIT:
-        header = header._replace(max_timestamp=_wrapped(header.base_timestamp + max(deltas)))
-    header = header._replace(attributes=_marked(header, horizon is not None), base_timestamp=base, count=len(deltas))
-    return packed_again(header, kept, header.compression)
+        kept.append(body[began:stop])
+    if header.compression:
+        kept[1:] = [compress.pack(b"".join(kept[1:]), header.compression)]
+    batch = bytearray().join(kept)
+    latest = header.max_timestamp if header.attributes & LOG_APPEND_BIT else _wrapped(base + moved + max(deltas))
+    placed = (header.base_offset, len(batch) - LENGTH_OVERHEAD, header.leader_epoch, header.magic, 0)
+    fields = (_marked(header, horizon is not None), header.last_offset_delta, base, latest)
+    producer = (header.producer_id, header.producer_epoch, header.base_sequence)
+    batch[:HEADER_BYTES] = pack(Header(*placed, *fields, *producer, len(deltas)))
+    seal(batch)
+    return batch
 
 
 def emptied(header: Header, purged: bool) -> bytearray:

@@ -45,6 +45,7 @@ def passes(plan: Plan, tally: Tally) -> None:
         with tempfile.TemporaryDirectory(dir=plan.place.directory) as root:
             segment = _written(Path(root), keys, size)
             for trial in range(plan.trials):
+                sides.warm(plan.place)
                 cpu_s, memory_mb = _pass(root, job(segment, trial + 1), segment.next - keys)
                 tally.add(f"compaction {name}: MB/s", "of one core", SIDE, segment.size / cpu_s / gauge.MB)
                 tally.add(f"compaction {name}: records/s", "of one core", SIDE, segment.next / cpu_s)
