@@ -279,7 +279,10 @@ def _open_files(
         log.quarantine(picture.quarantined, out)
         return log
     scanner = Scanner(directory, name, config, ledger, now, picture, out)
-    return (yield from scanner.run(bases))
+    log = yield from scanner.run(bases)
+    if log.quarantined:  # The scan ended at the damage.
+        _list_files(directory, log, now)
+    return log
 
 
 def _list_files(directory: Directory, log: Log, now: Now) -> None:
