@@ -38,6 +38,9 @@ def test_a_word_count_goes_on_after_kill_9_in_another_state_directory(program, b
     producer = Producer({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0})
 
     def write_and_await_counts(running):
+        if program.startswith("faust"):
+            # Of the input that it fetches before the seek that ends its recovery, faust drops some and repeats some.
+            eventually(running.output.read_bytes, lambda said: b"Worker ready" in said, PATIENCE_S, "the recovery")
         for word in WORDS + rng.choices(WORDS, k=1000):
             producer.produce("words", key=word, value=word)
             written[word] += 1
