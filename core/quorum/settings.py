@@ -49,7 +49,7 @@ class Alterable(Protocol):
     value: str | None
 
 
-class Operation(Protocol):
+class SettingOperation(Protocol):
     """One setting in IncrementalAlterConfigs."""
 
     name: str
@@ -76,7 +76,7 @@ class ResourceChange(Protocol):
     resource_name: str
 
     @property
-    def configs(self) -> Sequence[Operation]:
+    def configs(self) -> Sequence[SettingOperation]:
         """The operations."""
         ...
 
@@ -177,7 +177,7 @@ def _check_resource(view: View, kind: int, name: str) -> None:
         raise Refused(ErrorCode.BROKER_ID_NOT_REGISTERED, f"No broker with id {name} found.")
 
 
-def _operate(view: View, kind: int, overrides: dict[str, str], one: Operation) -> None:
+def _operate(view: View, kind: int, overrides: dict[str, str], one: SettingOperation) -> None:
     """Apply one operation to the overrides.  APPEND and SUBTRACT start from the value in force.  DELETE of a setting
     that is not set or not known is accepted: tools delete everything that they may have set."""
     if one.config_operation not in _OPERATIONS:

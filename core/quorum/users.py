@@ -1,6 +1,6 @@
 """What the controller decides about SCRAM users (KIP-554).
 
-Knows: which credentials are acceptable.  Does not know: who asks, how a login works.
+Knows: which credentials are acceptable.  Does not know: the rights of the client, how a login works.
 Invariant: a user is changed as a whole or not at all.  The salted password of a request is not kept.
 """
 

@@ -10,7 +10,9 @@ traceback and a file with the bytes (`crash-…`), which `--replay` runs again.
 import argparse
 import sys
 import time
+from importlib import import_module
 from pathlib import Path
+from pkgutil import walk_packages
 from random import Random
 
 sys.path.insert(0, str(Path(__file__).parent))
@@ -25,6 +27,11 @@ if atheris is not None:
         from drawn import frames_from
         from guarded_world import GuardedWorld
         from world import World
+
+        from odradek import core
+
+        for module in walk_packages(core.__path__, "odradek.core."):  # Also those that a node loads at first use.
+            import_module(module.name)
 else:
     from drawn import frames_from
     from guarded_world import GuardedWorld
