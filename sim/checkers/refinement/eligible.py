@@ -69,11 +69,12 @@ class Eligible:
         up = frozenset([int(one) for one in start.image.brokers])
         ctl = Fn({**seen["ctl"], "epoch": start.partition.leader_epoch, "risky": FALSE})
         state = spec.state(spec.initial()[0], ctl=ctl, fenced=seen["fenced"], up=up, sure=up)
-        self.walk = Walk(spec, start.name, state, count)
         # A partition that is created while brokers are fenced has as few candidates as one whose replicas crashed.
         lacking = min(start.terms.min_insync, len(self.replicas)) - len({*start.partition.isr, *start.partition.elr})
         if lacking > 0:
-            self.walk.stand({"count": Fn({**self.walk["count"], "crashes": lacking})})
+            counts: Any = state[spec.index["count"]]
+            state = spec.state(state, count=Fn({**counts, "crashes": lacking}))
+        self.walk = Walk(spec, start.name, state, count)
         self.past = [(start.upto, self.walk.state, self.replicas)]
         """The end offset of each decision, and the state after it."""
 
