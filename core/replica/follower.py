@@ -44,6 +44,7 @@ class Follower:
         "_reads",
         "_turned_down",
         "cut_to",
+        "electable",
         "epoch",
         "failure",
         "fenced",
@@ -54,6 +55,7 @@ class Follower:
         "member",
         "name",
         "partition",
+        "promised",
         "rests_until",
         "throttle",
     )
@@ -74,6 +76,10 @@ class Follower:
         """Set when the topic's settings name this replica: it waits for the throttle while it is not in sync."""
         self.fenced = False
         """The leader has a newer epoch: nothing more is fetched in this one."""
+        self.electable = True
+        """Whether the metadata has this replica in the ISR or the ELR."""
+        self.promised = True
+        """Whether the leader may count on an earlier fetch: it may have asked for an ISR with this replica."""
         self.rests_until: Instant = 0
         self._leader_start: Offset = log.start
         """Where a damaged log would begin when it is replicated again."""
@@ -92,6 +98,7 @@ class Follower:
     def start(self, now: Now, out: Out, high: Offset = 0) -> None:
         """Begin to follow.  `high` is the high watermark that this node knew before, as leader or follower."""
         self.high = self.leader_high = max(self.log.start, min(high, self.log.written))
+        self.promised = not self.log.quarantined
 
     # What to ask for ---------------------------------------------------------------------------------------------
 
@@ -138,6 +145,10 @@ class Follower:
                 self._leader_start = data.log_start_offset
             self.fenced = data.error_code == ErrorCode.FENCED_LEADER_EPOCH
             self._rest(now)
+            if not data.error_code and reports_loss(asked):
+                self.promised = False
+            if self.may_mend and not self.log.closed:
+                self.mend(now, out)
             return
         if self.log.closed:
             return
@@ -245,8 +256,14 @@ class Follower:
 
     # Damage ------------------------------------------------------------------------------------------------------
 
+    @property
+    def may_mend(self) -> bool:
+        """Whether the log is damaged, and neither the controller nor the leader counts on it."""
+        return bool(self.log.quarantined) and not self.electable and not self.promised
+
     def mend(self, now: Now, out: Out) -> None:
         """No other replica depends on the damaged log any more: delete it, and replicate from the leader's start."""
+        self.promised = True
         self.failure = None
         self.cut_to = None
         self._errors = 0
@@ -317,3 +334,8 @@ class Follower:
     def unlisten(self, listener: ReadListener) -> None:
         """Notify it no longer; an unknown listener is ignored."""
         self.listeners.pop(listener, None)
+
+
+def reports_loss(asked: FetchPartition) -> bool:
+    """Whether this is the fetch of a follower with a damaged log: it has no records, and takes none."""
+    return not asked.partition_max_bytes and asked.last_fetched_epoch == NO_EPOCH

@@ -125,7 +125,8 @@ class Replicas:
     def _mend(self, follower: Follower, state: Assigned, now: Now, out: Out) -> None:
         """Replicate a damaged log again as soon as the controller would elect only other replicas.  If an empty log
         led, everything committed would be lost."""
-        if follower.log.quarantined and state.leader >= 0 and self.member.id not in (*state.isr, *state.elr):
+        follower.electable = self.member.id in (*state.isr, *state.elr)
+        if follower.may_mend and state.leader >= 0:
             follower.mend(now, out)
             self.following.moved(follower, now, out)
 

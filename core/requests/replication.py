@@ -15,6 +15,7 @@ from odradek.core.connections.fetch_sessions import NO_SESSION, FetchSession, Ke
 from odradek.core.connections.session import Call, TimedCall
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
+from odradek.core.replica.follower import reports_loss
 from odradek.core.replica.followers import Followers
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import wide_fetch
@@ -46,9 +47,13 @@ class ReplicaView:
 
     def find(self, broker: Broker, key: Key, asked: FetchPartition) -> Leader:
         """Refuses a replica that does not follow in this leader epoch and with this broker epoch: see
-        `Leader.admit`."""
+        `Leader.admit`.  Refuses one that has lost its log while it is in the ISR, or in one that was requested: it
+        deletes its log after an answer without an error."""
         leader = broker.leader_by_key(key)
         leader.admit(self.node, self.epoch, asked.current_leader_epoch)
+        lost = reports_loss(asked) and leader.log.start <= asked.fetch_offset < leader.high
+        if lost and _followers(leader).counts(self.node):
+            raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE)
         return leader
 
     def elsewhere(self, replica: Replica, offset: Offset) -> int:

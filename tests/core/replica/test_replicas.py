@@ -12,6 +12,7 @@ from odradek.core.replica.leader import Leader, Wait
 from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.replicas import Replicas
 from odradek.core.types import MS, NodeId
+from odradek.core.wire.fetch import PartitionData
 
 
 class Site(Ways):
@@ -77,6 +78,10 @@ def test_a_damaged_log_is_replicated_again_once_it_cannot_be_elected() -> None:
         site.assign(SECOND, 1, partition_epoch, **more)
         assert site.log.quarantined
     site.assign(SECOND, 1, 4, isr=(SECOND,))
+    lost = follower.position(site.world.now.mono)
+    for code in (ErrorCode.REPLICA_NOT_AVAILABLE, ErrorCode.NONE):
+        assert site.log.quarantined, "the leader may have asked for an ISR with it"
+        follower.answered(lost, PartitionData(error_code=code), site.world.now, Out())
     assert (site.log.quarantined, follower.failure) == ("", None)
 
 

@@ -237,3 +237,13 @@ def test_throttled_replicas_are_only_those_that_are_named() -> None:
     assert pair.leader.throttle is pair.lab.node.broker.replicas.leader_throttle
     alter(pair.client, 2, "t", leader_replication_throttled_replicas=None)
     assert pair.leader.throttle is None
+
+
+def test_a_replica_that_has_lost_its_log_is_refused_while_an_isr_with_it_is_requested() -> None:
+    pair = Pair(ME)
+    produce(pair.client, "t", batch(b"a"))
+    pair.leader.followers.ask((ME, OTHER), pair.now.mono)
+    lost = pair.asking(0, part_bytes=0)
+    assert fetched(pair.replica.ask(lost)).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
+    pair.isr(ME)
+    assert fetched(pair.replica.ask(lost)).error_code == ErrorCode.NONE
