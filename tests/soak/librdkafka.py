@@ -173,7 +173,16 @@ class Librdkafka:
                 if error.args[0].code() not in MOVED or time.monotonic() > by:
                     raise
             time.sleep(0.05)
+            self._refresh()
+
+    def _refresh(self) -> None:
+        """Ask for metadata.  librdkafka chooses the version of a request when it queues it.  If the node then comes
+        back with a release that lacks this version, librdkafka fails the request without sending it."""
+        try:
             self.consumer.list_topics(timeout=self.request_s)
+        except KafkaException as error:
+            if error.args[0].code() not in (*MOVED, KafkaError._UNSUPPORTED_FEATURE):
+                raise
 
     def close(self) -> None:
         self.producer.purge()
