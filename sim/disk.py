@@ -19,6 +19,7 @@ TRUNCATE: Final = "truncate"
 UNLINK: Final = "unlink"
 
 SYNCED_ALL: Final = 1 << 62
+UNBOUNDED: Final = 1 << 40
 DRIVERS_OWN: Final = ("meta.properties",)
 
 
@@ -39,7 +40,7 @@ class File:
     `cut` what was last truncated; `scars` the corrupted bytes by position, each with its old value and the time of the
     change."""
 
-    __slots__ = ("cache", "changes", "cut", "platter", "scars")
+    __slots__ = ("__weakref__", "cache", "changes", "cut", "platter", "scars")
 
     def __init__(self) -> None:
         self.scars: dict[int, tuple[int, Instant]] = {}
@@ -52,7 +53,7 @@ class File:
 class Disk:
     """`sector` bytes; `capacity` in bytes over all files.  Methods are immediate: `spindle` adds the latency."""
 
-    def __init__(self, rng: Random, sector: int = 512, capacity: int = 1 << 40) -> None:
+    def __init__(self, rng: Random, sector: int = 512, capacity: int = UNBOUNDED) -> None:
         self.rng = rng
         self.sector = sector
         self.capacity = capacity
@@ -67,9 +68,12 @@ class Disk:
     def used(self) -> int:
         return sum(len(file.cache) for file in self.files.values() if file.cache is not None)
 
+    def _fits(self, data: bytes) -> bool:
+        return self.capacity == UNBOUNDED or self.used + len(data) <= self.capacity
+
     def append(self, name: FileName, data: bytes, upto: int | None = None) -> bool:
         """Write behind the last byte.  False, and nothing changed, when there is no room; `upto` cuts it short."""
-        if self.used + len(data) > self.capacity:
+        if not self._fits(data):
             return False
         file = self._made(name)
         assert file.cache is not None
@@ -98,7 +102,7 @@ class Disk:
     def replace(self, name: FileName, data: bytes) -> bool:
         """Put `data` in place of the whole file, durable at once.  False when there is no room for both."""
         check(name)
-        if self.used + len(data) > self.capacity:
+        if not self._fits(data):
             return False
         file = self.files.setdefault(name, File())
         file.cache = bytearray(data)
@@ -143,8 +147,10 @@ class Disk:
         return sum(len(file.changes) for file in self.files.values())
 
     def _made(self, name: FileName) -> File:
-        check(name)
-        file = self.files.setdefault(name, File())
+        file = self.files.get(name)
+        if file is None:
+            check(name)
+            file = self.files[name] = File()
         if file.cache is None:
             file.cache = bytearray()
             self._change(file, CREATE)

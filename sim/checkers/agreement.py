@@ -10,14 +10,13 @@ from typing import Final, NamedTuple
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.log.config import Durability
 from odradek.core.log.log import Log
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image
 from odradek.core.records.batch import ATTRIBUTES_AT, Header, check_crc, scan
 from odradek.core.records.thin import is_thinned
 from odradek.core.replica.leader import Leader
-from odradek.sim.checkers.invariants import Marks
+from odradek.sim.checkers.invariants import SYNC, Marks
 from odradek.sim.disk import Disk
 from odradek.sim.host import Host
 from odradek.sim.model import Place
@@ -51,15 +50,15 @@ class Reading:
     def fresh(self, log: Log, disk: Disk, upto: int) -> Iterator[Header]:
         """The whole batches below `upto` that have not been read."""
         for segment in log.segments:
-            file = disk.files.get(segment.file)
-            if file is None or file.cache is None or segment.base < self.segment:
+            file = disk.files.get(segment.file) if segment.base >= self.segment else None
+            if file is None or file.cache is None:
                 continue
             start = self.at if segment.base == self.segment else 0
-            data = memoryview(bytes(file.cache[start:]))
+            data = file.cache[start:]
             for at, header in scan(data):
-                if header.next_offset > upto or not check_crc(data[at : at + header.size]):
+                if header.next_offset > upto or not check_crc(data, at):
                     return
-                if any(start + at <= place < start + at + ATTRIBUTES_AT for place in file.scars):
+                if file.scars and any(start + at <= place < start + at + ATTRIBUTES_AT for place in file.scars):
                     return  # A fault changed the offset or the epoch, which the CRC does not cover.
                 self.segment, self.at, self.next = segment.base, start + at + header.size, header.next_offset
                 yield header
@@ -110,8 +109,8 @@ class Agreement:
                     "NoLossBelowMinIsrFailures",
                     f"{leader.name} {leader.log.name}: {leader.high} with {leader.isr} in sync",
                 )
-        self.steps[host.name] = self.steps.get(host.name, 0) + 1
-        if self.steps[host.name] % COMPARED_EVERY == 0:
+        steps = self.steps[host.name] = self.steps.get(host.name, 0) + 1
+        if steps % COMPARED_EVERY == 0:
             self._compare(host, host.node)
 
     def dies(self, host: Host, power: bool) -> None:
@@ -178,7 +177,8 @@ class Agreement:
         if not node.broker.ready:
             return
         for log_name, replica in node.broker.replicas.by_log.items():
-            self.highs[log_name] = max(self.highs.get(log_name, 0), replica.high)
+            if replica.high > self.highs.get(log_name, 0):
+                self.highs[log_name] = replica.high
             self._read(host, replica.name, replica.log, replica.high)
         raft = node.broker.metadata.raft
         if raft is not None:
@@ -187,7 +187,7 @@ class Agreement:
     def _read(self, host: Host, topic: str, log: Log, high: int) -> None:
         if log.quarantined:
             return
-        if log.config.durability is not Durability.SYNC:
+        if log.config.durability is not SYNC:
             self.loose[log.name] = None
         reading = self.readings.get((host.name, log.name))
         # A replica that was moved away and back, or compacted, begins anew.

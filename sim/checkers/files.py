@@ -1,14 +1,17 @@
 """Reads a log from its files, independently of the node.
 
 Knows: segment files and record batches.  Does not know: journals, certificates, what ought to be there.
-Invariant: it reads the page cache as it is and changes nothing.
+Invariant: it reads the page cache as it is and changes nothing.  Bytes that it has read before are compared, not
+parsed again.
 """
 
+from itertools import takewhile
 from typing import NamedTuple
+from weakref import WeakKeyDictionary
 
 from odradek.core.log.log import Log
 from odradek.core.records.batch import Header, check_crc, scan
-from odradek.sim.disk import Disk
+from odradek.sim.disk import Disk, File
 
 
 class Batch(NamedTuple):
@@ -19,6 +22,49 @@ class Batch(NamedTuple):
     crc: int
 
 
+class Parsed:
+    """The whole batches at the start of a file: their bytes, their headers, the largest offset at which one ends, and
+    whether a batch with a wrong CRC follows."""
+
+    def __init__(self) -> None:
+        self.data = bytearray()
+        self.headers: list[Header] = []
+        self.end = 0
+        self.damaged = False
+
+    def extend(self, rest: bytearray) -> None:
+        """Parse what the file has behind `data`."""
+        self.damaged = False
+        size = 0
+        for at, header in scan(rest):
+            if not check_crc(rest, at):
+                self.damaged = True
+                break
+            self.headers.append(header)
+            self.end = max(self.end, header.next_offset)
+            size = at + header.size
+        self.data += rest[:size]
+
+
+_PARSED: WeakKeyDictionary[File, Parsed] = WeakKeyDictionary()
+
+
+def parsed(log: Log, disk: Disk) -> list[Parsed]:
+    """The files of a log that exist, in order."""
+    found = []
+    for segment in log.segments:
+        file = disk.files.get(segment.file)
+        if file is None or not file.cache:
+            continue
+        one = _PARSED.get(file)
+        if one is None or not file.cache.startswith(one.data):
+            one = _PARSED[file] = Parsed()
+        if one.damaged or len(file.cache) > len(one.data):
+            one.extend(file.cache[len(one.data) :])
+        found.append(one)
+    return found
+
+
 def batches(log: Log, disk: Disk, upto: int) -> list[Batch]:
     """The batches of an open log below offset `upto`, as its files in the page cache hold them."""
     return [Batch(header.base_offset, header.next_offset, header.crc) for header in headers(log, disk, upto)]
@@ -27,15 +73,12 @@ def batches(log: Log, disk: Disk, upto: int) -> list[Batch]:
 def headers(log: Log, disk: Disk, upto: int) -> list[Header]:
     """The headers of these batches, up to the first with a wrong CRC."""
     found: list[Header] = []
-    for segment in log.segments:
-        file = disk.files.get(segment.file)
-        data = bytes(file.cache or b"") if file is not None else b""
-        for at, header in scan(memoryview(data)):
-            if header.next_offset > upto:
-                return found
-            if not check_crc(memoryview(data)[at : at + header.size]):
-                return found
-            found.append(header)
+    for file in parsed(log, disk):
+        if file.end > upto:
+            return [*found, *takewhile(lambda header: header.next_offset <= upto, file.headers)]
+        found += file.headers
+        if file.damaged:
+            break
     return found
 
 
@@ -58,17 +101,18 @@ class Shown(NamedTuple):
 
 def producers_of(found: list[Header]) -> dict[int, tuple[int, list[Shown]]]:
     """By producer id, the epoch and the last five of these batches.  Computed independently of the core."""
-    shown: dict[int, tuple[int, list[Shown]]] = {}
+    runs: dict[int, tuple[int, list[Header]]] = {}
     for header in found:
         if header.producer_id < 0:
             continue
-        epoch, batches = shown.get(header.producer_id, (header.producer_epoch, []))
-        if epoch != header.producer_epoch:
-            batches = []
-        if header.base_sequence < 0:  # A marker, or offsets in a transaction.
-            shown[header.producer_id] = (header.producer_epoch, batches)
-            continue
-        last = (header.base_sequence + header.last_offset_delta) & 0x7FFFFFFF
-        batches = [*batches[-4:], Shown(header.base_sequence, last, header.base_offset + header.last_offset_delta)]
-        shown[header.producer_id] = (header.producer_epoch, batches)
-    return shown
+        run = runs.get(header.producer_id)
+        if run is None or run[0] != header.producer_epoch:
+            run = runs[header.producer_id] = (header.producer_epoch, [])
+        if header.base_sequence >= 0:  # Otherwise a marker, or offsets in a transaction.
+            run[1].append(header)
+    return {producer: (epoch, [_shown(one) for one in run[-5:]]) for producer, (epoch, run) in runs.items()}
+
+
+def _shown(header: Header) -> Shown:
+    last = (header.base_sequence + header.last_offset_delta) & 0x7FFFFFFF
+    return Shown(header.base_sequence, last, header.base_offset + header.last_offset_delta)

@@ -25,6 +25,8 @@ from odradek.sim.world import Violation, World
 PATIENCE: Final = 3
 """Fetch timeouts after which a leader without followers must have noticed that; it may need one and a half."""
 
+CAMPAIGNING: Final = (Prospective, Candidate)
+
 VOTE: Final = (52).to_bytes(2, "big")
 """The first bytes of a Vote request."""
 
@@ -60,10 +62,13 @@ class Quorum:
         """By node, how far its metadata log survives a power cut."""
         self.keys: dict[str, ReplicaKey] = {}
         self.seen: dict[str, Seen] = {}
+        self.passed: dict[str, object] = {}
+        """By node, a state that was checked, and needs no check while it lasts."""
 
     def began(self, host: Host) -> None:
         """A process started."""
         self.seen.pop(host.name, None)
+        self.passed.pop(host.name, None)
 
     def dies(self, host: Host, power: bool) -> None:
         """A process is about to die; the messages that it sent still count."""
@@ -75,9 +80,22 @@ class Quorum:
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """A node took a step."""
         node = host.node
-        raft = node.broker.metadata.raft if node is not None and node.stage in AMONG_NODES else None
+        raft = node.broker.metadata.raft if node is not None and node.life.stage in AMONG_NODES else None
         if node is None or raft is None:
             return
+        metadata, ballot = node.broker.metadata, raft.ballot
+        # All that the rules read, except those for votes that are not durable, for candidates and for stale leaders.
+        view = (
+            raft.role, ballot.election, ballot.saved, ballot.number, raft.high, raft.history.current, raft.me.key,
+            metadata.log.durable, metadata.log.end, metadata.applied, metadata.controller, self.newest,
+        )  # fmt: skip
+        if view == self.passed.get(host.name):
+            return
+        steady = is_durable(ballot) and raft.epoch >= self.newest and not isinstance(raft.role, CAMPAIGNING)
+        self.passed[host.name] = view if steady and host.name in self.seen and raft.high <= metadata.log.end else None
+        self._check(host, node, raft, event, effects)
+
+    def _check(self, host: Host, node: Node, raft: Raft, event: ev.Event, effects: list[ef.Effect]) -> None:
         name, before = host.name, self.seen.get(host.name)
         self.durable[name], self.keys[name] = node.broker.metadata.log.durable, raft.key
         after = self.seen[name] = made(Seen, (raft.epoch, raft.high, is_durable(raft.ballot), raft.voters))
@@ -90,7 +108,7 @@ class Quorum:
         # A voter that learns of a new epoch from its leader's resignation may become a candidate at once.
         if isinstance(raft.role, Prospective) and after.epoch > before.epoch and after.epoch not in self.elected:
             raise Violation("PreVoteChangesNothing", f"{name} asks for pre-votes in the new epoch {after.epoch}")
-        if isinstance(raft.role, (Prospective, Candidate)) and not may_vote(raft):
+        if isinstance(raft.role, CAMPAIGNING) and not may_vote(raft):
             raise Violation("OnlyVotersElectOrCount", f"{name} is a candidate, but the voters are {raft.voters.ids}")
         if isinstance(raft.role, RaftLeader):
             self._leads(host, node, raft, raft.role)

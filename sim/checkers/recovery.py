@@ -77,9 +77,9 @@ class Recovery:
                 raise Violation("RecoveredIsPrefix", f"{leader.name} is quarantined: {leader.log.quarantined}")
 
     def _compare(self, topic: str, log: Log, disk: Disk) -> None:
-        found = headers(log, disk, log.end)
         if self.beyond:
             return
+        found = headers(log, disk, log.end)
         end = found[-1].next_offset if found else log.start
         if log.end not in (end, log.start):
             raise Violation("RecoveredIsPrefix", f"{topic}: the log ends at {log.end}, its whole batches at {end}")
@@ -101,22 +101,21 @@ class Recovery:
 def check_derived(topic: str, log: Log, disk: Disk) -> None:
     """Epochs and producers equal what replaying the log's own batches gives; a log that was cut at its start, or of
     which producers expired, may know more or less."""
-    if log.written != log.end or log.rebuild is not None:
+    if log.written != log.end or log.rebuild is not None or log.start != 0:
         return
     found = headers(log, disk, log.end)
     shown = epochs_of(found)
     held = tuple(pair for pair in log.epochs.entries if pair[1] < log.end)
-    if found and log.start == 0 and shown != held:
+    if found and shown != held:
         raise Violation("EpochCacheMatchesLog", f"{topic} {log.name}: batches show {shown}, the log knows {held}")
-    if log.start == 0:
-        for producer_id, (epoch, seen) in producers_of(found).items():
-            known = log.producers.table.find(producer_id)
-            last = -1 if log.cleaned.thinned_end else 0  # Compaction may keep only the last batch.
-            if known is None or known.epoch != epoch or seen_of(known)[last:] != seen[last:]:
-                raise Violation(
-                    "StateEqualsReplayOfLog",
-                    f"{topic} {log.name}: producer {producer_id} is {known}, its batches show {epoch} {seen}",
-                )
+    for producer_id, (epoch, seen) in producers_of(found).items():
+        known = log.producers.table.find(producer_id)
+        last = -1 if log.cleaned.thinned_end else 0  # Compaction may keep only the last batch.
+        if known is None or known.epoch != epoch or seen_of(known)[last:] != seen[last:]:
+            raise Violation(
+                "StateEqualsReplayOfLog",
+                f"{topic} {log.name}: producer {producer_id} is {known}, its batches show {epoch} {seen}",
+            )
 
 
 def seen_of(producer: Producer) -> list[Shown]:

@@ -59,7 +59,7 @@ class Standstill:
             if isinstance(replica, Follower):
                 if replica.fenced:
                     self._fenced(host.name, replica)
-            elif replica.followers is not None and replica.failure is None:
+            elif replica.high < replica.log.end and replica.followers is not None and replica.failure is None:
                 check_resolved(node, replica)
 
     def _cut(self, name: str, node: Node, log_name: str, end: int) -> None:
@@ -94,7 +94,7 @@ def check_resolved(node: Node, leader: Leader) -> None:
     due = leader.log.acked_end
     if leader.high >= due:
         return
-    maximal = {*leader.isr, *followers.asked}
+    maximal = (*leader.isr, *followers.asked)
     for one in followers.by_node.values():
         if one.end < due and one.node in maximal:
             due = one.end
@@ -107,5 +107,5 @@ def check_resolved(node: Node, leader: Leader) -> None:
             continue
         if not known.fenced and not known.in_controlled_shutdown:
             return
-    what = f"{leader.name} {leader.log.name}: {leader.high} is committed, {sorted(maximal)} have {due}"
+    what = f"{leader.name} {leader.log.name}: {leader.high} is committed, {sorted(set(maximal))} have {due}"
     raise Violation("WriteResolved", what)

@@ -9,13 +9,11 @@ Only topics with durability `sync` are checked: others may lose records in a pow
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.log.config import Durability
 from odradek.core.log.log import Log
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image
 from odradek.core.replica.leader import Leader
-from odradek.core.types import NodeId
-from odradek.sim.checkers.invariants import Marks
+from odradek.sim.checkers.invariants import SYNC, Marks
 from odradek.sim.host import AMONG_NODES, Host
 from odradek.sim.world import Violation
 
@@ -25,7 +23,7 @@ class Superset:
 
     def __init__(self, marks: dict[str, Marks]) -> None:
         self.marks = marks
-        self.names: dict[NodeId, str] = {}
+        self.names: dict[int, str] = {}
         self.logs: dict[str, dict[str, Log]] = {}
         self.image: Image | None = None
         self.applied = 0
@@ -44,7 +42,7 @@ class Superset:
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """A node took a step: look at partitions whose high watermark moved, and at all when the metadata did."""
         node = host.node
-        if node is None or node.stage not in AMONG_NODES:
+        if node is None or node.life.stage not in AMONG_NODES:
             return
         moved = self._moved(host, node) if node.broker.ready else []
         # A controller may commit an ISR, and tell its leader, before its own broker is ready.
@@ -57,7 +55,7 @@ class Superset:
 
     def _moved(self, host: Host, node: Node) -> list[str]:
         """Logs whose leader is on this node, and has moved its high watermark."""
-        self.names[NodeId(node.broker.config.node_id)] = host.name
+        self.names[node.broker.config.node_id] = host.name
         self.logs[host.name] = node.store.logs
         marks = self.marks[host.name]
         if not marks.moved:
@@ -76,7 +74,7 @@ class Superset:
         isr, high = topic.partitions[int(index)].isr, self.highs[name]
         for member in isr:
             log = self.logs.get(self.names.get(member, ""), {}).get(name)
-            if log is None or log.quarantined or log.config.durability is not Durability.SYNC:
+            if log is None or log.quarantined or log.config.durability is not SYNC:
                 continue
             if log.durable < high:
                 raise Violation(

@@ -13,7 +13,7 @@ from odradek.sim.checkers.invariants import Marks, check_step
 from odradek.sim.checkers.lag import Lags
 from odradek.sim.checkers.rebalances import Rebalances
 from odradek.sim.checkers.recovery import Recovery, check_derived
-from odradek.sim.checkers.replay import check_replay
+from odradek.sim.checkers.replay import Replays
 from odradek.sim.host import Host, Watcher
 from odradek.sim.world import Violation, World
 
@@ -33,6 +33,7 @@ class Watch:
         self.alone = alone
         self.marks: dict[str, Marks] = {}
         self.recoveries: dict[str, Recovery] = {}
+        self.replays: dict[str, Replays] = {}
         self.rebalances = Rebalances()
         self.lags: dict[str, Lags] = {}
         self.lossy = False
@@ -45,6 +46,7 @@ class Watch:
         self.marks[host.name] = Marks()
         self.rebalances.forget(host.name)
         self.lags[host.name] = Lags()
+        self.replays.setdefault(host.name, Replays())
         self.recoveries.setdefault(host.name, Recovery(self.beyond, self.alone))
         for other in self.others:
             other.began(host)
@@ -56,32 +58,36 @@ class Watch:
         marks = self.marks[host.name]
         marks.whole += 1
         for effect in effects:
-            if type(effect) is ef.Note and effect.text == "replica removed":
-                self.recoveries[host.name].left(effect.fields["log"])
-            elif type(effect) is ef.Note and effect.text == "replica missed expired tombstones, it is copied again":
-                marks.logs.pop(effect.fields["log"], None)
-            elif type(effect) is ef.Note and effect.text == "group removed":
-                for tell in self.on_group_removed:
-                    tell(effect.fields["group"])
+            if type(effect) is ef.Note:
+                self._noted(host, effect)
         if node.broker.ready:
-            if not marks.starts and node.stage is Stage.SERVING:
-                marks.starts["ready"] = 0
+            if not marks.served and node.stage is Stage.SERVING:
+                marks.served = True
                 self.recoveries[host.name].serves(node, host.disk)
                 self.world.count("recoveries checked")
             check_step(node, marks, effects, self.beyond, self.lossy)
-            slowest = max(host.spindle.slowest, host.stood)
+            slowest = host.stood if host.stood > host.spindle.slowest else host.spindle.slowest
             self.lags[host.name].check(node.store.logs, host.mono, slowest, node.store.committer.fullness.full)
             if marks.whole % REPLAY_EVERY == 0 and not self.beyond:
-                self.world.count("machines replayed", check_replay(node, host.disk))
+                self.world.count("machines replayed", self.replays[host.name].check(node, host.disk))
                 for leader in node.broker.replicas.by_log.values():
                     if not leader.log.quarantined:
                         check_derived(leader.name, leader.log, host.disk)
-        if isinstance(event, ev.Failed) and host.spindle.dead:
+        if type(event) is ev.Failed and host.spindle.dead:
             marks.dead = True
         if marks.whole % GROUPS_EVERY == 0:
             self.rebalances.check(host.name, node, host.mono)
         for other in self.others:
             other.stepped(host, event, effects)
+
+    def _noted(self, host: Host, note: ef.Note) -> None:
+        if note.text == "replica removed":
+            self.recoveries[host.name].left(note.fields["log"])
+        elif note.text == "replica missed expired tombstones, it is copied again":
+            self.marks[host.name].logs.pop(note.fields["log"], None)
+        elif note.text == "group removed":
+            for tell in self.on_group_removed:
+                tell(note.fields["group"])
 
     def power_cut(self, elsewhere: bool) -> None:
         """A node lost its page cache; `elsewhere`: the others have all that was committed."""

@@ -36,7 +36,6 @@ NOTHING: Final[Value] = Fn({"leader": NO_ONE, "epoch": 0, "isr": frozenset(), "p
 Replica = Leader | Follower
 
 
-
 class Part(NamedTuple):
     """One replica's value of each variable."""
 

@@ -113,9 +113,7 @@ class Tied:
             if shard is not None and shard.same(shard_host):
                 continue
             if shard is None:
-                shard = self.shards[host.name, index] = ShardWalk(
-                    f"{host.name} shard {index}", self.world.count
-                )
+                shard = self.shards[host.name, index] = ShardWalk(f"{host.name} shard {index}", self.world.count)
             shard.stepped(shard_host)
 
     def _is_compacted(self, host: Host, log: Log) -> bool:
