@@ -34,18 +34,21 @@ class One(NamedTuple):
 
 
 def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> One:
-    """Run a seed; its history is dropped, because it is large."""
+    """Run a seed; its history is dropped, because it is large.  A seed that fails runs again, for its digest."""
     began = time.process_time_ns()
     plan = draw_plan(seed, safety_ms, nodes=nodes, workloads=workloads)
-    outcome = perform(plan)
+    outcome = perform(plan, hashed=False)
+    if outcome.code != OK:
+        outcome.digest = perform(plan).digest
     outcome.history = []
+    gc.collect(1)  # The whole run is garbage now.
     return One(seed, outcome, plan.beyond, time.process_time_ns() - began)
 
 
-def _collect_seldom() -> None:
+def collect_seldom() -> None:
     """A run makes many objects and few cycles; modules stay for ever."""
     gc.freeze()
-    gc.set_threshold(100_000, 5, 5)
+    gc.set_threshold(500_000, 2, 2)
 
 
 def fleet(first: int, last: int, jobs: int, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> int:
@@ -55,7 +58,7 @@ def fleet(first: int, last: int, jobs: int, safety_ms: int, nodes: int = 1, work
     ones: list[One] = []
     if sys.platform == "win32":
         jobs = min(jobs, 61)  # ProcessPoolExecutor refuses more there.
-    with ProcessPoolExecutor(jobs, multiprocessing.get_context("spawn"), _collect_seldom) as pool:
+    with ProcessPoolExecutor(jobs, multiprocessing.get_context("spawn"), collect_seldom) as pool:
         for one in pool.map(partial(run_one, safety_ms=safety_ms, nodes=nodes, workloads=workloads), seeds):
             ones.append(one)
             if one.outcome.code != OK:

@@ -7,7 +7,8 @@ Invariant: a node gets input only through `step`; events for a dead process neve
 
 from collections import deque
 from collections.abc import Callable
-from typing import Any, NamedTuple, Protocol
+from functools import partial
+from typing import Any, Protocol, get_args
 
 import attrs
 
@@ -19,16 +20,16 @@ from odradek.core.limits import Limits
 from odradek.core.node import Node
 from odradek.core.quorum.identity import Identity
 from odradek.core.types import MS, ConnId, Instant, Now, made
-from odradek.sim.canon import spelled
 from odradek.sim.disk import Disk
 from odradek.sim.net import Conn, End, Net
 from odradek.sim.plan import NodePlan, Options
-from odradek.sim.socket import Sent, Socket
+from odradek.sim.socket import Sent, Socket, frame_size
 from odradek.sim.spindle import DiskEffect, Spindle
 from odradek.sim.worker import SimulatedWorker
 from odradek.sim.world import Violation, World
 
 EPOCH_WALL_MS = 1_700_000_000_000
+MILLION = 1_000_000
 SPIN_MAX = 2_000
 FETCH_WAIT_MS_MAX = 2_000
 """No client of the simulator lets a fetch wait longer."""
@@ -36,6 +37,8 @@ READS_MAX = 4
 """The usual maximum of reads that one fetch waits for."""
 AMONG_NODES = (Stage.JOINING, Stage.SERVING, Stage.STOPPING)
 """The stages in which a node takes part in the quorum."""
+DISK_EFFECTS = frozenset(get_args(DiskEffect))
+WOKE = ev.Woke()
 
 
 class Watcher(Protocol):
@@ -51,12 +54,6 @@ class Watcher(Protocol):
         """The process is about to die, its memory can still be read; or power is cut where none runs."""
 
 
-class FrameWaits(NamedTuple):
-    """In the inbox: the next frame of this connection may be read, unless the node has paused it."""
-
-    conn: ConnId
-
-
 class Host:
     """A machine of the plan.  `node` is None while no process runs."""
 
@@ -70,7 +67,7 @@ class Host:
         self.identity = Identity("simulated-cluster-id", world.stream("directory", plan.name).randbytes(16))
         self.disk = Disk(world.stream("disk", plan.name), int(disk_options["sector"]))
         self.capacity = self.disk.capacity
-        self.spindle = Spindle(world, plan.name, self.disk, disk_options, self._completed)
+        self.spindle = Spindle(world, plan.name, self.disk, disk_options, self.post)
         self.worker: SimulatedWorker | None = None
         """Without one, nothing is compacted."""
         self.node: Node | None = None
@@ -80,13 +77,19 @@ class Host:
         """While the node handles a frame of another node: the sender and the time."""
         self.ports: dict[int, bool] = {}
         """Where the process listens, and whether to clients."""
-        self.inbox: deque[ev.Event | FrameWaits] = deque()
+        self.inbox: deque[ev.Event | Socket] = deque()
+        """A socket in it means that its next frame may be read, unless the node has paused it."""
+        self._turn = partial(self._drain, 0)
+        """The action that gives this process, and no later one, what waits for it."""
         self.paused_until: Instant = 0
         self.stood: Instant = 0
         """The longest pause of this process."""
         self.armed: Instant | None = None
-        self._deadline: tuple[Instant | None, Instant] = (None, 0)
-        """The last deadline of this process, by its clock and in true time."""
+        self._deadline: Instant | None = None
+        """The node's deadline after its last step."""
+        self._due: Instant = 0
+        """The same in true time."""
+        self._rate = MILLION + plan.drift_ppm
         self.mono: Instant = 0
         """The monotonic clock at the node's last step."""
         self.boot_mono = 1_000_000_000
@@ -104,20 +107,15 @@ class Host:
     @property
     def now(self) -> Now:
         """This machine's time: the monotonic clock runs at its own rate, the wall clock is wrong by its skew."""
-        mono = self._mono(self.world.now)
+        mono = self.boot_mono + (self.world.now - self.boot_at) * self._rate // MILLION
         return Now(mono, EPOCH_WALL_MS + self.skew_ms + mono // MS)
 
-    def _mono(self, time: Instant) -> Instant:
-        passed = time - self.boot_at
-        return self.boot_mono + passed + passed * self.plan.drift_ppm // 1_000_000
-
     def _true(self, mono: Instant) -> Instant:
-        """The first instant at which this machine's clock shows `mono` or more."""
-        passed = max(0, mono - self.boot_mono)
-        time = self.boot_at + passed * 1_000_000 // (1_000_000 + self.plan.drift_ppm)
-        while self._mono(time) < mono:
-            time += 1 + (mono - self._mono(time)) // 2
-        return time
+        """The first instant at which this machine's clock shows `mono` or more, or the nanosecond after it."""
+        shown = mono - self.boot_mono if mono > self.boot_mono else 0
+        passed = shown * MILLION // self._rate
+        short = shown - passed * self._rate // MILLION
+        return self.boot_at + passed + (1 + short // 2 if short else 0)
 
     # A process ---------------------------------------------------------------------------------------------------
 
@@ -143,7 +141,8 @@ class Host:
         self.node = Node(config, limits, rng, self.identity)
         self.halted = None
         self.armed = None
-        self._deadline = (None, 0)
+        self._deadline = None
+        self._turn = partial(self._drain, self.lives)
         self.awake = 0
         self.stood = 0
         self.world.step(self.name, f"starts, life {self.lives}")
@@ -204,95 +203,76 @@ class Host:
 
     # Events ------------------------------------------------------------------------------------------------------
 
-    def post(self, event: ev.Event | FrameWaits) -> None:
+    def post(self, event: ev.Event | Socket) -> None:
         """Let the node take this event as soon as it can."""
+        if not self.inbox:
+            self.world.soon(self._turn)
         self.inbox.append(event)
-        if len(self.inbox) == 1:
-            life = self.lives
-            self.world.at(self.world.now, self.name, lambda: self._drain() if life == self.lives else None)
 
-    def _drain(self) -> None:
-        """Give the node what waits for it."""
-        if self.world.now < self.paused_until:
+    def _drain(self, life: int | None = None) -> None:
+        """Give the node what waits for it; with `life`, only if that process still runs."""
+        node, inbox, now = self.node, self.inbox, self.world.now
+        if node is None or now < self.paused_until or (life != self.lives and life is not None):
             return
-        inbox = self.inbox
-        while inbox and self.node is not None and self.halted is None:
+        while inbox:
             event = inbox.popleft()
-            if isinstance(event, FrameWaits):
-                self._read(event.conn)
-                continue
-            if isinstance(event, ev.Closed):
-                del self.sockets[event.conn]
-            self._step(event)
-        deadline = self.node.deadline if self.node is not None and self.halted is None else None
-        if deadline is None:
+            if type(event) is Socket:
+                if event.backlog and not event.paused and not event.closing and event.id in self.sockets:
+                    frame, self.sent = event.take()
+                    self._step(node, made(ev.Received, (event.id, memoryview(frame))))
+                    self.sent = None
+            else:
+                if type(event) is ev.Closed:
+                    del self.sockets[event.conn]
+                self._step(node, event)
+            if self.node is not node:
+                return
+            if not inbox and (deadline := node.deadline) != self._deadline:
+                self._deadline, self._due = deadline, self._true(deadline or 0)
+        if self._deadline is None:
             self.awake = 0
             return
-        if deadline != self._deadline[0]:
-            self._deadline = (deadline, self._true(deadline))
-        self._wake_if_due(deadline)
-        self._arm(self._deadline[1])
+        due = self._due
+        if due > now + 1 or self._deadline > self.now.mono:
+            self.awake = 0
+        else:
+            self._wake()
+            due = now + 1
+        if self.armed is None or not now < self.armed <= due:  # A timer that rings too early does no harm.
+            self.armed = due
+            self.world.at(due, self.name, self._turn)
 
-    def _read(self, conn: ConnId) -> None:
-        """Give the node the next frame of a connection that it reads from."""
-        socket = self.sockets.get(conn)
-        if socket is not None and socket.backlog and not socket.paused and not socket.closing:
-            frame, self.sent = socket.take()
-            self._step(made(ev.Received, (conn, memoryview(frame))))
-            self.sent = None
-
-    def _completed(self, event: ev.Event) -> None:
-        self.post(event)
-
-    def _step(self, event: ev.Event) -> None:
-        node = self.node
-        assert node is not None
+    def _step(self, node: Node, event: ev.Event) -> None:
         if self.spindle.stuck:
             self.spindle.told(event)
         self.world.taken = (self.name, event)
         now = self.now
         self.mono = now.mono
         effects = node.step(event, now)
-        self.world.step(self.name, f"{spelled(event)} -> {spelled(effects)}", event, effects)
+        self.world.stepped(self.name, event, effects)
         for effect in effects:
             if self.node is node:  # Effects after a Halt are not performed.
                 self._perform(effect)
         self.watcher.stepped(self, event, effects)
 
-    def _wake_if_due(self, deadline: Instant) -> None:
-        if deadline > self._mono(self.world.now):
-            self.awake = 0
-            return
+    def _wake(self) -> None:
         self.awake += 1
         if self.awake > SPIN_MAX:
             raise Violation("DeadlineMoves", f"{self.name} was woken {self.awake} times and is due again at once")
-        self.inbox.append(ev.Woke())
+        self.inbox.append(WOKE)
         self.world.after(1, self.name, self._drain)
-
-    def _arm(self, due: Instant) -> None:
-        """One wake-up for the node's deadline, in true time; one that comes too early does no harm."""
-        time = due if due > self.world.now else self.world.now + 1
-        if self.armed is not None and self.world.now < self.armed <= time:
-            return
-        self.armed = time
-        life = self.lives
-
-        def ring() -> None:
-            if life == self.lives and self.running:
-                if self.armed == self.world.now:
-                    self.armed = None
-                self._drain()
-
-        self.world.at(time, self.name, ring)
 
     # Effects -----------------------------------------------------------------------------------------------------
 
     def _perform(self, effect: ef.Effect) -> None:
-        if isinstance(effect, ef.Send):
+        if type(effect) is ef.Send:
             self._send(effect.conn, effect.chunks)
             return
-        if isinstance(effect, DiskEffect):
-            self.spindle.ask(effect)
+        if type(effect) in DISK_EFFECTS:
+            self.spindle.ask(effect)  # type: ignore[arg-type]
+            return
+        if type(effect) is ef.Note:
+            self.notes[effect.text] = self.notes.get(effect.text, 0) + 1
             return
         match effect:
             case ef.Dial():
@@ -308,8 +288,6 @@ class Host:
                 self.worker.begin(effect)
             case ef.StopCleaning() if self.worker is not None:
                 self.worker.stopped = True
-            case ef.Note(text):
-                self.notes[text] = self.notes.get(text, 0) + 1
             case ef.Halt(why):
                 self._halt(why)
 
@@ -317,9 +295,9 @@ class Host:
         socket = self.sockets.get(conn)
         if socket is None:
             return
-        parts: list[bytes] = []
+        parts: list[Any] = []
         for chunk in chunks:
-            if isinstance(chunk, ef.FileSlice):
+            if type(chunk) is ef.FileSlice:
                 data = self.spindle.send_slice(chunk.file, chunk.at, chunk.size)
                 if isinstance(data, str):
                     self.world.count("slice not sent")
@@ -327,12 +305,13 @@ class Host:
                         self.post(ev.Unreadable(chunk.file, chunk.at, data))
                     socket.close()
                     return
-                self._check_sent(chunk)
+                if self.disk.files[chunk.file].scars:
+                    self._check_sent(chunk)
                 parts.append(data)
             else:
-                parts.append(bytes(chunk))
+                parts.append(chunk)
         frame = b"".join(parts)
-        if int.from_bytes(frame[:4], "big") != len(frame) - 4:
+        if len(frame) < 4 or frame_size(frame)[0] != len(frame) - 4:
             raise Violation("FrameWhole", f"{self.name} announced {frame[:4].hex()} for {len(frame) - 4} bytes")
         socket.send(frame)
 
@@ -406,9 +385,6 @@ class Host:
         if socket.conn is None:
             self.socket_gone(socket)
 
-    def frame_came(self, socket: Socket) -> None:
-        self.post(made(FrameWaits, (socket.id,)))
-
     def size_refused(self, socket: Socket) -> None:
         self.world.count("frame refused by its size")
 
@@ -424,7 +400,7 @@ class Host:
             return
         socket.paused = False
         for _ in socket.backlog:
-            self.post(FrameWaits(conn))
+            self.post(socket)
 
 
 def describe(host: Host) -> dict[str, Any]:

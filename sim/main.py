@@ -17,7 +17,7 @@ from odradek.sim.box import box, summary
 from odradek.sim.canaries import hunt
 from odradek.sim.draw import SAFETY_MS, draw_deaths, draw_plan, shape
 from odradek.sim.explain import explained
-from odradek.sim.fleet import fleet
+from odradek.sim.fleet import collect_seldom, fleet
 from odradek.sim.plan import Plan, described, from_json, to_json
 from odradek.sim.run import OK, perform
 from odradek.sim.shrink import shrunk
@@ -75,6 +75,8 @@ def main(argv: list[str] | None = None) -> int:
     if options.act is None:
         top.print_help()
         return BAD_COMMAND
+    if argv is None:  # Otherwise the process belongs to the caller.
+        collect_seldom()
     return printing(lambda: options.act(options))
 
 

@@ -7,6 +7,7 @@ Invariant: the outcome is a function of the plan; nothing outside is read.
 import traceback
 from collections.abc import Callable
 from functools import partial
+from operator import attrgetter
 from typing import Protocol
 
 import attrs
@@ -58,6 +59,8 @@ HAPPENINGS_MAX = 6_000_000
 FINAL_MS = 60_000
 SETTLING_MS = 60_000
 
+is_done = attrgetter("done")
+
 
 @attrs.define(kw_only=True)
 class Outcome:
@@ -94,9 +97,9 @@ class Tie(Watcher, Protocol):
 class Run:
     """The parts of one world."""
 
-    def __init__(self, plan: Plan, listener: Callable[[Step], None] | None = None) -> None:
+    def __init__(self, plan: Plan, listener: Callable[[Step], None] | None = None, hashed: bool = True) -> None:
         self.plan = plan
-        self.world = world = World(plan.seed)
+        self.world = world = World(plan.seed, hashed)
         world.listener = listener
         self.net = Net(world, plan.net)
         alone = len(plan.nodes) == 1
@@ -237,13 +240,13 @@ class Run:
         movers = [client for client in self.clients if client.plan.kind in ("mover", "registrar")]
         for client in movers:
             client.finish()
-        self._until(lambda: all(client.done for client in movers), SETTLING_MS, "ending all reassignments", STUCK)
+        self._until(lambda: all(map(is_done, movers)), SETTLING_MS, "ending all reassignments", STUCK)
         if self.plan.dead:
             self._until(lambda: not self._unsettled(), SETTLING_MS, "settling", STUCK)
             self.faults.bury()
         for client in self.clients:
             client.finish()
-        self._until(lambda: all(client.done for client in self.clients), self.plan.liveness_ms, "finishing", STUCK)
+        self._until(lambda: all(map(is_done, self.clients)), self.plan.liveness_ms, "finishing", STUCK)
         self._until(lambda: not self._unsettled(), SETTLING_MS, "settling", STUCK)
         for name, program in self.finals.items():
             self._read(name, program)
@@ -325,11 +328,12 @@ def _plain_plan(name: str, start_ms: int) -> ClientPlan:
     return ClientPlan(name=name, kind="", start_ms=start_ms, ops=1, gap_ms=50, options={})
 
 
-def perform(plan: Plan, listener: Callable[[Step], None] | None = None) -> Outcome:
-    """Run a plan to its end, or to the first rule that does not hold, or until the listener raises `Enough`."""
+def perform(plan: Plan, listener: Callable[[Step], None] | None = None, hashed: bool = True) -> Outcome:
+    """Run a plan to its end, or to the first rule that does not hold, or until the listener raises `Enough`.
+    Without `hashed` it takes the same steps in less time, and the outcome has no digest."""
     code, rule, what, trail, run = OK, "", "", "", None
     try:
-        run = Run(plan, listener)
+        run = Run(plan, listener, hashed)
         run.all()
     except Violation as violation:
         code, rule, what = WRONG, violation.rule, violation.what

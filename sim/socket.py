@@ -6,7 +6,7 @@ Invariant: a frame is whole when it enters `backlog`, and frames keep their orde
 
 from collections import deque
 from struct import Struct
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol, final
 
 from odradek.core.types import ConnId, made
 from odradek.sim.net import Conn
@@ -24,8 +24,8 @@ class Sent(NamedTuple):
 class Owner(Protocol):
     """The machine."""
 
-    def frame_came(self, socket: "Socket") -> None:
-        """One more is in the backlog."""
+    def post(self, socket: "Socket", /) -> None:
+        """One more frame is in its backlog."""
 
     def size_refused(self, socket: "Socket") -> None:
         """A frame was announced that is too long."""
@@ -34,6 +34,7 @@ class Owner(Protocol):
         """The connection was closed, by either end."""
 
 
+@final
 class Socket:
     """`id` is the number that the node knows it by; `server`: whether this is the end that was dialled.
 
@@ -88,7 +89,7 @@ class Socket:
                 return
             self.backlog.append(buffer[4 : 4 + size])
             del buffer[: 4 + size]
-            self.owner.frame_came(self)
+            self.owner.post(self)
 
     def broke(self, conn: Conn) -> None:
         self.owner.socket_gone(self)

@@ -6,14 +6,15 @@ Invariant: effects of one file that move data happen in the order asked for; a s
 file before it; completions of one kind keep their order.
 """
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable
+from functools import partial
 from random import Random
 from typing import Any
 
 from odradek.core.effects import Append, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Event, Failed
-from odradek.core.types import FileName, Instant
+from odradek.core.types import FileName, Instant, made
 from odradek.sim.chance import between, skewed
 from odradek.sim.disk import Disk
 from odradek.sim.world import World
@@ -62,7 +63,7 @@ class Spindle:
         self.append_us = int(options["append_us_max"])
         self.sync_us = int(options["sync_us_max"])
         self.tell = tell
-        self.lanes: dict[FileName, Lane] = {}
+        self.lanes: dict[FileName, Lane] = defaultdict(Lane)
         self.numbers = 0
         self.life = 0
         self.dead = ""
@@ -89,11 +90,10 @@ class Spindle:
 
     def ask(self, effect: DiskEffect) -> None:
         """Take up an effect; its completion comes later."""
-        name = "" if isinstance(effect, List) else effect.file
-        lane = self.lanes.setdefault(name, Lane())
+        lane = self.lanes["" if isinstance(effect, List) else effect.file]
         self.numbers += 1
         job = Job(self.numbers, effect, self.world.now + self._latency(effect))
-        if isinstance(effect, Sync):
+        if type(effect) is Sync:
             job.due = max(job.due, lane.last_sync, lane.moving[-1].due if lane.moving else 0)
             lane.last_sync = job.due
             lane.syncing.append(job)
@@ -102,14 +102,14 @@ class Spindle:
             else:
                 lane.covered[job.number] = self.disk.number
         else:
-            if isinstance(effect, List):
+            if type(effect) is List:
                 job.due = max([job.due, *(other.last_move for other in self.lanes.values())])
-            job.due = max(job.due, lane.last_move)
+            elif job.due < lane.last_move:
+                job.due = lane.last_move
             lane.last_move = job.due
             lane.moving.append(job)
         self.slowest = max(self.slowest, job.due - self.world.now)
-        life = self.life
-        self.world.at(job.due, self.name, lambda: self._complete(life, lane, job))
+        self.world.at(job.due, self.name, partial(self._complete, self.life, lane, job))
         if self.on_pending is not None and isinstance(effect, Append):
             watcher, self.on_pending = self.on_pending, None
             watcher()
@@ -120,7 +120,7 @@ class Spindle:
         return sum(len(lane.moving) + len(lane.syncing) for lane in self.lanes.values())
 
     def _latency(self, effect: DiskEffect) -> int:
-        slow = isinstance(effect, Sync | Replace)
+        slow = type(effect) is Sync or type(effect) is Replace
         ns = skewed(self.rng, 5, self.sync_us if slow else self.append_us) * US
         now = self.world.now
         if now < self.slow_until:
@@ -136,7 +136,7 @@ class Spindle:
     def _complete(self, life: int, lane: Lane, job: Job) -> None:
         if life != self.life:
             return
-        if isinstance(job.effect, Sync):
+        if type(job.effect) is Sync:
             first = lane.syncing.popleft()
             assert first is job, "syncs of one file complete in order"
             self.tell(self._synced(lane, job))
@@ -169,15 +169,15 @@ class Spindle:
             self.lied = True
             return self._fatal(effect.then, "EIO")
         self.disk.sync(effect.file, upto)
-        return Done(effect.then)
+        return made(Done, (effect.then, None))
 
     def _performed(self, job: Job) -> Event:
         disk, effect = self.disk, job.effect
         if self.dead:
             return Failed(effect.then, "EIO")
+        if type(effect) is Append:
+            return self._appended(job.number, effect, effect.file, b"".join(effect.chunks))
         match effect:
-            case Append(file, chunks):
-                return self._appended(job.number, effect, file, b"".join(chunks))
             case Read(file, at, size):
                 return self._read(effect, disk.read(file, at, size))
             case Truncate(file, size):
@@ -213,7 +213,7 @@ class Spindle:
             return event
         if data and self._fires("misdirect"):
             self._misdirect(file, data)
-        return Done(effect.then)
+        return made(Done, (effect.then, None))
 
     def _misdirect(self, file: FileName, data: bytes) -> None:
         """The disk wrote these bytes over others of its own, and reports success."""

@@ -5,6 +5,7 @@ Invariant: actions run in the order of their times, and at equal times in the or
 `run_before` move the clock.
 """
 
+from collections import deque
 from collections.abc import Callable
 from hashlib import blake2b
 from heapq import heappop, heappush
@@ -12,9 +13,11 @@ from random import Random
 from typing import Any, Final, NamedTuple
 
 from odradek.core.types import MS, Instant
+from odradek.sim.canon import spelled
 from odradek.sim.chance import stream
 
 TOOK_EFFECT: Final = "fault took effect: "
+NEVER: Final = 1 << 62
 
 
 class Violation(Exception):
@@ -39,14 +42,20 @@ class Step(NamedTuple):
 
 
 class World:
-    """`seed` determines every random stream.  Times are true nanoseconds since the run began."""
+    """`seed` determines every random stream.  Times are true nanoseconds since the run began.  Without `hashed`
+    there is no digest, and only a listener makes steps into text."""
 
-    def __init__(self, seed: str) -> None:
+    def __init__(self, seed: str, hashed: bool = True) -> None:
         self.seed = seed
+        self.hashed = hashed
         self.now: Instant = 0
         self.steps = 0
         self.happenings = 0
         self._heap: list[tuple[Instant, int, str, Callable[[], None]]] = []
+        self._soon: deque[Callable[[], None]] = deque()
+        """Actions that were due when they were scheduled.  They follow what the heap has for this instant."""
+        self.soon = self._soon.append
+        """Schedule an action for this instant."""
         self._planned = 0
         self._hash = blake2b(digest_size=8)
         self.listener: Callable[[Step], None] | None = None
@@ -62,8 +71,11 @@ class World:
 
     def at(self, time: Instant, what: str, act: Callable[[], None]) -> None:
         """Schedule an action at an instant; never before now."""
-        self._planned += 1
-        heappush(self._heap, (time if time > self.now else self.now, self._planned, what, act))
+        if time > self.now:
+            self._planned += 1
+            heappush(self._heap, (time, self._planned, what, act))
+        else:
+            self._soon.append(act)
 
     def after(self, ns: int, what: str, act: Callable[[], None]) -> None:
         """Schedule an action `ns` from now."""
@@ -72,21 +84,28 @@ class World:
     @property
     def next(self) -> Instant | None:
         """When something happens next."""
+        if self._soon:
+            return self.now
         return self._heap[0][0] if self._heap else None
 
     def pop(self) -> None:
         """Run the next action."""
-        self.now, _, _, act = heappop(self._heap)
-        self.happenings += 1
-        act()
+        self.run_before(NEVER, self.happenings + 1)
 
     def run_before(self, time: Instant, happenings_max: int) -> None:
         """Run all actions that are due before an instant, until `happenings` reaches its bound."""
-        heap = self._heap
+        heap, soon = self._heap, self._soon
+        if self.now >= time:
+            return
         while True:  # CPython 3.11 specializes a running function only in a loop without a condition.
-            if not heap or heap[0][0] >= time or self.happenings >= happenings_max:
+            if self.happenings >= happenings_max:
                 return
-            self.now, _, _, act = heappop(heap)
+            if soon and not (heap and heap[0][0] == self.now):
+                act = soon.popleft()
+            elif heap and heap[0][0] < time:
+                self.now, _, _, act = heappop(heap)
+            else:
+                return
             self.happenings += 1
             act()
 
@@ -103,6 +122,13 @@ class World:
         if self._unfelt.pop(fault, False):
             self.count(TOOK_EFFECT + fault)
 
+    def stepped(self, who: str, event: Any, effects: Any) -> None:
+        """A node took a step."""
+        if self.hashed or self.listener is not None:
+            self.step(who, f"{spelled(event)} -> {spelled(effects)}", event, effects)
+        else:
+            self.steps += 1
+
     def step(self, who: str, said: str, event: Any = None, effects: Any = None) -> None:
         """A node took a step, or something as important happened: it is part of the hash from now on."""
         self.steps += 1
@@ -112,8 +138,8 @@ class World:
 
     @property
     def digest(self) -> str:
-        """The rolling hash."""
-        return self._hash.hexdigest()
+        """The rolling hash; empty if none is made."""
+        return self._hash.hexdigest() if self.hashed else ""
 
     @property
     def clock(self) -> str:

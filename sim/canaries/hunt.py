@@ -85,7 +85,7 @@ def look(canary: Canary, seed: str) -> Outcome:
     """One run with the bug in it."""
     plan = plan_of(canary, seed)
     with planted(canary):
-        return perform(plan)
+        return perform(plan, hashed=False)
 
 
 def clean(canary: Canary, seed: str, steps: int) -> Outcome:

@@ -5,14 +5,19 @@ Invariant: a response belongs to the oldest pending request of its connection, a
 """
 
 from collections import deque
-from typing import Any, NamedTuple, Protocol
+from functools import lru_cache
+from typing import Any, Final, NamedTuple, Protocol
 
+from odradek.core.types import made
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.registry import NAMES
 from odradek.sim.net import Conn
 from odradek.sim.socket import frame_size
 from odradek.sim.world import Violation
+
+RARELY_EQUAL: Final = (NAMES["Produce"].key, NAMES["Fetch"].key)
+"""Other responses mostly repeat an earlier one."""
 
 
 class Question(NamedTuple):
@@ -58,7 +63,7 @@ class Channel:
         version = api.highest if version is None else version
         self.correlation += 1
         if answered:
-            self.questions.append(Question(api.key, version, self.correlation, place))
+            self.questions.append(made(Question, (api.key, version, self.correlation, place)))
         chunks = encode_request(api.key, version, self.correlation, self.asker.name, body)
         self.throw(b"".join(chunks))  # type: ignore[arg-type]
 
@@ -82,18 +87,21 @@ class Channel:
                 raise Violation("FrameWhole", f"{self.asker.name} was sent a frame of {size} bytes")
             if len(buffer) < 4 + size:
                 return
-            frame = memoryview(bytes(buffer[4 : 4 + size]))
+            frame = bytes(buffer[4 : 4 + size])
             del buffer[: 4 + size]
             if not self.deaf:
                 self._answered(frame)
 
-    def _answered(self, frame: memoryview) -> None:
+    def _answered(self, frame: bytes) -> None:
         name = self.asker.name
         if not self.questions:
             raise Violation("AnswersInOrder", f"{name} was sent a response without a request: {frame[:16].hex()}")
         question = self.questions.popleft()
         try:
-            correlation, body = decode_response(question.key, question.version, frame)
+            if question.key in RARELY_EQUAL:
+                correlation, body = decode_response(question.key, question.version, memoryview(frame))
+            else:
+                (correlation,), body = frame_size(frame), _body(question.key, question.version, frame[4:])
         except WireError as error:
             raise Violation("AnswerDecodes", f"{name}, api {question.key} v{question.version}: {error}") from None
         if correlation != question.correlation:
@@ -104,3 +112,9 @@ class Channel:
         if conn is self.conn:
             self.conn = None
             self.asker.broke(self)
+
+
+@lru_cache(maxsize=128)
+def _body(key: int, version: int, data: bytes) -> Any:
+    """The response with these bytes behind its correlation id.  Clients share it, and do not change it."""
+    return decode_response(key, version, memoryview(bytes(4) + data))[1]

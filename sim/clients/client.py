@@ -107,12 +107,12 @@ class Client:
                 self._hang_up(to)
             return
         match wish:
-            case Sleep(ms):
-                self._later(ms, lambda: None)
-            case Connect(to):
-                self._connect(to)
             case Ask():
                 self._ask(wish)
+            case Sleep():
+                self._later(wish.ms, lambda: None)
+            case Connect(to):
+                self._connect(to)
             case Throw(to, data, ms):
                 self.channels[to].throw(data)
                 self._later(ms, lambda: to in self.channels)

@@ -6,6 +6,7 @@ import pytest
 from odradek.core.node import Node
 from odradek.sim.box import box
 from odradek.sim.draw import draw_plan
+from odradek.sim.fleet import run_one
 from odradek.sim.run import CRASH, OK, STUCK, WRONG, perform
 from odradek.sim.world import Violation
 
@@ -41,6 +42,20 @@ def test_a_listener_changes_nothing():
 
     assert perform(SHORT, told.append).digest == perform(SHORT).digest
     assert len(told) == perform(SHORT).steps
+
+
+def test_a_run_without_a_digest_is_the_same_run():
+    one, other = perform(SHORT), perform(SHORT, hashed=False)
+
+    assert attrs.evolve(one, digest="", tied_ns=other.tied_ns) == other
+
+
+def test_a_seed_that_fails_in_a_fleet_has_its_digest(monkeypatch):
+    monkeypatch.setattr(Node, "deadline", 0)
+
+    outcome = run_one("7", 8_000).outcome
+
+    assert (outcome.rule, outcome.digest) == ("DeadlineMoves", perform(draw_plan("7", 8_000)).digest)
 
 
 def test_an_assertion_of_the_node_is_a_crash_with_its_place(monkeypatch):

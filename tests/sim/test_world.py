@@ -16,6 +16,17 @@ def test_the_earlier_goes_first_and_of_two_at_once_the_one_planned_first():
     assert world.now == 20
 
 
+def test_an_action_for_this_instant_follows_those_planned_before():
+    world, came = World("1"), []
+    world.at(10, "x", lambda: world.soon(lambda: came.append("second")))
+    world.at(10, "x", lambda: came.append("first"))
+    world.at(11, "x", lambda: came.append("late"))
+
+    world.run_before(20, happenings_max=9)
+
+    assert came == ["first", "second", "late"]
+
+
 def test_a_run_stops_before_its_instant_or_at_its_bound():
     world, came = World("1"), []
     for time in (10, 20, 30):

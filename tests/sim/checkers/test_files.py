@@ -1,14 +1,38 @@
 """What batches show of epochs and producers, by the checker's own arithmetic."""
 
+from random import Random
+from types import SimpleNamespace
+
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
-from odradek.sim.checkers.files import Shown, epochs_of, producers_of
+from odradek.sim.checkers.files import Shown, epochs_of, headers, producers_of
+from odradek.sim.disk import Disk
 
 
 def header(base: int, count: int = 1, epoch: int = 0, producer: int = -1, sequence: int = -1, producer_epoch: int = 0):
     records = [Record(number, 1, None, b"x", ()) for number in range(count)]
     data = build(records, producer_id=producer, producer_epoch=producer_epoch, base_sequence=sequence)
     return parse(bytes(data))._replace(base_offset=base, leader_epoch=epoch)
+
+
+def test_a_file_that_was_read_before_is_seen_as_it_is_now():
+    disk, log = Disk(Random(1)), SimpleNamespace(segments=[SimpleNamespace(file="a"), SimpleNamespace(file="b")])
+    batches = [bytes(build([Record(at, 1, None, b"x", ())], base_offset=at)) for at in range(4)]
+
+    def offsets(upto=9):
+        return [one.base_offset for one in headers(log, disk, upto)]
+
+    disk.append("a", batches[0] + batches[1][:30])
+    assert offsets() == [0]
+    disk.append("a", batches[1][30:])
+    disk.append("b", batches[3])
+    assert (offsets(), offsets(upto=1)) == ([0, 1, 3], [0])
+    disk.flip("a", 2 * len(batches[0]) - 1, 0)
+    assert offsets() == [0]
+    disk.truncate("a", len(batches[0]))
+    assert offsets() == [0, 3]
+    disk.replace("a", batches[2])
+    assert offsets() == [2, 3]
 
 
 def test_epoch_zero_counts_like_any_other():
