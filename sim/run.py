@@ -58,6 +58,9 @@ OK, CRASH, WRONG, STUCK = 0, 1, 2, 3
 HAPPENINGS_MAX = 6_000_000
 FINAL_MS = 60_000
 SETTLING_MS = 60_000
+STALLED_MS = 20_000
+"""Beyond the fault budget a partition may never serve again.  After the faults, clients then back off, and a phase ends
+after a period of this length in which no client completed an operation."""
 
 is_done = attrgetter("done")
 
@@ -237,6 +240,8 @@ class Run:
             self.world.run_before(self.plan.safety_ms * MS, HAPPENINGS_MAX)
         self._until(lambda: self.world.now >= self.plan.safety_ms * MS, self.plan.safety_ms + 1, "", OK)
         self.faults.heal()
+        for client in self.clients:
+            client.backs_off = self.plan.beyond
         movers = [client for client in self.clients if client.plan.kind in ("mover", "registrar")]
         for client in movers:
             client.finish()
@@ -254,6 +259,7 @@ class Run:
 
     def _read(self, name: str, program: Callable[[Client], Program]) -> None:
         reader = self._client(_plain_plan(name, self.world.now // MS))
+        reader.backs_off = self.plan.beyond
         self.clients.append(reader)
         reader.begin(program(reader))
         self._until(lambda: reader.done, FINAL_MS, "the final reading", STUCK)
@@ -261,9 +267,14 @@ class Run:
     def _until(self, reached: Callable[[], bool], ms: int, what: str, late: int) -> None:
         """Let the world run until a condition holds, at most `ms` simulated milliseconds."""
         world = self.world
-        limit = world.now + ms * MS
+        latest = limit = world.now + ms * MS
+        if self.plan.beyond and self.faults.over:
+            limit = min(latest, world.now + STALLED_MS * MS)
+        operations = world.tallies.get("client operations")
         while not reached():
             due = world.next
+            if due is not None and due > limit and world.tallies.get("client operations") != operations:
+                limit, operations = min(latest, limit + STALLED_MS * MS), world.tallies["client operations"]
             if due is None or due > limit or self.faults.given_up:
                 if late == OK:
                     return

@@ -21,6 +21,9 @@ from odradek.sim.plan import PORT, QUORUM_PORT, ClientPlan
 from odradek.sim.world import World
 
 FINAL_OPS: Final = 15
+QUICK_RETRIES: Final = 20
+BACKOFF_MAX: Final = 32
+"""With back-off, the delay doubles after the quick retries of an operation, up to this factor."""
 
 
 class Sleep(NamedTuple):
@@ -87,6 +90,8 @@ class Client:
         """The number of remaining operations."""
         self.final = False
         """The liveness phase has begun: a few more operations follow, without faults."""
+        self.backs_off = False
+        self.retries = 0
 
     # The program -------------------------------------------------------------------------------------------------
 
@@ -184,6 +189,7 @@ class Client:
     def more(self) -> bool:
         """Whether an operation remains; it is counted as begun."""
         self.left -= 1
+        self.retries = 0
         return self.left >= 0
 
     def finish(self) -> None:
@@ -217,9 +223,11 @@ class Client:
                 return node
             yield self.pause()
 
-    def pause(self) -> Sleep:
+    def pause(self, ms_max: int = 200) -> Sleep:
         """The delay before a retry."""
-        return Sleep(between(self.rng, 20, 200))
+        self.retries += self.backs_off
+        factor = min(1 << max(0, self.retries - QUICK_RETRIES), BACKOFF_MAX)
+        return Sleep(between(self.rng, 20, ms_max) * factor)
 
     def leader(self, place: Place) -> Generator[Wish, Any, str]:
         """Wait until connected to the leader of a partition; returns it."""

@@ -295,7 +295,7 @@ def member(client: Client, model: Model, owners: Owners) -> Program:
             yield Sleep(between(client.rng, 10, 3 * one.session_ms))
         joined = yield from one.join()
         if not joined:
-            yield Sleep(between(client.rng, 20, 300))
+            yield client.pause(300)
             continue
         client.world.count("generations lived through")
         late_commits = float(options.get("late_commits", 0.0))

@@ -96,6 +96,17 @@ def test_a_client_asks_whom_metadata_names_as_the_leader():
     assert lab.brokers[0].asked == ["MetadataRequest"]
 
 
+def test_a_client_that_backs_off_retries_quickly_again_in_its_next_operation():
+    client = Lab(of_leaders(), of_leaders()).client
+    assert max(client.pause().ms for _ in range(50)) <= 200
+
+    client.backs_off = True
+    delays = [client.pause().ms for _ in range(50)]
+    client.more()
+
+    assert max(*delays[:20], client.pause().ms) <= 200 < min(delays[25:]) <= max(delays) <= 6400
+
+
 def test_questions_to_two_nodes_are_answered_each_in_its_place():
     lab = Lab(of_leaders(1, 2), of_leaders(1, 2))
 

@@ -4,10 +4,11 @@ import attrs
 import pytest
 
 from odradek.core.node import Node
+from odradek.core.types import MS
 from odradek.sim.box import box
 from odradek.sim.draw import draw_plan
 from odradek.sim.fleet import run_one
-from odradek.sim.run import CRASH, OK, STUCK, WRONG, perform
+from odradek.sim.run import CRASH, OK, STUCK, WRONG, Run, perform
 from odradek.sim.world import Violation
 
 SHORT = attrs.evolve(draw_plan("7", 8_000, within=True), faults=())
@@ -88,6 +89,17 @@ def test_who_never_finishes_is_named(monkeypatch):
 
     assert (outcome.code, outcome.rule) == (STUCK, "EveryoneFinishes")
     assert "p1 (" in outcome.what
+
+
+def test_beyond_the_budget_a_run_ends_when_no_client_makes_progress():
+    run = Run(attrs.evolve(SHORT, beyond=True, tied=False))
+    run.world.at(5_000 * MS, "test", run.hosts["n1"].kill)
+    run.faults.up = lambda host: None
+
+    run.all()
+
+    assert run.world.tallies["unfinished beyond the budget"] == 2
+    assert run.world.now < SHORT.liveness_ms * MS
 
 
 @pytest.mark.parametrize(
