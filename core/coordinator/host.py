@@ -31,6 +31,10 @@ of that restatement."""
 
 RESTATE_BATCH_BYTES = 512 * 1024
 
+RELOAD_MS = 500
+"""A shard may write as soon as it is loaded.  If a full disk undoes that within this time, the next load waits as
+long."""
+
 
 class HostedShard(Protocol):
     """What a host needs from its shard.  The shard applies its records in the step that hands them out."""
@@ -123,8 +127,10 @@ class ShardHost(Generic[S]):
         "drop_to",
         "held",
         "leader",
+        "loaded_at",
         "loading",
         "overdue_at",
+        "reload_at",
         "restated_at",
         "restated_bytes",
         "restating",
@@ -143,6 +149,9 @@ class ShardHost(Generic[S]):
         self._replay: Replay | None = None
         self.shard = self._fresh_shard()
         self.loading = False
+        self.loaded_at: Instant = 0
+        self.reload_at: Instant | None = None
+        """When a load begins that waits (see `RELOAD_MS`)."""
         self.restated_at = leader.log.size
         self.restated_bytes = 0
         self.restating: Offset | None = None
@@ -170,6 +179,7 @@ class ShardHost(Generic[S]):
     def _resign(self, now: Now, out: Out) -> None:
         """Stop serving: requests that wait in the shard are answered with NOT_COORDINATOR."""
         self.loading = True
+        self.reload_at = None
         self.steps.clear()
         self.restating = None
         if self._replay is not None:
@@ -192,7 +202,7 @@ class ShardHost(Generic[S]):
         self._replay = None  # The replay refers to this host: a reference cycle, which would keep both in memory.
         step = ShardOut()
         self.shard.loaded(now, step)
-        self.loading = False
+        self.loading, self.loaded_at = False, now.mono
         self.perform(step, now, out)
 
     def broke(self, why: str, now: Now, out: Out) -> None:
@@ -254,7 +264,7 @@ class ShardHost(Generic[S]):
 
     def arm(self) -> None:
         """Set this host's timer to the earliest deadline of the shard and of its held answers."""
-        deadline = self.shard.deadline
+        deadline = self.shard.deadline if self.reload_at is None else self.reload_at
         overdue = self.overdue_at
         if overdue is not None and (deadline is None or overdue < deadline):
             deadline = overdue
@@ -271,6 +281,8 @@ class ShardHost(Generic[S]):
         if not self.loading:
             self.shard.wake(now, step)
             self.perform(step, now, out)
+        elif self.reload_at is not None and self.reload_at <= now.mono:
+            self.load(now, out)
         else:
             self.arm()
 
@@ -340,7 +352,13 @@ class ShardHost(Generic[S]):
         self.restated_at = min(self.restated_at, self.leader.log.size)
         for held in lost:
             self._tell(held.ticket, self.shard.failed(held.body, ErrorCode.COORDINATOR_NOT_AVAILABLE), out)
-        self.load(now, out)
+        if lost or now.mono - self.loaded_at >= RELOAD_MS * MS:
+            self.load(now, out)
+            return
+        out.note("shard waits for room on the disk", shard=self.name, level="debug")
+        self._resign(now, out)
+        self.shard, self.reload_at = self._fresh_shard(), now.mono + RELOAD_MS * MS
+        self.arm()
 
     def close(self, code: ErrorCode, now: Now, out: Out) -> None:
         """This node no longer leads the partition, or the partition was deleted: answer every waiting request with

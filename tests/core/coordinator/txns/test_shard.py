@@ -6,6 +6,7 @@ from transacting import STATE, TIMEOUT_MS, Transactor, added, begun, hold_append
 
 from odradek.core.coordinator.txns.hosting import PATIENCE_MS
 from odradek.core.coordinator.txns.schema import TxnState
+from odradek.core.effects import Append
 from odradek.core.errors import ErrorCode as E
 from odradek.core.limits import Limits
 
@@ -125,3 +126,29 @@ def test_ids_beyond_the_bound_are_refused_and_open_transactions_still_end() -> N
     _, p = begun(limits=Limits(txn_bytes_total=1_000))
     p.write(b"a")
     assert (Transactor(p.client, "y").init(), p.add(1), p.end()) == (E.POLICY_VIOLATION, [E.POLICY_VIOLATION], 0)
+
+
+@pytest.mark.parametrize("prepared", [False, True])
+def test_a_coordinator_rests_while_a_full_disk_refuses_its_own_records(prepared: bool) -> None:
+    lab, p = begun()
+    p.write(b"a")
+    if prepared:
+        p.end()
+    else:
+        lab.sleep(TIMEOUT_MS - 1)
+    directory = lab.node.broker.transactions.shards.hosts[0].leader.log.name
+    tried = []
+
+    def full(effect):
+        if not (isinstance(effect, Append) and effect.file.startswith(directory)):
+            return None
+        tried.append(effect)
+        assert len(tried) <= 12
+        return "ENOSPC"
+
+    lab.fail = full
+    lab.sleep(5_000)
+    assert len(tried) > 2
+    lab.fail = lambda effect: None
+    lab.sleep(2_000)
+    assert shard(lab).entries["x"].state is (TxnState.COMPLETE_COMMIT if prepared else TxnState.COMPLETE_ABORT)
