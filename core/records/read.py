@@ -16,7 +16,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records import compress
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, LOG_APPEND_BIT, MAGIC, Header, parse
 from odradek.core.records.varint import get_varint
-from odradek.core.types import Buffer, Offset, WallMs
+from odradek.core.types import Buffer, Offset, WallMs, made
 
 RECORD_BYTES_MIN: Final = 7
 """The shortest record: one byte for each of its seven parts."""
@@ -111,7 +111,7 @@ def _each(body: bytes | bytearray, header: Header) -> Iterator[Record]:
         if at != stop:
             raise malformed(index, f"its parts end at byte {at}, its length says {stop}")
         timestamp = header.base_timestamp + delta if stamp is None else stamp
-        yield Record(header.base_offset + offset_delta, timestamp, key, value, headers)
+        yield made(Record, (header.base_offset + offset_delta, timestamp, key, value, headers))
     if at != len(body):
         raise Refused(ErrorCode.INVALID_RECORD, f"{len(body) - at} bytes follow the last of {header.count} records")
 

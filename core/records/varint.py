@@ -34,6 +34,8 @@ def varint_size(value: int) -> int:
 
 def get_varint(buffer: Buffer, at: int, bits: int = 32) -> tuple[int, int]:
     """The number at `at`, and the position after it.  `bits` is 32 or 64.  Refuses with INVALID_RECORD."""
+    if at < len(buffer) and (raw := buffer[at]) < 0x80:
+        return (raw >> 1) ^ -(raw & 1), at + 1
     raw = 0
     shift = 0
     for place in range(at, at + (INT32_BYTES_MAX if bits == 32 else INT64_BYTES_MAX)):

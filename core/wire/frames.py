@@ -9,6 +9,7 @@ response to ApiVersions has the old header in every version, because the client 
 (KIP-511).
 """
 
+from functools import cache
 from struct import Struct
 from typing import Any, Final, NamedTuple
 
@@ -32,6 +33,8 @@ _peek = Struct(">hhi").unpack_from
 _head = Struct(">hhih").unpack_from
 _pack_head = Struct(">ihhih").pack
 _pack_size_and_id = Struct(">ii").pack
+_pack_flexible = Struct(">iix").pack
+_id_and_tags = Struct(">iB").unpack_from
 
 
 class UnsupportedApi(Exception):
@@ -59,18 +62,6 @@ class Request(NamedTuple):
     size: int
 
 
-class _Way(NamedTuple):
-    """The functions for one (key, version) in one direction."""
-
-    decode: Decode
-    encode: Encode
-    flexible_header: bool
-
-
-_requests: dict[tuple[int, int], _Way] = {}
-_responses: dict[tuple[int, int], _Way] = {}
-
-
 def _declared(key: int, version: int) -> Api:
     api = APIS.get(key)
     if api is None or not api.has(version):
@@ -78,19 +69,31 @@ def _declared(key: int, version: int) -> Api:
     return api
 
 
-def _request_way(key: int, version: int) -> _Way:
-    api = _declared(key, version)
-    way = _Way(decoder(api.request, version), encoder(api.request, version), api.is_flexible(version))
-    _requests[key, version] = way
-    return way
+# The function for a body, and whether its header is flexible.  Most APIs need only two of the four in one process.
 
 
-def _response_way(key: int, version: int) -> _Way:
+@cache
+def _request_decoder(key: int, version: int) -> tuple[Decode, bool]:
     api = _declared(key, version)
-    flexible = api.is_flexible(version) and key != API_VERSIONS
-    way = _Way(decoder(api.response, version), encoder(api.response, version), flexible)
-    _responses[key, version] = way
-    return way
+    return decoder(api.request, version), api.is_flexible(version)
+
+
+@cache
+def _request_encoder(key: int, version: int) -> tuple[Encode, bool]:
+    api = _declared(key, version)
+    return encoder(api.request, version), api.is_flexible(version)
+
+
+@cache
+def _response_decoder(key: int, version: int) -> tuple[Decode, bool]:
+    api = _declared(key, version)
+    return decoder(api.response, version), api.is_flexible(version) and key != API_VERSIONS
+
+
+@cache
+def _response_encoder(key: int, version: int) -> tuple[Encode, bool]:
+    api = _declared(key, version)
+    return encoder(api.response, version), api.is_flexible(version) and key != API_VERSIONS
 
 
 def peek(frame: Buffer) -> tuple[int, int, int]:
@@ -111,11 +114,10 @@ def decode_request(frame: memoryview, limits: Limits = DEFAULT_LIMITS) -> Reques
     if end < 10:
         raise WireError(f"frame of {end} bytes is too short for a request header")
     key, version, correlation_id, size = _head(frame)
-    way = _requests.get((key, version))
-    if way is None:
-        if key not in APIS or not APIS[key].has(version):
-            raise UnsupportedApi(key, version, correlation_id)
-        way = _request_way(key, version)
+    try:
+        decode, flexible = _request_decoder(key, version)
+    except UnsupportedApi:
+        raise UnsupportedApi(key, version, correlation_id) from None
     granted = limits.decoded_bytes_factor * end + limits.decoded_bytes_floor
     budget = Budget(granted, limits.tags_per_field_set, limits.tag_bytes_max)
     client_id: str | None = None
@@ -128,14 +130,14 @@ def decode_request(frame: memoryview, limits: Limits = DEFAULT_LIMITS) -> Reques
             client_id = str(frame[10:pos], "utf-8")
         except UnicodeDecodeError:
             raise WireError("client id is not UTF-8") from None
-    if way.flexible_header:
+    if flexible:
         if pos >= end:
             raise WireError("request header is cut short")
         if frame[pos]:
             pos = _skip_header_tags(frame, pos, end, budget)
         else:
             pos += 1
-    body, pos = way.decode(frame, pos, end, budget)
+    body, pos = decode(frame, pos, end, budget)
     return made(Request, (key, version, correlation_id, client_id, body, end + granted - budget.left))
 
 
@@ -151,12 +153,12 @@ def encode_response(key: int, version: int, correlation_id: int, body: Any) -> C
 
     Raises `EncodeError` when the version cannot carry the body, `UnsupportedApi` when it is not declared.
     """
-    way = _responses.get((key, version)) or _response_way(key, version)
-    chunks, size = way.encode(body)
+    encode, flexible = _response_encoder(key, version)
+    chunks, size = encode(body)
     if size > FRAME_BYTES_MAX:
         raise _too_large(size)
-    if way.flexible_header:
-        head = _pack_size_and_id(size + 5, correlation_id) + b"\0"
+    if flexible:
+        head = _pack_flexible(size + 5, correlation_id)
     else:
         head = _pack_size_and_id(size + 4, correlation_id)
     if len(chunks) == 1 and type(chunks[0]) is bytes:
@@ -164,14 +166,19 @@ def encode_response(key: int, version: int, correlation_id: int, body: Any) -> C
     return _framed(head, chunks)
 
 
+def renumbered(response: bytes, correlation_id: int) -> Chunks:
+    """A whole frame from the `payload` of a response, for another request of the same API and version."""
+    return (_pack_size_and_id(len(response), correlation_id) + response[4:],)
+
+
 def encode_request(key: int, version: int, correlation_id: int, client_id: str | None, body: Any) -> Chunks:
     """A whole request frame in chunks, the four bytes of its size first; errors as in `encode_response`."""
-    way = _requests.get((key, version)) or _request_way(key, version)
-    chunks, body_bytes = way.encode(body)
+    encode, flexible = _request_encoder(key, version)
+    chunks, body_bytes = encode(body)
     name = b"" if client_id is None else client_id.encode()
     if len(name) > 0x7FFF:
         raise EncodeError(f"client id of {len(name)} bytes, at most 32767 are allowed")
-    tail = name + (b"\0" if way.flexible_header else b"")
+    tail = name + (b"\0" if flexible else b"")
     size = 10 + len(tail) + body_bytes
     if size > FRAME_BYTES_MAX:
         raise _too_large(size)
@@ -186,7 +193,8 @@ def _too_large(size: int) -> EncodeError:
 def _framed(head: bytes, chunks: list[Any]) -> Chunks:
     """The header joined to the first chunk, if that consists of `bytes`; the other chunks are left as they are."""
     if chunks and type(chunks[0]) is bytes:
-        return (head + chunks[0], *chunks[1:])
+        chunks[0] = head + chunks[0]
+        return tuple(chunks)
     return (head, *chunks)
 
 
@@ -203,11 +211,13 @@ def decode_response(key: int, version: int, frame: memoryview, limits: Limits = 
     end = len(frame)
     if end < 5:
         raise WireError(f"frame of {end} bytes is too short for a response")
-    way = _responses.get((key, version)) or _response_way(key, version)
+    decode, flexible = _response_decoder(key, version)
     budget = budget_of(limits, end)
-    correlation_id = int.from_bytes(frame[:4], "big", signed=True)
-    pos = _skip_header_tags(frame, 4, end, budget) if way.flexible_header else 4
-    body, pos = way.decode(frame, pos, end, budget)
+    correlation_id, tags = _id_and_tags(frame)
+    pos = 4
+    if flexible:
+        pos = _skip_header_tags(frame, 4, end, budget) if tags else 5
+    body, pos = decode(frame, pos, end, budget)
     if pos != end:
         raise WireError(f"{end - pos} bytes are left over after the response {APIS[key].name} v{version}")
     return correlation_id, body

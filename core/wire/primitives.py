@@ -71,6 +71,8 @@ def read_uvarint(buf: memoryview | bytes, pos: int) -> tuple[int, int]:
     Padding with zero groups (`80 00` for 0) is accepted, as in Kafka.  Bits above the 32nd are refused; Kafka drops
     them silently.  Raises `WireError`.  At the end of the buffer it raises `IndexError`, which the caller must handle.
     """
+    if (byte := buf[pos]) < 0x80:
+        return byte, pos + 1
     value = shift = 0
     while True:
         byte = buf[pos]

@@ -81,7 +81,11 @@ def skip_tag(pos: int, stop: int, budget: Budget) -> int:
     return stop
 
 
+FEW_INTS = tuple(Struct(f">{count}i").unpack_from for count in range(9))
+"""Readers of short arrays of int32, such as replica lists, by their length."""
+
 HELPERS: dict[str, Any] = {
+    "FEW_INTS": FEW_INTS,
     "refuse": refuse,
     "long_length": long_length,
     "long_string": long_string,
@@ -193,8 +197,11 @@ class Reading:
         self._line(0, f"def {name}(buf, pos, limit, budget, o):")
         self._line(1, "count, pos = begin_tags(buf, pos, limit, budget)")
         self._line(1, "tag = -1")
-        self._line(1, "for _ in range(count):")
-        self._line(2, "tag, pos, end = next_tag(buf, pos, limit, tag)")
+        self._line(1, "while count:")
+        self._line(2, "count -= 1")
+        self._line(2, "if tag < (b := buf[pos]) < 128 and (c := buf[pos + 1]) < 128 and (end := pos + 2 + c) <= limit:")
+        self._line(3, "tag = b; pos += 2")
+        self._line(2, "else: tag, pos, end = next_tag(buf, pos, limit, tag)")
         for place, field in enumerate(known):
             self._line(2, f"{'if' if place == 0 else 'elif'} tag == {field.tag}:")
             self._line(3, f"budget.left -= {tag_cost(field, self.version)}")
@@ -266,7 +273,11 @@ class Reading:
         """A string, bytes or records."""
         size, compact = self._length(field, indent)
         stop = self._name("e")
-        self._line(indent, f"if {size}{'' if compact else ' >= 0'}:")
+        if field.kind == "string":
+            self._line(indent, f"if {size} == {int(compact)}: {target} = ''")
+            self._line(indent, f"elif {size} > 0:")
+        else:
+            self._line(indent, f"if {size}{'' if compact else ' >= 0'}:")
         self._line(indent + 1, f"{stop} = pos + {size}{' - 1' if compact else ''}")
         self._line(indent + 1, f"if {stop} > end: refuse('{field.name} is cut short')")
         if field.kind == "string":
@@ -299,7 +310,8 @@ class Reading:
 
     def _array(self, field: Field, target: str, indent: int, depth: int) -> None:
         size, compact = self._length(field, indent)
-        self._line(indent, f"if {size}{'' if compact else ' >= 0'}:")
+        self._line(indent, f"if {size} == {int(compact)}: {target} = ()")
+        self._line(indent, f"elif {size} > 0:")
         if compact:
             self._line(indent + 1, f"{size} -= 1")
         least = element_bytes_min(field, self.version, self.flexible)
@@ -318,21 +330,22 @@ class Reading:
                 pieces = f"bytes(buf[p:p + 16]) for p in range(pos, pos + {size} * 16, 16)"
                 self._line(indent, f"{target} = tuple([{pieces}])")
             else:
-                self._line(indent, f"{target} = unpack_from(f'>{{{size}}}{form}', buf, pos)")
+                few = f"FEW_INTS[{size}](buf, pos) if {size} < {len(FEW_INTS)} else " if of.kind == "int32" else ""
+                self._line(indent, f"{target} = {few}unpack_from(f'>{{{size}}}{form}', buf, pos)")
             self._line(indent, f"pos += {size} * {width}" if width > 1 else f"pos += {size}")
             return
-        items, add = f"items{depth}", f"add{depth}"
+        items = f"items{depth}"
         self._line(indent, f"{items} = []")
-        self._line(indent, f"{add} = {items}.append")
-        self._line(indent, f"for _ in range({size}):")
+        self._line(indent, f"while {size}:")
+        self._line(indent + 1, f"{size} -= 1")
         if of is None:
             inner = f"o{depth + 1}"
             self._struct(field.of, inner, indent + 1, depth + 1)
             self._flush(indent + 1)
-            self._line(indent + 1, f"{add}({inner})")
+            self._line(indent + 1, f"{items}.append({inner})")
         else:
             self._value(of, "v", indent + 1, depth + 1)
-            self._line(indent + 1, f"{add}(v)")
+            self._line(indent + 1, f"{items}.append(v)")
         self._line(indent, f"{target} = tuple({items})")
 
 

@@ -25,6 +25,7 @@ A tagged `nested` field that is absent reads None, whatever Kafka's default is: 
 """
 
 from collections.abc import Callable
+from functools import cache
 from typing import Any, Final, TypeVar, dataclass_transform
 
 from odradek.core.effects import Chunks
@@ -275,16 +276,20 @@ def _init(self: Any, **values: Any) -> None:
     cls.__init__(self, **values)
 
 
-def maker(cls: type[T]) -> Callable[..., T]:
+def maker(cls: Callable[..., T]) -> Callable[..., T]:
     """A function that takes the arguments of the class and makes the same instance in a third of the time: calling a
-    class with keywords costs a dict and two calls through C.  It is for the responses to all small requests."""
-    made: Callable[..., T] = _compiled(cls, "def make(", " self = new(cls)", " return self")
-    return made
+    class with keywords costs a dict and two calls through C.  It is for the most frequent messages."""
+    return _maker(cls)
+
+
+@cache
+def _maker(cls: Any) -> Callable[..., Any]:
+    return _compiled(cls, "def make(", " self = new(cls)", " return self")
 
 
 def make_init(cls: Any) -> Callable[..., None]:
     """A keyword constructor for a declared class."""
-    return _compiled(cls, "def __init__(self, ", "", "")
+    return _compiled(cls, "def __init__(self, *, " if shape(cls).fields else "def __init__(self", "", "")
 
 
 def _compiled(cls: Any, head: str, before: str, after: str) -> Callable[..., Any]:
@@ -302,24 +307,31 @@ def _compiled(cls: Any, head: str, before: str, after: str) -> Callable[..., Any
             scope[f"default_{name}"] = field.default
             heads.append(f"{name}=default_{name}")
             lines.append(f" self.{name} = {name}")
-    star = "*, " if heads else ""
     body = [before, *lines, after] if before or lines else [" pass"]
-    source = f"{head}{star}{', '.join(heads)}):\n" + "\n".join(filter(None, body))
+    source = f"{head}{', '.join(heads)}):\n" + "\n".join(filter(None, body))
     exec(compile(source, f"<init of {cls.__name__}>", "exec"), scope)
     made: Callable[..., Any] = scope[head[4 : head.index("(")]]
     return made
 
 
 def _eq(self: Any, other: Any) -> Any:
-    if type(other) is not type(self):
-        return NotImplemented
-    return all(_same(getattr(self, field.name), getattr(other, field.name)) for field in self.__wire__.fields)
+    """The first comparison compiles the real `__eq__`, which replaces this one."""
+    cls = type(self)
+    tests = [
+        ("same(a.{0}, b.{0})" if field.kind in ("array", "records") else "a.{0} == b.{0}").format(field.name)
+        for field in shape(cls).fields
+    ]
+    source = f"def __eq__(a, b): return ({' and '.join(tests) or True}) if type(b) is type(a) else NotImplemented"
+    scope: dict[str, Any] = {"same": _same}
+    exec(compile(source, f"<eq of {cls.__name__}>", "exec"), scope)
+    cls.__eq__ = scope["__eq__"]
+    return cls.__eq__(self, other)
 
 
 def _same(one: Any, two: Any) -> bool:
     """Equality that treats a list as a tuple: both are encoded alike."""
     if isinstance(one, list | tuple) and isinstance(two, list | tuple):
-        return len(one) == len(two) and all(_same(a, b) for a, b in zip(one, two, strict=True))
+        return len(one) == len(two) and all(map(_same, one, two))
     return bool(one == two)
 
 

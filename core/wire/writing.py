@@ -13,7 +13,7 @@ from struct import Struct
 from typing import Any
 
 from odradek.core.effects import Chunk, FileSlice
-from odradek.core.wire.layout import FIXED, carried, element, tagged
+from odradek.core.wire.layout import FIXED, carried, element, field_bytes_min, tagged
 from odradek.core.wire.primitives import STRING_BYTES_MAX, UVARINTS, EncodeError, uvarint
 from odradek.core.wire.schema import Field, fresh_default, shape
 
@@ -40,14 +40,14 @@ def chunk_bytes(chunk: Chunk) -> int:
 def records_bytes(records: Any) -> int:
     """How many bytes of records there are, in one chunk or in several."""
     if type(records) is tuple or type(records) is list:
-        return sum([chunk_bytes(chunk) for chunk in records])
+        return sum(map(chunk_bytes, records))
     return chunk_bytes(records)
 
 
 def add_records(chunks: list[Chunk], records: Any) -> None:
     """Add records that are not plain bytes after what was written so far."""
     if type(records) is tuple or type(records) is list:
-        chunks.extend([chunk for chunk in records if chunk_bytes(chunk)])
+        chunks.extend(filter(chunk_bytes, records))
     else:
         chunks.append(records)
 
@@ -121,7 +121,6 @@ class Writing:
         body = [
             "def encode(o0):",
             " out = []",
-            " add = out.append",
             *([" chunks = []", " total = 0"] if in_chunks else []),
             " try:",
             *(self.lines or ["  pass"]),
@@ -153,15 +152,15 @@ class Writing:
 
     def _flush(self, indent: int) -> None:
         if self.run:
-            self._line(indent, f"add({self._pack(self.run)})")
+            self._line(indent, f"out.append({self._pack(self.run)})")
             self.run = []
 
     def _flush_with_varint(self, size: str, long: str, indent: int) -> None:
         """Write the run, followed by the varint in the variable `size`."""
-        self._line(indent, f"if {size} < 128: add({self._pack([*self.run, ('B', size)])})")
+        self._line(indent, f"if {size} < 128: out.append({self._pack([*self.run, ('B', size)])})")
         self._line(indent, "else:")
         self._flush(indent + 1)
-        self._line(indent + 1, f"add({long}({size}))")
+        self._line(indent + 1, f"out.append({long}({size}))")
         self.run = []
 
     def _struct(self, cls: Any, source: str, indent: int, depth: int) -> None:
@@ -177,6 +176,9 @@ class Writing:
     def _differs(self, field: Field, value: str) -> str:
         """A condition: the value is not the default.  For a struct, both None and a new instance count as default."""
         default = fresh_default(field)
+        if self._is_flat(field):
+            changed = " or ".join(f"{value}.{one.name} != {one.default!r}" for one in shape(field.of).fields)
+            return f"{value} is not None and ({changed})"
         if field.kind == "nested" and field.nullable is False:
             name = f"default_{field.of.__name__}"
             self.scope[name] = field.of()
@@ -195,19 +197,34 @@ class Writing:
         if not known:
             self.run.append(("x", ""))
             return
-        count, parts = self._name("t"), self._name("p")
-        self._flush(indent)
-        self._line(indent, f"{count} = 0")
+        parts = self._name("p")
+        self._line(indent, f"{parts} = ()")
         for field in known:
-            helper = self._tag_function(field)
             value = f"{source}.{field.name}"
-            self._line(indent, f"if {self._tag_wanted(field, value)}:")
-            self._line(indent + 1, f"if {count} == 0: {parts} = []")
-            self._line(indent + 1, f"{count} += 1")
-            self._line(indent + 1, f"v = {helper}({value})")
-            self._line(indent + 1, f"{parts} += ({uvarint_literal(field.tag or 0)}, uvarint(len(v)), v)")
-        self._line(indent, f"if {count} == 0: add(b'\\0')")
-        self._line(indent, f"else: add(uvarint({count})); add(b''.join({parts}))")
+            self._line(indent, f"if {self._tag_wanted(field, value)}: {parts} += ({self._tag(field, value)},)")
+        assert len(known) < 128, "the count is written as one byte"
+        self.run.append(("B", f"len({parts})"))
+        self._flush(indent)
+        self._line(indent, f"if {parts}: out += {parts}")
+
+    def _tag(self, field: Field, value: str) -> str:
+        """An expression for the bytes of a tagged field, with its tag and size.  One of a fixed size is one run."""
+        run = []
+        if field.kind in FIXED:
+            run = [(FIXED[field.kind][0], value)]
+        elif self._is_flat(field):
+            run = [*[(FIXED[one.kind][0], f"{value}.{one.name}") for one in shape(field.of).fields], ("x", "")]
+        if not run:
+            return f"{self._tag_function(field)}({value})"
+        head = uvarint(field.tag or 0) + uvarint(field_bytes_min(field, self.version, True))
+        return self._pack([(f"{len(head)}s", repr(head)), *run])
+
+    def _is_flat(self, field: Field) -> bool:
+        """Whether this is a struct that is never null, and whose fields are all written, each with a fixed size."""
+        if field.kind != "nested" or field.nullable is not False:
+            return False
+        fixed = [one for one in carried(field.of, self.version) if one.kind in FIXED]
+        return 0 < len(fixed) == len(shape(field.of).fields)
 
     def _tag_wanted(self, field: Field, value: str) -> str:
         """A condition: the tagged field must be written."""
@@ -217,16 +234,16 @@ class Writing:
         return wanted
 
     def _tag_function(self, field: Field) -> str:
-        """A function that encodes one tagged field's value to bytes."""
+        """A function that encodes one tagged field, with its tag and size."""
         name = self._name("tag")
         outer, self.lines = self.lines, []
         pending, self.run = self.run, []
         self._line(0, f"def {name}(value):")
         self._line(1, "out = []")
-        self._line(1, "add = out.append")
         self._value(field, "value", 1, 1)
         self._flush(1)
-        self._line(1, "return b''.join(out)")
+        self._line(1, "v = b''.join(out)")
+        self._line(1, f"return {uvarint(field.tag or 0)!r} + uvarint(len(v)) + v")
         self.helpers.append("\n".join(self.lines))
         self.lines, self.run = outer, pending
         return name
@@ -280,7 +297,7 @@ class Writing:
         if field.kind == "records":
             self._records(held, size, more, indent)
         else:
-            self._line(indent, f"add({held})")
+            self._line(indent, f"out.append({held})")
 
     def _null(self, field: Field) -> tuple[str, str]:
         """What a run packs for a null length."""
@@ -308,7 +325,7 @@ class Writing:
             return
         self._flush(indent)
         self._line(indent, f"{inner} = {value}")
-        self._line(indent, f"if {inner} is None: add(b'\\xff')")
+        self._line(indent, f"if {inner} is None: out.append(b'\\xff')")
         self._line(indent, "else:")
         self.run.append(("b", "1"))
         self._struct(field.of, inner, indent + 1, depth + 1)
@@ -322,7 +339,7 @@ class Writing:
         self._line(indent, f"{held} = {value}")
         if of is not None and of.kind == "int32" and not nullable:
             self._flush(indent)
-            self._line(indent, f"add({'compact_ints' if self.flexible else 'old_ints'}({held}))")
+            self._line(indent, f"out.append({'compact_ints' if self.flexible else 'old_ints'}({held}))")
             return
         if nullable:
             self._line(indent, f"if {held} is None: {size} = {null}; {held} = ()")
@@ -336,10 +353,10 @@ class Writing:
         if of is not None and of.kind in FIXED:
             form = FIXED[of.kind][0]
             if of.kind == "uuid":
-                self._line(indent, f"for v in {held}: add(pack_16s(v))")
+                self._line(indent, f"for v in {held}: out.append(pack_16s(v))")
                 self.scope["pack_16s"] = Struct(">16s").pack
             else:
-                self._line(indent, f"if {held}: add(pack(f'>{{len({held})}}{form}', *{held}))")
+                self._line(indent, f"if {held}: out.append(pack(f'>{{len({held})}}{form}', *{held}))")
             return
         inner = f"o{depth + 1}"
         self._line(indent, f"for {inner} in {held}:")
@@ -351,8 +368,3 @@ class Writing:
         self._flush(indent + 1)
         if len(self.lines) == before:
             self._line(indent + 1, "pass")
-
-
-def uvarint_literal(value: int) -> str:
-    """A varint as a bytes literal."""
-    return repr(uvarint(value))

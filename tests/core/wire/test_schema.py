@@ -17,7 +17,7 @@ from odradek.core.wire.offsets import (
     ListOffsetsTopicResponse,
 )
 from odradek.core.wire.registry import APIS
-from odradek.core.wire.schema import int32, nested, shape, struct
+from odradek.core.wire.schema import int32, maker, nested, shape, struct
 
 
 @struct
@@ -52,6 +52,14 @@ def test_instances_are_equal_by_value_and_a_list_is_as_good_as_a_tuple() -> None
     assert FetchRequest(topics=[FetchTopic(topic="a")]) == FetchRequest(topics=(FetchTopic(topic="a"),))  # type: ignore[arg-type]
     assert FetchRequest(topics=(FetchTopic(topic="a"),)) != FetchRequest(topics=(FetchTopic(topic="b"),))
     assert FetchRequest() != ReplicaState()
+
+
+def test_a_difference_in_any_field_makes_instances_unequal() -> None:
+    for field in shape(FetchRequest).fields:
+        other = FetchRequest()
+        assert other == maker(FetchRequest)()
+        setattr(other, field.name, (7,))
+        assert other != FetchRequest(), field.name
 
 
 def test_printing_shows_what_differs_from_the_defaults_and_never_bytes() -> None:
