@@ -332,28 +332,32 @@ _ABSORBED = frozenset(name for row in BROKER.values() for name, _ in row.synonym
 
 _BEHIND = tuple((row.name, row.synonyms[0][0].replace(".", "_") if row.synonyms else "") for row in TOPIC.values())
 _FIELDS = tuple((row.name, row.field) for row in BROKER.values() if row.name not in _ABSORBED)
+_DEFAULTS = {name: default(row) for name, row in BROKER.items()}
+_WITH_SYNONYMS = tuple(row for row in BROKER.values() if row.synonyms)
 
 
 def _broker(texts: Mapping[str, str], properties: Mapping[str, str], ignored: tuple[str, ...]) -> BrokerConfig:
     """Read all settings, apply those that replace others, then check those that must agree."""
-    values: dict[str, Value] = {}
-    for name, row in BROKER.items():
+    values = _DEFAULTS.copy()
+    for name in filter(texts.__contains__, BROKER):
         given = properties if name in AUTHENTICATION else texts  # The first release stored some, without effect.
-        values[name] = read(row, given[name]) if name in given else default(row)
+        if name in given:
+            values[name] = read(BROKER[name], given[name])
     node_id = _node_id(values, texts)
     where = place(node_id, values)
     for name, text in ALONE.items():
         if where.alone and name not in texts:
             values[name] = read(BROKER[name], text)
-    for name, row in BROKER.items():
-        if row.synonyms:
-            values[name] = strongest(row, values[name], values)
+    for row in _WITH_SYNONYMS:
+        values[row.name] = strongest(row, values[row.name], values)
 
     fields: dict[str, Any] = {field: values[name] for name, field in _FIELDS}
     fields |= {"node_id": node_id, **where._asdict()}
     log_dirs = values["log.dirs"]
     fields["log_dirs"] = log_dirs if isinstance(log_dirs, tuple) else (log_dirs,)
-    config = BrokerConfig(properties=dict(properties), without_effect=ignored, **fields)
+    fields |= {"properties": dict(properties), "without_effect": ignored}
+    config = BrokerConfig._make(map(fields.pop, BrokerConfig._fields))  # Matching so many keywords is slow.
+    assert not fields, f"settings without a field: {list(fields)}"
     _check_agreement(config)
     return config
 

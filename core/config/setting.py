@@ -6,7 +6,7 @@ that a client can set names a class, a file or a URL to load (CVE-2025-27818, CV
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from enum import IntEnum
 from typing import NamedTuple
 
@@ -89,15 +89,9 @@ def read(setting: Setting, text: str) -> Value:
             setting.name, f"Invalid value for configuration {setting.name}: longer than {VALUE_CHARS_MAX}"
         )
     text = text.strip()
-    kind = setting.type
-    if kind is ConfigType.BOOLEAN:
-        return _boolean(setting, text)
-    if kind is ConfigType.INT or kind is ConfigType.LONG:
-        return _integer(setting, text)
-    if kind is ConfigType.LIST:
-        return _elements(setting, text)
-    if kind is ConfigType.DOUBLE:
-        return _fraction(setting, text)
+    reader = _READERS.get(setting.type)
+    if reader is not None:
+        return reader(setting, text)
     if setting.choices and text not in setting.choices:
         raise _invalid(setting, text, f"String must be one of: {', '.join(filter(None, setting.choices))}")
     return text
@@ -185,6 +179,15 @@ def _elements(setting: Setting, text: str) -> tuple[str, ...]:
     if len(dict.fromkeys(elements)) != len(elements):
         raise _invalid(setting, text, "an element is in the list twice")
     return elements
+
+
+_READERS: dict[ConfigType, Callable[[Setting, str], Value]] = {
+    ConfigType.BOOLEAN: _boolean,
+    ConfigType.INT: _integer,
+    ConfigType.LONG: _integer,
+    ConfigType.LIST: _elements,
+    ConfigType.DOUBLE: _fraction,
+}
 
 
 def _invalid(setting: Setting, text: str, why: str) -> ConfigError:
