@@ -295,8 +295,10 @@ class Broker:
             if node == self.config.node_id:
                 found.append((node, *self.address_for(session), known.rack))
             elif fenced_too or not known.fenced:
-                ends = [(one.host, one.port) for one in known.endpoints if one.name == session.listener]
-                found += [(node, host, port, known.rack) for host, port in ends[:1]]
+                for one in known.endpoints:
+                    if one.name == session.listener:
+                        found.append((node, one.host, one.port, known.rack))
+                        break
         return found
 
     @property
