@@ -29,7 +29,7 @@ from odradek.core.machine import Out
 from odradek.core.security.repeats import Repeats
 from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.timers import Timers
-from odradek.core.types import MS, VERSION, ConnId, Instant, Now
+from odradek.core.types import MS, VERSION, ConnId, Instant, Now, made
 from odradek.core.wire.frames import API_VERSIONS, decode_response, encode_request
 from odradek.core.wire.primitives import EncodeError, WireError
 from odradek.core.wire.registry import APIS
@@ -200,11 +200,11 @@ class Links:
         name of the listener, unless that is the first of the controllers.
         """
         ask = LinkRequest(body, asker)
-        link = self._link_to(Address(lane, host, port), at or self._of_controllers, out)
+        link = self._link_to(made(Address, (lane, host, port)), at or self._of_controllers, out)
         if link is None or len(link.queued) >= self.limits.link_requests_waiting:
             self._refuse(ask, Unanswered.CROWDED, now)
             return
-        if link.stage is LinkStage.AWAY and now.mono < link.retry:
+        if now.mono < link.retry and link.stage is LinkStage.AWAY:
             self._refuse(ask, Unanswered.UNREACHABLE, now)
             return
 
@@ -212,10 +212,10 @@ class Links:
         link.queued.append(ask)
         self._timers.set(ask, now.mono + timeout_ms * MS)
 
-        if link.stage is LinkStage.AWAY:
-            self._dial(link, out)
-        elif link.stage is LinkStage.READY:
+        if link.stage is LinkStage.READY:
             self._send(link, now, out)
+        elif link.stage is LinkStage.AWAY:
+            self._dial(link, out)
 
     def ranges(self, lane: str, host: str, port: int) -> Mapping[int, tuple[int, int]]:
         """The lowest and highest version of each API, as the node last reported them on this lane; empty before
@@ -270,7 +270,7 @@ class Links:
                 continue
             ask.body, ask.version, ask.correlation_id = None, version, correlation_id
             sent.append(ask)
-            out.do(Send(link.conn, frame))
+            out.do(made(Send, (link.conn, frame)))
 
     def _next_id(self) -> int:
         self._correlation_id = (self._correlation_id + 1) & 0x7FFFFFFF
@@ -374,7 +374,8 @@ class Links:
 
         if type(ask.asker) is not LinkLogin:
             link.failures = 0
-            self._send(link, now, out)
+            if link.queued:
+                self._send(link, now, out)
         ask.asker.answered(body, now, out)
 
     def closed(self, conn: ConnId, now: Now, out: Out) -> None:

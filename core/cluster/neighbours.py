@@ -34,7 +34,10 @@ class Neighbour:
         broker = self._broker
         known = broker.metadata.image.brokers.get(self._node)
         between = broker.config.inter_broker_listener_name
-        return next((one for one in known.endpoints if one.name == between), None) if known is not None else None
+        for one in () if known is None else known.endpoints:
+            if one.name == between:
+                return one
+        return None
 
     def ask(self, body: Any, timeout_ms: int, asker: Asker, now: Now, out: Out) -> None:
         """Send a request to it; the request ends within `timeout_ms`.  A broker without an address is unreachable."""

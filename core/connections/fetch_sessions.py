@@ -166,7 +166,9 @@ class FetchSessions:
         A request without a session, or one for which there is no room, gets a temporary session with the number 0.
         Raises Refused: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR (KIP-516).
         """
-        count = sum(len(topic.partitions) for topic in request.topics)
+        count = 0
+        for topic in request.topics:
+            count += len(topic.partitions)
         if count > self._partitions_max:
             raise Refused(
                 ErrorCode.INVALID_REQUEST,

@@ -244,6 +244,9 @@ class ShardHost(Generic[S]):
         self.arm()
 
     def _reply(self, reply: Reply, wrote: bool, now: Now, out: Out) -> None:
+        if not reply.after_commit and not reply.current:
+            self._tell(reply.ticket, reply.body, out)
+            return
         upto = self.leader.log.end if reply.after_commit else 0
         due = self._due(now) if reply.tentative else None
         current = reply.current and not (wrote and reply.after_commit)

@@ -31,8 +31,9 @@ def append(log: Log, buffer: memoryview, now: Now, out: Out) -> AppendInfo:
     first = log.end
     at = 0
     for header in headers:
-        _take(log, header, buffer[at : at + header.size], now, out)
-        at += header.size
+        stop = at + header.size
+        _take(log, header, buffer[at:stop], now, out)
+        at = stop
     return AppendInfo(first, log.end - 1, NO_TIMESTAMP)
 
 
@@ -46,8 +47,9 @@ def _checked(log: Log, buffer: memoryview) -> list[Header]:
         if len(buffer) - at < HEADER_BYTES:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"{len(buffer) - at} bytes are too few for a batch")
         header = parse(buffer, at)
-        whole = header.length >= LENGTH_MIN and at + header.size <= len(buffer) and header.last_offset_delta >= 0
-        if header.magic != MAGIC or not whole or not check_crc(buffer[at : at + header.size]):
+        stop = at + header.size
+        whole = header.length >= LENGTH_MIN and stop <= len(buffer) and header.last_offset_delta >= 0
+        if header.magic != MAGIC or not whole or not check_crc(buffer[at:stop]):
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {header.base_offset} is damaged")
         if header.leader_epoch < epoch:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"epoch {header.leader_epoch} after epoch {epoch}")
@@ -55,15 +57,15 @@ def _checked(log: Log, buffer: memoryview) -> list[Header]:
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"a batch at {header.base_offset}, the log ends at {end}")
         headers.append(header)
         end, epoch = header.next_offset, header.leader_epoch
-        at += header.size
+        at = stop
     assert headers, "nothing to append"
     return headers
 
 
 def _take(log: Log, header: Header, batch: memoryview, now: Now, out: Out) -> None:
     """Append one batch.  If it is larger than a segment should be, it gets a segment of its own."""
-    segment = log.active
-    if segment is None or log.must_roll(segment, header, header.size, now):
+    segment, size, end = log.active, len(batch), header.next_offset
+    if segment is None or log.must_roll(segment, header, size, now):
         segment = log.begin_segment(now, out)
     first = log.end
     if header.leader_epoch > log.epochs.latest or log.epochs.at(first) != header.leader_epoch:
@@ -71,18 +73,11 @@ def _take(log: Log, header: Header, batch: memoryview, now: Now, out: Out) -> No
         log.epochs.cut_end(first)
         log.epochs.assign(header.leader_epoch, first)
     position = segment.size
-    segment.add(
-        header.next_offset,
-        header.size,
-        header.max_timestamp,
-        first,
-        log.config.index_interval_bytes,
-        log.recent_batches,
-    )
-    log.end = header.next_offset
+    segment.add(end, size, header.max_timestamp, first, log.config.index_interval_bytes, log.recent_batches)
+    log.end = end
     if is_thinned(header):
         log.cleaned = log.cleaned._replace(thinned_end=log.end)
-    log.size += header.size
+    log.size += size
     if now.mono >= log.checked.due:
         log.checked.wrote(first, now.mono, log.ledger.limits.fetch_trust_ms)
     if header.producer_id >= 0:

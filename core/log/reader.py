@@ -16,7 +16,7 @@ from odradek.core.log.segment import Segment
 from odradek.core.log.window import Window
 from odradek.core.machine import Out
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, parse
-from odradek.core.types import FileName, Offset, WallMs
+from odradek.core.types import FileName, Offset, WallMs, made
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log
@@ -63,14 +63,13 @@ def read(log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: b
     if offset < log.start or offset > log.end:
         raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"offset {offset} is not in {log.start}..{log.end}")
     upto = min(upto, log.written)
-    nothing = Slice((), 0, offset, offset)
     if offset >= upto:
-        return nothing
+        return Slice((), 0, offset, offset)
     segment = log.active
     if segment is None or offset < segment.base:
         segment = log.segment_of(offset)
     if segment is None or segment.base >= upto:
-        return nothing
+        return Slice((), 0, offset, offset)
 
     start = _locate(log, segment, offset)
     if isinstance(start, Probe):
@@ -88,8 +87,8 @@ def read(log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: b
             return _probe(log, segment, start, min(size, stop.position - start), upto)
         end, after = batch
         if after > upto or (end > cap and not at_least_one):
-            return nothing
-    return Slice((FileSlice(segment.file, start, end - start),), end - start, offset, after)
+            return Slice((), 0, offset, offset)
+    return made(Slice, ((made(FileSlice, (segment.file, start, end - start)),), end - start, offset, after))
 
 
 def locate(log: Log, offset: Offset) -> Probe | None:
@@ -147,7 +146,7 @@ def _floor(log: Log, segment: Segment, position: int, upto: Offset) -> tuple[int
     """The last known boundary at or before `position` that has no record at or above `upto` before it."""
     best = segment.index.floor_position(position, upto)
     for window in _windows(log, segment):
-        found = window.floor(position, upto)
+        found = window.floor(position, upto) if window.close > best[0] else None
         if found is not None and found[0] > best[0]:
             best = found
     return best
@@ -162,7 +161,11 @@ def _batch_at(log: Log, segment: Segment, position: int) -> tuple[int, Offset] |
 
 
 def _windows(log: Log, segment: Segment) -> list[Window]:
-    return [segment.recent, *(window for base, window in log.windows if base == segment.base)]
+    found = [segment.recent]
+    for base, window in log.windows:
+        if base == segment.base:
+            found.append(window)
+    return found
 
 
 def _probe(log: Log, segment: Segment, at: int, size: int, goal: Offset) -> Probe:

@@ -61,7 +61,9 @@ def of(log: "Log") -> LogState:
     for segment in log.segments:
         mark = segment.written
         if mark.position > 0:
-            summary = segment.summary._replace(size=mark.position, next=mark.end)
+            summary = segment.summary
+            if summary.size != mark.position or summary.next != mark.end:
+                summary = summary._replace(size=mark.position, next=mark.end)
             segments.append((summary, segment.durable))
         if mark.position < segment.size:
             break

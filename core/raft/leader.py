@@ -129,8 +129,10 @@ class RaftLeader:
         exact = self.positions.get(voter)
         if exact is not None or voter.directory != NO_DIRECTORY:
             return exact
-        found = [position for key, position in self.positions.items() if matches(voter, key)]
-        return found[-1] if found else None
+        for key in reversed(self.positions):
+            if matches(voter, key):
+                return self.positions[key]
+        return None
 
     def of_voters(self, voters: VoterSet, me: ReplicaKey) -> list[Position | None]:
         """The progress of the other voters."""

@@ -22,12 +22,15 @@ from odradek.core.raft.voting import Due, foreign
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, Offset
 from odradek.core.wire import fetch as f
 from odradek.core.wire import snapshots as s
+from odradek.core.wire.schema import maker
 
 if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
 
 CHECK_QUORUM: Final = (3, 2)
 """A leader resigns when no majority has fetched for this many fetch timeouts, as a fraction (KAFKA-15489)."""
+
+_data = maker(f.PartitionData)
 
 
 def begin(raft: Raft, leader: RaftLeader, granting: tuple[ReplicaKey, ...], now: Now, out: Out) -> None:
@@ -106,7 +109,7 @@ def tell_voters(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Instant |
 def close(raft: Raft, leader: RaftLeader, out: Out) -> None:
     """This node no longer leads: waiting fetches get an error, so that they ask the next leader."""
     for parked in leader.parked.values():
-        part = f.PartitionData(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER, high_watermark=NO_OFFSET)
+        part = _data(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER, high_watermark=NO_OFFSET)
         raft.ballot.say(SendAnswer(parked.ticket, m.fetch_response(raft.standing, part)), out)
     leader.parked.clear()
     reconfig.abandon(raft, leader, out)
@@ -127,7 +130,7 @@ def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) 
     code = _invalid(raft, part, request.max_wait_ms, key) or raft.refuses(part.current_leader_epoch)
     leader = raft.role
     if code or not isinstance(leader, RaftLeader):
-        refusal = f.PartitionData(error_code=code, high_watermark=NO_OFFSET)
+        refusal = _data(error_code=code, high_watermark=NO_OFFSET)
         raft.ballot.say(SendAnswer(ticket, m.fetch_response(raft.standing, refusal)), out)
         return
 
@@ -141,7 +144,7 @@ def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) 
             advance(raft, leader, out)
     older = leader.parked.pop(key, None)
     if older is not None:
-        nothing = f.PartitionData(high_watermark=raft.high, log_start_offset=raft.log.start, records=b"")
+        nothing = _data(high_watermark=raft.high, log_start_offset=raft.log.start, records=b"")
         raft.ballot.say(SendAnswer(older.ticket, m.fetch_response(raft.standing, nothing)), out)
     size = max(0, min(request.max_bytes, part.partition_max_bytes, raft.config.fetch_bytes_max))
     expires = now.mono + request.max_wait_ms * MS
@@ -170,7 +173,7 @@ def _where(raft: Raft, part: f.FetchPartition) -> f.PartitionData | None:
     cut its log."""
     log = raft.log
     offset, epoch = part.fetch_offset, part.last_fetched_epoch
-    found = f.PartitionData(high_watermark=raft.high, log_start_offset=log.start, records=b"")
+    found = _data(high_watermark=raft.high, log_start_offset=log.start, records=b"")
     known, end = log.end_offset_for(epoch)
     if offset < log.start or (offset == log.start > 0 and not _agrees_at_start(raft, epoch)):
         latest = raft.snapshots.latest
@@ -205,7 +208,7 @@ def _serve(raft: Raft, parked: ParkedFetch, now: Now, out: Out) -> bool:
     if offset < raft.log.written:
         found = raft.log.read(offset, parked.size, now, out)
         if found is not None:
-            part = f.PartitionData(high_watermark=raft.high, log_start_offset=raft.log.start, records=found[0])
+            part = _data(high_watermark=raft.high, log_start_offset=raft.log.start, records=found[0])
             raft.ballot.say(SendAnswer(parked.ticket, m.fetch_response(raft.standing, part)), out)
             return True
     if raft.high > parked.high or parked.expires <= now.mono:
@@ -215,7 +218,7 @@ def _serve(raft: Raft, parked: ParkedFetch, now: Now, out: Out) -> bool:
 
 
 def _answer_empty(raft: Raft, parked: ParkedFetch, out: Out) -> None:
-    part = f.PartitionData(high_watermark=raft.high, log_start_offset=raft.log.start, records=b"")
+    part = _data(high_watermark=raft.high, log_start_offset=raft.log.start, records=b"")
     raft.ballot.say(SendAnswer(parked.ticket, m.fetch_response(raft.standing, part)), out)
 
 

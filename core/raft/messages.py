@@ -15,12 +15,21 @@ from odradek.core.types import NodeId, Offset
 from odradek.core.wire import fetch as f
 from odradek.core.wire import quorum as q
 from odradek.core.wire import snapshots as s
+from odradek.core.wire.schema import maker
 
 TOPIC: Final = "__cluster_metadata"
 TOPIC_ID: Final = bytes(15) + b"\x01"
 """The id that Kafka reserves for the topic (KIP-516)."""
 
 PARTITION: Final = 0
+
+_fetch = maker(f.FetchRequest)
+_fetch_topic = maker(f.FetchTopic)
+_fetch_partition = maker(f.FetchPartition)
+_replica = maker(f.ReplicaState)
+_fetched = maker(f.FetchResponse)
+_fetched_topic = maker(f.FetchableTopicResponse)
+_leader = maker(f.LeaderIdAndEpoch)
 
 
 class Standing(NamedTuple):
@@ -38,10 +47,12 @@ def only_partition(request: Any) -> Any | None:
         return None
     topic: Any = topics[0]
     part: Any = topic.partitions[0]
-    names = [getattr(topic, name, None) for name in ("topic_name", "topic", "name")]
+    if isinstance(part, (f.FetchPartition, f.PartitionData)):
+        number = part.partition if isinstance(part, f.FetchPartition) else part.partition_index
+        return part if number == PARTITION and (topic.topic_id == TOPIC_ID or topic.topic == TOPIC) else None
+    names = [getattr(topic, name, None) for name in ("topic_name", "name")]
     numbers = [getattr(part, name, None) for name in ("partition_index", "partition", "index")]
-    known = TOPIC in names or getattr(topic, "topic_id", None) == TOPIC_ID
-    return part if known and PARTITION in numbers else None
+    return part if TOPIC in names and PARTITION in numbers else None
 
 
 # Vote -----------------------------------------------------------------------------------------------------------------
@@ -133,7 +144,7 @@ def fetch_request(
     cluster: str, me: ReplicaKey, epoch: int, at: tuple[Offset, int], high: Offset, wait_ms: int, size: int
 ) -> f.FetchRequest:
     """`at` has the offset to fetch from, and the epoch of the record before it."""
-    part = f.FetchPartition(
+    part = _fetch_partition(
         partition=PARTITION,
         current_leader_epoch=epoch,
         fetch_offset=at[0],
@@ -143,20 +154,20 @@ def fetch_request(
         replica_directory_id=me.directory,
         high_watermark=high,
     )
-    return f.FetchRequest(
+    return _fetch(
         cluster_id=cluster,
-        replica_state=f.ReplicaState(replica_id=me.id),
+        replica_state=_replica(replica_id=me.id),
         max_wait_ms=wait_ms,
         max_bytes=size,
-        topics=(f.FetchTopic(topic=TOPIC, topic_id=TOPIC_ID, partitions=(part,)),),
+        topics=(_fetch_topic(topic=TOPIC, topic_id=TOPIC_ID, partitions=(part,)),),
     )
 
 
 def fetch_response(standing: Standing, part: f.PartitionData) -> f.FetchResponse:
     """`part` has everything but the leader."""
-    part.current_leader = f.LeaderIdAndEpoch(leader_id=standing.leader, leader_epoch=standing.epoch)
-    topic = f.FetchableTopicResponse(topic=TOPIC, topic_id=TOPIC_ID, partitions=(part,))
-    return f.FetchResponse(responses=(topic,), node_endpoints=_nodes(f.NodeEndpoint, standing))
+    part.current_leader = _leader(leader_id=standing.leader, leader_epoch=standing.epoch)
+    topic = _fetched_topic(topic=TOPIC, topic_id=TOPIC_ID, partitions=(part,))
+    return _fetched(responses=(topic,), node_endpoints=_nodes(f.NodeEndpoint, standing))
 
 
 def snapshot_request(

@@ -7,6 +7,7 @@ are ignored.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from odradek.core.raft.ports import Token
@@ -83,5 +84,16 @@ class Peers:
 
     def deadline(self, now: Instant) -> Instant | None:
         """When the next peer becomes available that is not available now."""
-        times = [waiting.expires for waiting in self.waiting.values()] + list(self.retry.values())
-        return min((time for time in times if time > now), default=None)
+        times = [*self.retry.values()]
+        for waiting in self.waiting.values():
+            times.append(waiting.expires)
+        return earliest_after(now, times)
+
+
+def earliest_after(now: Instant, times: Iterable[Instant | None]) -> Instant | None:
+    """The first of these instants that is still to come; None if there is none."""
+    first = None
+    for time in times:
+        if time is not None and time > now and (first is None or time < first):
+            first = time
+    return first

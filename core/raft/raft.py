@@ -22,7 +22,7 @@ from odradek.core.raft.ballot import Ballot, ElectionStored, VoteState
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.messages import Standing
-from odradek.core.raft.peers import Peers
+from odradek.core.raft.peers import Peers, earliest_after
 from odradek.core.raft.ports import (
     Committed,
     LeaderKnown,
@@ -69,6 +69,7 @@ class Raft:
         "deadline",
         "high",
         "history",
+        "key",
         "limits",
         "log",
         "me",
@@ -93,7 +94,8 @@ class Raft:
         limits: Limits,
         bootstrap: Endpoints = (),
     ) -> None:
-        self.me = me
+        self.me: Final = me
+        self.key: Final = me.key
         self.cluster = cluster
         self.ballot = Ballot(election, limits.raft_held_messages)
         self.history = history
@@ -115,10 +117,6 @@ class Raft:
         """When `wake` must be called next; None for never."""
 
     # What other modules read -------------------------------------------------------------------------------------
-
-    @property
-    def key(self) -> ReplicaKey:
-        return self.me.key
 
     @property
     def epoch(self) -> int:
@@ -147,13 +145,14 @@ class Raft:
     @property
     def standing(self) -> Standing:
         """The leader, for responses."""
-        if self.leader == self.key.id:
+        election = self.ballot.election
+        if election.leader == self.key.id:
             endpoints = self.me.endpoints
         elif isinstance(self.role, RaftFollower) and self.role.endpoints:
             endpoints = self.role.endpoints
         else:
-            endpoints = self.voters.endpoints_of(self.leader)
-        return Standing(self.leader, self.epoch, endpoints)
+            endpoints = self.voters.endpoints_of(election.leader)
+        return Standing(election.leader, election.epoch, endpoints)
 
     def refuses(self, epoch: int) -> ErrorCode:
         """NONE if this node leads `epoch`; otherwise the error code for the response."""
@@ -473,8 +472,7 @@ class Raft:
             role = self.role
             due = _act(self, role, now, out)
             if self.role is role:
-                times = [time for time in (*due, self.peers.deadline(now.mono), self.retry_at) if time is not None]
-                self.deadline = min((time for time in times if time > now.mono), default=None)
+                self.deadline = earliest_after(now.mono, (*due, self.peers.deadline(now.mono), self.retry_at))
                 return
         raise Broken(f"the quorum does not settle: {self.role.name} in epoch {self.epoch}")
 

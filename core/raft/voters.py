@@ -74,7 +74,8 @@ class VoterSet(NamedTuple):
 
     def has(self, key: ReplicaKey) -> bool:
         """Whether exactly this replica is a voter."""
-        return any(matches(voter.key, key) for voter in self.voters)
+        voter = self.of(key.id)
+        return voter is not None and matches(voter.key, key)
 
     def endpoints_of(self, node: NodeId) -> Endpoints:
         voter = self.of(node)

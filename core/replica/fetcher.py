@@ -56,8 +56,8 @@ class Fetcher:
         "_rests_until",
         "_settling",
         "_subscription",
-        "_timers",
         "followers",
+        "timers",
     )
 
     def __init__(self, member: ReplicaContext, asking: NodeLink) -> None:
@@ -74,8 +74,8 @@ class Fetcher:
         """The end of that wait."""
         self._rests_until: Instant = 0
         self._errors = 0
-        self._timers = Timers()
-        """Keys: partitions that pause after an error, and this fetcher itself."""
+        self.timers = Timers()
+        """When `wake` must be called.  Keys: partitions that pause after an error, and this fetcher itself."""
         self._heard = 0
         """How many fetches have ended, answered or not, in the order in which they were sent."""
 
@@ -90,7 +90,7 @@ class Fetcher:
         """Stop following a partition: answers for it are ignored from now on."""
         self.followers.pop(partition, None)
         self._settling.pop(partition, None)
-        self._timers.cancel(partition)
+        self.timers.cancel(partition)
         self._changed[partition] = None
 
     def moved(self, follower: Follower, now: Now, out: Out) -> None:
@@ -160,7 +160,7 @@ class Fetcher:
                 self._take(TopicPartition(topic_id, data.partition_index), data, now, out)
         if self._settling:
             self._held_until = now.mono + self._member.config.fetch_wait_ms * MS
-            self._timers.set(self, self._held_until)
+            self.timers.set(self, self._held_until)
         self.go_on(now, out)
 
     def _take(self, partition: TopicPartition, data: PartitionData, now: Now, out: Out) -> None:
@@ -176,7 +176,7 @@ class Fetcher:
             return
         self._changed[partition] = None
         if follower.rests_until > now.mono:
-            self._timers.set(partition, follower.rests_until)
+            self.timers.set(partition, follower.rests_until)
         elif data.records and position is None:  # With two fetches in flight, the second may bring the same again.
             self._settling[partition] = None
 
@@ -203,16 +203,11 @@ class Fetcher:
     def _rest(self, now: Now) -> None:
         self._rests_until = now.mono + self._member.config.rest(self._errors)
         self._errors += 1
-        self._timers.set(self, self._rests_until)
-
-    @property
-    def deadline(self) -> Instant | None:
-        """When `wake` must be called next; None for never."""
-        return self._timers.first
+        self.timers.set(self, self._rests_until)
 
     def wake(self, now: Now, out: Out) -> None:
         """The pause of a partition or of the fetcher has ended."""
-        while (due := self._timers.pop_due(now.mono)) is not None:
+        while (due := self.timers.pop_due(now.mono)) is not None:
             if isinstance(due, TopicPartition):
                 self._changed[due] = None
         self.go_on(now, out)

@@ -20,7 +20,9 @@ from odradek.core.replica.throttle import Throttle
 from odradek.core.replica.view import ReadListener
 from odradek.core.types import NO_EPOCH, Instant, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import EpochEndOffset, FetchPartition, PartitionData
-from odradek.core.wire.schema import INT64_MAX
+from odradek.core.wire.schema import INT64_MAX, maker
+
+_position = maker(FetchPartition)
 
 
 class Reads(Protocol):
@@ -121,7 +123,7 @@ class Follower:
     def _wish(self, offset: Offset, start: Offset, last_epoch: int, max_bytes: int) -> FetchPartition:
         """While readers wait here for committed records, the fetch names the known high watermark, so that the leader
         answers at once when there is a higher one (KIP-1166).  Otherwise the leader sends it with the next records."""
-        return FetchPartition(
+        return _position(
             partition=self.partition.partition,
             current_leader_epoch=self.epoch,
             fetch_offset=offset,
@@ -181,6 +183,8 @@ class Follower:
 
     def moved(self, out: Out) -> None:
         """More of the log is written, or a higher high watermark of the leader is known: readers may continue."""
+        if self.leader_high <= self.high and self.log.start <= self.high:
+            return
         high = max(self.log.start, min(self.leader_high, self.log.written))
         if high > self.high:
             self.high = self.log.committed = high

@@ -112,8 +112,10 @@ class Followers:
 
     def committed(self, high: Offset, out: Out) -> None:
         """The high watermark moved: notify the listeners if a follower has readers that wait for it."""
-        if any(one.high < high for one in self.by_node.values()):
-            self.poke(out)
+        for one in self.by_node.values():
+            if one.high < high:
+                self.poke(out)
+                return
 
     def admit(self, node: NodeId, broker_epoch: int) -> Progress:
         """The follower that fetches.  Raises `Refused`: UNKNOWN_LEADER_EPOCH for a broker that has no replica as far

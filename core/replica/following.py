@@ -62,7 +62,7 @@ class Following:
         """When `wake` must be called next; None for never."""
         due = None
         for fetcher in self._fetchers.values():
-            other = fetcher.deadline
+            other = fetcher.timers.first
             if other is not None and (due is None or other < due):
                 due = other
         return due
@@ -70,6 +70,6 @@ class Following:
     def wake(self, now: Now, out: Out) -> None:
         """Let every fetcher do what is due."""
         for fetcher in self._fetchers.values():
-            deadline = fetcher.deadline
+            deadline = fetcher.timers.first
             if deadline is not None and deadline <= now.mono:
                 fetcher.wake(now, out)

@@ -13,11 +13,16 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.member import ReplicaContext
 from odradek.core.types import TopicPartition
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState
+from odradek.core.wire.schema import maker
 
 NO_SESSION = 0
 BEGIN = 0
 """The session epoch of a fetch that names every partition."""
 EPOCH_MAX = 2**31 - 1
+
+_request = maker(FetchRequest)
+_topic = maker(FetchTopic)
+_replica = maker(ReplicaState)
 
 
 class PartitionRequest(NamedTuple):
@@ -63,15 +68,15 @@ class Subscription:
         """The next fetch: every partition when a session begins, otherwise only changes."""
         config: ReplicaConfig = member.config
         begins = self.epoch == BEGIN
-        body = FetchRequest(
-            replica_state=ReplicaState(replica_id=member.id, replica_epoch=member.epoch),
+        body = _request(
+            replica_state=_replica(replica_id=member.id, replica_epoch=member.epoch),
             max_wait_ms=config.fetch_wait_ms,
             min_bytes=config.fetch_min_bytes,
             max_bytes=config.response_bytes,
             session_id=self.id,
             session_epoch=self.epoch,
             topics=self._named(self.told if begins else self._fresh),
-            forgotten_topics_data=() if begins else self._forgotten(),
+            forgotten_topics_data=() if begins or not self._dropped else self._forgotten(),
         )
         self._fresh.clear()
         self._dropped.clear()
@@ -83,10 +88,12 @@ class Subscription:
     def _named(
         self, partitions: dict[TopicPartition, PartitionRequest] | dict[TopicPartition, None]
     ) -> tuple[FetchTopic, ...]:
+        if not partitions:
+            return ()
         topics: dict[bytes, list[FetchPartition]] = {}
         for partition in partitions:
             topics.setdefault(partition.topic_id, []).append(self.told[partition].position)
-        return tuple([FetchTopic(topic_id=topic, partitions=tuple(wishes)) for topic, wishes in topics.items()])
+        return tuple([_topic(topic_id=topic, partitions=tuple(wishes)) for topic, wishes in topics.items()])
 
     def _forgotten(self) -> tuple[ForgottenTopic, ...]:
         topics: dict[bytes, list[int]] = {}

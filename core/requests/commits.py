@@ -35,9 +35,14 @@ from odradek.core.wire.commits import (
     OffsetFetchResponsePartitions,
     OffsetFetchResponseTopics,
 )
+from odradek.core.wire.schema import maker
 
 TOPIC_IDS_SINCE = 10
 """The first version of OffsetCommit and OffsetFetch that names topics by id (KIP-848)."""
+
+_committed = maker(OffsetCommitResponse)
+_committed_topic = maker(OffsetCommitResponseTopic)
+_committed_partition = maker(OffsetCommitResponsePartition)
 
 
 class PartitionOutcome(Protocol):
@@ -93,11 +98,11 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
     answers = []
     for asked in body.topics:
         topic = broker.topic_of(asked.name, asked.topic_id, by_id)
-        outcomes = tuple(OffsetCommitResponsePartition(partition_index=it.partition_index) for it in asked.partitions)
-        answers.append(OffsetCommitResponseTopic(name=asked.name, topic_id=asked.topic_id, partitions=outcomes))
+        outcomes = tuple(_committed_partition(partition_index=it.partition_index) for it in asked.partitions)
+        answers.append(_committed_topic(name=asked.name, topic_id=asked.topic_id, partitions=outcomes))
         asked.partitions = tuple(compress(asked.partitions, ticket.existing(topic, outcomes, unknown)))
         asked.name = asked.name if topic is None else topic.name
-    ticket.response = OffsetCommitResponse(topics=tuple(answers))
+    ticket.response = _committed(topics=tuple(answers))
     body.topics = tuple(asked for asked in body.topics if asked.partitions)
 
     def ask(shard: Shard, step: ShardOut) -> None:

@@ -39,6 +39,7 @@ from odradek.core.wire.fetch import (
     NodeEndpoint,
     PartitionData,
 )
+from odradek.core.wire.schema import maker
 
 Replica = Leader | Follower
 ByTopic = dict[tuple[str, bytes], list[PartitionData]]
@@ -57,6 +58,10 @@ than it has partitions.  After this many it answers with what it has."""
 
 CONFIRM_MS = 1_000
 """The longest wait for the proof that a leader still leads.  The other partitions of the fetch wait too."""
+
+_response = maker(FetchResponse)
+_topic = maker(FetchableTopicResponse)
+_data = maker(PartitionData)
 
 
 class FetchView(Protocol):
@@ -243,31 +248,25 @@ class FetchCall:
     def collect(self, out: Out) -> list[tuple[Key, Wanted, PartitionData]]:
         """Read every partition within the budgets.  If a log must read its files first, `probes` is not empty
         afterwards."""
-        left = min(max(0, self.body.max_bytes), self.broker.limits.fetch_bytes_max)
-        results = []
         self.replicas.clear()
         self.available.clear()
-        nothing_yet = True
+        results = []
+        taken = 0
+        aborted = () if self.body.isolation_level == READ_COMMITTED else None
         for key, wanted in self.session.loud.items():
-            data = PartitionData(
-                partition_index=key[2],
-                high_watermark=-1,
-                aborted_transactions=() if self.body.isolation_level == READ_COMMITTED else None,
-                records=NO_RECORDS,
-            )
+            data = _data(partition_index=key[2], high_watermark=-1, aborted_transactions=aborted, records=NO_RECORDS)
             try:
-                size = self._read(key, wanted, data, left, nothing_yet, out)
+                taken += self._read(key, wanted, data, taken, out)
             except Refused as refused:
                 data.error_code = refused.code
-                size = 0
-            left = max(0, left - size)
-            nothing_yet = nothing_yet and size == 0
             results.append((key, wanted, data))
-        self.read_some(out)
+        if self.unchecked:
+            self.read_some(out)
         return results
 
-    def _read(self, key: Key, wanted: Wanted, data: PartitionData, left: int, must: bool, out: Out) -> int:
-        """Fill in one partition.  Returns the number of bytes that it takes from the budget.  Raises Refused."""
+    def _read(self, key: Key, wanted: Wanted, data: PartitionData, taken: int, out: Out) -> int:
+        """Fill in one partition.  Returns the number of bytes that it takes from the budget, of which earlier
+        partitions have `taken` so many.  Raises Refused."""
         partition = wanted.partition
         if self.broker.authorizer.enabled and isinstance(self.eyes, ClientView):
             self._authorize(key, out)
@@ -291,7 +290,8 @@ class FetchCall:
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE)
         if partition.fetch_offset >= end:
             return 0
-        budget = min(left, max(0, partition.partition_max_bytes))
+        left = min(self.body.max_bytes, self.broker.limits.fetch_bytes_max) - taken
+        budget, must = max(0, min(left, partition.partition_max_bytes)), taken == 0
         if budget <= 0 and not must:
             return 0
         whole = self.rounds < PROBES_MAX // 2
@@ -498,11 +498,10 @@ class FetchCall:
                 refused.append((self.broker.topic_of(key[0], key[1], not key[0]), key[2], data))
         if results:
             self.eyes.sends(self.broker, self.replicas, self.available)
-        responses = tuple(
-            FetchableTopicResponse(topic=name, topic_id=topic_id, partitions=tuple(partitions))
-            for (name, topic_id), partitions in self.completed(topics).items()
-        )
-        response = FetchResponse(session_id=self.session.id, responses=responses)
+        responses = []
+        for (name, topic_id), partitions in self.completed(topics).items():
+            responses.append(_topic(topic=name, topic_id=topic_id, partitions=tuple(partitions)))
+        response = _response(session_id=self.session.id, responses=tuple(responses))
         if refused and self.call.version >= NEW_LEADERS_SINCE:
             session = self.call.session
             response.node_endpoints = name_leaders(self.broker, session, refused, LeaderIdAndEpoch, NodeEndpoint)
@@ -539,7 +538,7 @@ class Reading(NamedTuple):
 
 def _says_more(data: PartitionData) -> bool:
     """Whether a response without records tells its reader to do something else."""
-    return bool(data.error_code) or data.diverging_epoch is not None or data.preferred_read_replica >= 0
+    return data.error_code != 0 or data.diverging_epoch is not None or data.preferred_read_replica >= 0
 
 
 def view_of(broker: Broker, call: Call) -> ClientView:
@@ -555,6 +554,6 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     try:
         session, incremental = broker.fetch_sessions.open(call.body, call.version >= 13, now.mono)
     except Refused as refused:
-        broker.reply(call, FetchResponse(error_code=refused.code, session_id=0), out)
+        broker.reply(call, _response(error_code=refused.code, session_id=0), out)
         return
     FetchCall(broker, call, session, incremental, view_of(broker, call)).begin(now, out)

@@ -7,7 +7,6 @@ refused.
 """
 
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from typing import Final
 
 from odradek.core.broker import Broker
@@ -150,9 +149,11 @@ def _hear(broker: Broker, session: FetchSession, eyes: ReplicaView, now: Now, ou
     refused partition carries its error code in the response."""
     clock = None if session.id == NO_SESSION else session
     for key, wanted in list(session.loud.items()):
-        with suppress(Refused):
+        try:
             leader = broker.leader_by_key(key)
             leader.fetched(eyes.node, eyes.epoch, wanted.partition, clock, now, out)
+        except Refused:
+            continue
 
 
 def _refuse(broker: Broker, call: Call, out: Out) -> None:

@@ -96,10 +96,11 @@ def _as_the_controller(broker: Broker, ranges: tuple[ApiVersion, ...]) -> Iterat
     where = broker.metadata.controller_at
     known = {} if where is None else broker.links.ranges(CONTROL, where.host, where.port)
     for one in ranges:
-        low, high = one.min_version, one.max_version
-        if known and one.api_key in DECIDED:
-            least, most = known.get(one.api_key, (0, -1))
-            low, high = max(low, least), min(high, most)
+        if not known or one.api_key not in DECIDED:
+            yield one
+            continue
+        least, most = known.get(one.api_key, (0, -1))
+        low, high = max(one.min_version, least), min(one.max_version, most)
         if low <= high:
             yield ApiVersion(api_key=one.api_key, min_version=low, max_version=high)
 

@@ -38,12 +38,16 @@ from odradek.core.wire.commits import (
     OffsetFetchResponseTopic,
     OffsetFetchResponseTopics,
 )
-from odradek.core.wire.schema import INT64_MAX
+from odradek.core.wire.schema import INT64_MAX, maker
 
 GROUPS_SINCE = 8
 """From this version on OffsetFetch asks for several groups (KIP-709)."""
 
 GROUP_ERROR_SINCE = 2
+
+_group_offsets = maker(OffsetFetchResponseGroup)
+_topic_offsets = maker(OffsetFetchResponseTopics)
+_offset = maker(OffsetFetchResponsePartitions)
 
 
 class Growth:
@@ -202,25 +206,25 @@ def fetch(ledger: GroupLedger, request: OffsetFetchRequestGroup, stable: bool = 
             found.setdefault(topic, []).append(partition)
         for topic, partitions in found.items():
             parts = tuple([_fetched(held.get((topic, partition)), partition) for partition in partitions])
-            topics.append(OffsetFetchResponseTopics(name=topic, partitions=parts))
+            topics.append(_topic_offsets(name=topic, partitions=parts))
     else:
         for asked in request.topics:
             parts = tuple([_fetched(held.get((asked.name, index)), index) for index in asked.partition_indexes])
-            topics.append(OffsetFetchResponseTopics(name=asked.name, topic_id=asked.topic_id, partitions=parts))
+            topics.append(_topic_offsets(name=asked.name, topic_id=asked.topic_id, partitions=parts))
     for told in topics if unstable else ():
         for part in told.partitions:
             if (told.name, part.partition_index) in unstable:
                 part.committed_offset, part.committed_leader_epoch, part.metadata = NO_OFFSET, NO_EPOCH, ""
                 part.error_code = ErrorCode.UNSTABLE_OFFSET_COMMIT
-    return OffsetFetchResponseGroup(group_id=request.group_id, topics=tuple(topics))
+    return _group_offsets(group_id=request.group_id, topics=tuple(topics))
 
 
 def _fetched(value: OffsetCommitValue | None, partition: int) -> OffsetFetchResponsePartitions:
     if value is None:
-        return OffsetFetchResponsePartitions(
+        return _offset(
             partition_index=partition, committed_offset=NO_OFFSET, committed_leader_epoch=NO_EPOCH, metadata=""
         )
-    return OffsetFetchResponsePartitions(
+    return _offset(
         partition_index=partition,
         committed_offset=value.offset,
         committed_leader_epoch=value.leader_epoch,

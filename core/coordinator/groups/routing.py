@@ -19,7 +19,11 @@ def java_hash(text: str) -> int:
 
 
 _cached_hash = lru_cache(4096)(java_hash)
-"""A transaction needs the hash of its id five times."""
+"""Every request of a group needs the hash of its id, and a transaction needs it five times."""
+
+
+def _hash(text: str) -> int:
+    return _cached_hash(text) if len(text) <= CACHED_CHARS_MAX else java_hash(text)
 
 
 def shard_of(group_id: str, shards: int) -> int:
@@ -29,11 +33,11 @@ def shard_of(group_id: str, shards: int) -> int:
     partition there; clients ask FindCoordinator, and do not notice.
     """
     assert shards >= 1
-    return (java_hash(group_id) & 0x7FFFFFFF) % shards
+    return (_hash(group_id) & 0x7FFFFFFF) % shards
 
 
 def txn_shard_of(txn_id: str, shards: int) -> int:
     """The partition of `__transaction_state` that contains this id: by the absolute value of the hash, with 0 for the
     one value that has none (Kafka's `Utils.abs`)."""
-    value = _cached_hash(txn_id) if len(txn_id) <= CACHED_CHARS_MAX else java_hash(txn_id)
+    value = _hash(txn_id)
     return (min(value, (1 << 32) - value) & 0x7FFFFFFF) % shards
