@@ -127,7 +127,7 @@ class Limits:
     checkpoint_logs_max: int = 512
     """Logs that a new journal describes in one piece; the next piece follows when this one is durable."""
 
-    journal_range_bytes_max: int = 1 * MIB
+    journal_range_bytes_max: int = 256 * KIB
     """A file with more unsynced bytes than this is synced directly, because writing them twice would cost more."""
 
     certificate_ms: int = 50
@@ -146,6 +146,9 @@ class Limits:
 
     fetch_trust_ms: int = 1_000
     """Records that this process wrote or checked within this time are sent without another check of their CRCs."""
+
+    read_ahead_bytes_min: int = 128 * KIB
+    """After a reader got so many bytes of a log at once, the next ones are checked before it asks for them."""
 
     fetch_partitions_max: int = 20_000
     """Partitions in one fetch or one fetch session."""

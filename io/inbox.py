@@ -4,7 +4,7 @@ Knows: the length prefix, one shared buffer, how much memory unfinished frames t
 connections are paused.
 Invariant: memory grows with the received bytes, never with the announced length.  The beginning of a frame is kept and
 copied back to the start of the shared buffer while it is small.  After that it gets a buffer of its own, of at most
-four times the received size.
+four times the received size, or the buffer of an earlier frame to which no view is left.
 """
 
 from struct import Struct
@@ -17,6 +17,9 @@ FRAME_BYTES_MIN = 8
 
 ANSWER_BYTES_MIN = 4
 """A response header has a correlation id."""
+
+SPARE_BYTES_MAX = 2 << 20
+"""One buffer up to this size is kept for the next large frame: a new one must be cleared, and copied as it grows."""
 
 GROWTH = 4
 LENGTH_BYTES = 4
@@ -68,6 +71,7 @@ class Receiver:
         self.total = limits.partial_bytes_total
         self.partial_bytes = 0
         self.growing: dict[Inbox, None] = {}
+        self.spare = bytearray()
 
     def receive(self, inbox: Inbox, sock: Readable, now: int) -> list[memoryview]:
         """Read once.  Returns the frames that are now complete, each in a buffer of its own; sets `inbox.gone` when no
@@ -155,13 +159,26 @@ class Receiver:
 
     def _own(self, inbox: Inbox, size: int, begun: memoryview) -> None:
         came = len(begun)
-        body = bytearray(min(size, GROWTH * came))
-        body[:came] = begun
+        body = self._reused(size, came) or bytearray(min(size, GROWTH * came))
+        memoryview(body)[:came] = begun
         inbox.body = body
         inbox.filled = came
         inbox.size = size
         self.growing[inbox] = None
         self.partial_bytes += len(body)
+
+    def _reused(self, size: int, came: int) -> bytearray | None:
+        """The spare buffer with this size, if it has about this size and is no longer in use."""
+        body = self.spare
+        if size > len(body) + came or self.partial_bytes + size > self.total:
+            return None
+        try:
+            body.extend(bytes(max(1, size - len(body))))
+        except BufferError:  # A buffer with a view cannot change its size.
+            return None
+        del body[size:]
+        self.spare = bytearray()
+        return body
 
     def _fill(self, inbox: Inbox, body: bytearray, sock: Readable) -> list[memoryview]:
         filled = inbox.filled
@@ -177,4 +194,6 @@ class Receiver:
         if filled < inbox.size:
             return []
         self.drop(inbox)
+        if filled <= SPARE_BYTES_MAX:
+            self.spare = body
         return [memoryview(body)]

@@ -245,7 +245,8 @@ class Log:
         elif header[9] >= 0:
             self.producers.replay(parse(buffer), self.written, self.committed, buffer)
         if config.durability is SYNC:
-            segment.held.append((position, position + size, buffer))
+            kept = buffer if size <= ledger.limits.journal_range_bytes_max else b""
+            segment.held.append((position, position + size, kept))
 
         self.asked = mark = made(Mark, (position + size, end, position, header[4]))
         token = made(Appended, (self.name, self.generation, segment.base, mark))

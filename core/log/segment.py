@@ -78,7 +78,8 @@ class Segment:
         self.stale = False
         """The file was truncated and not synced since: a power cut may restore the removed bytes."""
         self.held: list[tuple[int, int, Buffer]] = []
-        """(Position, end position, bytes) of appends that may still go into the journal."""
+        """(Position, end position, bytes) of appends that may still go into the journal.  A batch that is too large for
+        the journal has no bytes here, so that its memory is free when it is written."""
         self.first_time: WallMs = NO_TIMESTAMP
         """The first batch's largest timestamp.  Time-based rolling counts from it, as in Kafka."""
         self.max_time: WallMs = NO_TIMESTAMP
