@@ -26,6 +26,7 @@ from odradek.core.records.batch import CREATE_TIME, GZIP, LOG_APPEND_TIME, LZ4, 
 from odradek.core.records.validate import ZSTD_PRODUCE_VERSION, Rules, codec_named
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
+from odradek.core.replica.read_ahead import ReadAhead
 from odradek.core.replica.replicas import Replicas
 from odradek.core.security.access import AccessRules
 from odradek.core.security.authorizer import Authorizer
@@ -191,6 +192,7 @@ class Broker:
         self.fetch_sessions = FetchSessions(limits.fetch_sessions, most, total, chance)
         self.replica_sessions = FetchSessions(limits.replica_fetch_sessions, most, total, chance)
         """The sessions of other brokers, kept apart so that clients cannot use up their room."""
+        self.read_ahead = ReadAhead(self)
         self.deleted = Traffic()
         """The traffic of deleted topics."""
         self.copied = Traffic()

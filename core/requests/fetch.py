@@ -301,6 +301,8 @@ class FetchCall:
         else:
             found = checked.read(log, partition.fetch_offset, budget, end, must, self.since, whole)
         if isinstance(found, (Slice, Sifted)):
+            if found.size >= self.broker.limits.read_ahead_bytes_min and found.next < end:
+                self.broker.read_ahead.expect(log, found.next, budget, self.call.received)
             return self._take(replica, found, data)
         self._probe(replica, found, out)
         return found.wanted if isinstance(found, Unchecked) else 0

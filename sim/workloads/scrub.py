@@ -1,4 +1,4 @@
-"""The workload `scrub`: every node scrubs every few seconds, and begins journals as often as a busy node does.
+"""The workload `scrub`: every node scrubs every few seconds, and begins journals and reads ahead as a busy node does.
 
 Knows: which bytes of a simulated disk are corrupt, and since when.  Does not know: how the scrub goes through the logs.
 Invariant: after a pass, no served record has damage from before the pass.  Within the fault budget the scrub
@@ -39,7 +39,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
 def _life(life: Life, rng: Random) -> Life:
     return Life(
         config=life.config | {"log.scrub.interval.ms": str(chosen(rng, (1000, 3000)))},
-        limits=life.limits | {"recovery_scan_bytes": chosen(rng, (1, 1 << 20))},
+        limits=life.limits | {"recovery_scan_bytes": chosen(rng, (1, 1 << 20)), "read_ahead_bytes_min": 1},
     )
 
 
