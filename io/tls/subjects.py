@@ -10,7 +10,8 @@ from typing import Any
 from cryptography import x509
 
 _NAMED = ("CN", "C", "L", "ST", "STREET", "O", "OU", "DC", "UID")
-_SPECIAL = re.compile(r'[,=+<>#;"\\]|\A | \Z')
+_SPECIAL = re.compile(r'[,=+<>#;"\\]')
+_BLANK = " \r"
 
 
 def subject_of(certificate: bytes) -> str:
@@ -24,10 +25,16 @@ def subject_of(certificate: bytes) -> str:
 
 def _attribute(one: Any) -> str:
     if one.rfc4514_attribute_name in _NAMED:
-        value = _SPECIAL.sub(r"\\\g<0>", one.value).replace("\0", "\\00")
-        return f"{one.rfc4514_attribute_name}={value}"
+        return f"{one.rfc4514_attribute_name}={_escaped(one.value)}"
     pair = _inside(_inside(_inside(x509.Name([one]).public_bytes())))  # A sequence of sets of (type, value).
     return f"{one.oid.dotted_string}=#{pair[2 + pair[1] :].hex()}"
+
+
+def _escaped(value: str) -> str:
+    """Java escapes every blank at either end, where the RFC asks only for the outermost."""
+    text = _SPECIAL.sub(r"\\\g<0>", value).replace("\0", "\\00")
+    inner = range(len(text) - len(text.lstrip(_BLANK)), len(text.rstrip(_BLANK)))
+    return "".join(one if at in inner else f"\\{one}" for at, one in enumerate(text))
 
 
 def _inside(element: bytes) -> bytes:

@@ -72,6 +72,12 @@ def test_the_principal_is_the_subject_as_java_writes_it(broker, ca):
         assert create_token(client).owner == r"User:1.2.840.113549.1.9.1=#1603614062,CN=a\,O\=b,OU=Größe,C=DE"
 
 
+def test_every_blank_at_the_ends_of_a_value_is_escaped_in_the_principal(broker, ca):
+    security = ca.settings("c", subject=r"CN=\  a  b \ ,O=\  \ ")
+    with Client(broker.bootstrap_servers, security=security) as client:
+        assert create_token(client).owner == r"User:CN=\ \ a  b\ \ ,O=\ \ \ "
+
+
 def test_each_side_is_told_why_a_handshake_failed_and_the_log_says_it_once(broker, ca):
     other, trust = Authority(ca.folder, "other"), {"ssl.truststore.location": ca.file}
     for security, told, noted in (
