@@ -78,7 +78,8 @@ class PartitionsSchema:
 
 @record(versions=(0, 1), flexible=1)
 class TransactionLogValue:
-    """A `TxnEntry`.  Tag 3 belongs to two-phase commit (KIP-939)."""
+    """A `TxnEntry`.  Tag 3 belongs to two-phase commit (KIP-939).  Kafka stores the last epoch too (KAFKA-20357);
+    that its tag is 4, the next free one, is an assumption."""
 
     producer_id: int = int64()
     producer_epoch: int = int16()
@@ -115,7 +116,7 @@ def entry_record(txn_id: str, entry: TxnEntry | None) -> Record:
         producer_epoch=entry.epoch,
         timeout_ms=entry.timeout_ms,
         status=entry.state,
-        partitions=None if entry.state is TxnState.EMPTY else topics,
+        partitions=None if entry.state is TxnState.EMPTY else tuple(topics),
         last_update_timestamp_ms=entry.updated,
         start_timestamp_ms=entry.started,
         previous_producer_id=entry.previous_id,
