@@ -1,14 +1,13 @@
-"""The simulated world: a heap of scheduled actions, a clock, and a rolling hash of all steps.
+"""The simulated world: a queue of scheduled actions, a clock, and a rolling hash of all steps.
 
 Knows: the order of actions.  Does not know: what they do.
 Invariant: actions run in the order of their times, and at equal times in the order of scheduling; only `pop` and
 `run_before` move the clock.
 """
 
-from collections import deque
+from bisect import bisect_left
 from collections.abc import Callable
 from hashlib import blake2b
-from heapq import heappop, heappush
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -17,7 +16,6 @@ from odradek.sim.canon import spelled
 from odradek.sim.chance import stream
 
 TOOK_EFFECT: Final = "fault took effect: "
-NEVER: Final = 1 << 62
 
 
 class Violation(Exception):
@@ -51,12 +49,10 @@ class World:
         self.now: Instant = 0
         self.steps = 0
         self.happenings = 0
-        self._heap: list[tuple[Instant, int, str, Callable[[], None]]] = []
-        self._soon: deque[Callable[[], None]] = deque()
-        """Actions that were due when they were scheduled.  They follow what the heap has for this instant."""
-        self.soon = self._soon.append
-        """Schedule an action for this instant."""
-        self._planned = 0
+        self._acts: list[Callable[[], None]] = []
+        """The next action is the last.  Most are due soon, so inserting moves little, and costs less than a heap."""
+        self._times: list[int] = []
+        """Their times, negated so that they ascend."""
         self._hash = blake2b(digest_size=8)
         self.listener: Callable[[Step], None] | None = None
         self.tallies: dict[str, int] = {}
@@ -71,11 +67,19 @@ class World:
 
     def at(self, time: Instant, what: str, act: Callable[[], None]) -> None:
         """Schedule an action at an instant; never before now."""
-        if time > self.now:
-            self._planned += 1
-            heappush(self._heap, (time, self._planned, what, act))
+        key = -time if time > self.now else -self.now
+        place = bisect_left(self._times, key)
+        self._times.insert(place, key)
+        self._acts.insert(place, act)
+
+    def soon(self, act: Callable[[], None]) -> None:
+        """Schedule an action for this instant."""
+        key = -self.now
+        if self._times and self._times[-1] >= key:
+            self.at(self.now, "", act)
         else:
-            self._soon.append(act)
+            self._times.append(key)
+            self._acts.append(act)
 
     def after(self, ns: int, what: str, act: Callable[[], None]) -> None:
         """Schedule an action `ns` from now."""
@@ -84,30 +88,23 @@ class World:
     @property
     def next(self) -> Instant | None:
         """When something happens next."""
-        if self._soon:
-            return self.now
-        return self._heap[0][0] if self._heap else None
+        return -self._times[-1] if self._times else None
 
     def pop(self) -> None:
         """Run the next action."""
-        self.run_before(NEVER, self.happenings + 1)
+        self.now = -self._times.pop()
+        self.happenings += 1
+        self._acts.pop()()
 
     def run_before(self, time: Instant, happenings_max: int) -> None:
         """Run all actions that are due before an instant, until `happenings` reaches its bound."""
-        heap, soon = self._heap, self._soon
-        if self.now >= time:
-            return
+        times, acts, key = self._times, self._acts, -time
         while True:  # CPython 3.11 specializes a running function only in a loop without a condition.
-            if self.happenings >= happenings_max:
+            if not times or times[-1] <= key or self.happenings >= happenings_max:
                 return
-            if soon and not (heap and heap[0][0] == self.now):
-                act = soon.popleft()
-            elif heap and heap[0][0] < time:
-                self.now, _, _, act = heappop(heap)
-            else:
-                return
+            self.now = -times.pop()
             self.happenings += 1
-            act()
+            acts.pop()()
 
     def count(self, what: str, by: int = 1) -> None:
         """Increase a counter."""

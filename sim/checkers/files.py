@@ -65,13 +65,8 @@ def parsed(log: Log, disk: Disk) -> list[Parsed]:
     return found
 
 
-def batches(log: Log, disk: Disk, upto: int) -> list[Batch]:
-    """The batches of an open log below offset `upto`, as its files in the page cache hold them."""
-    return [Batch(header.base_offset, header.next_offset, header.crc) for header in headers(log, disk, upto)]
-
-
 def headers(log: Log, disk: Disk, upto: int) -> list[Header]:
-    """The headers of these batches, up to the first with a wrong CRC."""
+    """The headers of the batches of an open log below offset `upto`, up to the first with a wrong CRC."""
     found: list[Header] = []
     for file in parsed(log, disk):
         if file.end > upto:

@@ -12,7 +12,8 @@ from odradek.core.log.config import Durability
 from odradek.core.log.log import Log
 from odradek.core.log.producer_table import Producer
 from odradek.core.node import Node
-from odradek.sim.checkers.files import Batch, Shown, batches, epochs_of, headers, producers_of
+from odradek.core.records.batch import Header
+from odradek.sim.checkers.files import Batch, Shown, epochs_of, headers, producers_of
 from odradek.sim.disk import Disk
 from odradek.sim.world import Violation
 
@@ -25,7 +26,7 @@ class Stood(NamedTuple):
     must: int
     durable: int
     loose: bool
-    before: list[Batch]
+    before: list[Header]
 
 
 class Recovery:
@@ -39,6 +40,8 @@ class Recovery:
 
     def died(self, node: Node | None, disk: Disk, power: bool) -> None:
         """Record the state of every log.  If the process was never ready, keep that of the previous one."""
+        if self.beyond:
+            return
         if node is None or not node.broker.ready:
             if power:
                 self.stood = {name: one._replace(must=min(one.must, one.durable)) for name, one in self.stood.items()}
@@ -53,7 +56,7 @@ class Recovery:
                 if log.start == log.end and not log.steady:
                     must = 0  # The log is being reset: the old one may reappear, and no fetch has promised more.
                 loose = log.config.durability is not Durability.SYNC
-                plain = [one for one in batches(log, disk, log.end) if one.base >= log.cleaned.thinned_end]
+                plain = [one for one in headers(log, disk, log.end) if one.base_offset >= log.cleaned.thinned_end]
                 self.stood[log.name] = Stood(log.start, must, log.durable, loose, plain)
 
     def lost(self) -> None:
@@ -89,11 +92,13 @@ class Recovery:
                 raise Violation(
                     "FlushedPrefixSurvives", f"{topic} {log.name}: ends at {log.end}, {stood.must} was kept"
                 )
-            now = [Batch(one.base_offset, one.next_offset, one.crc) for one in found if not one.has_delete_horizon]
-            known = {batch.base: batch for batch in stood.before}
-            for batch in now:
-                before = known.get(batch.base)
-                if before is not None and before != batch and log.cleaned.thinned_end <= batch.base < stood.must:
+            known = {header.base_offset: header for header in stood.before}
+            for header in found:
+                old = known.get(header.base_offset, header)
+                if old is header or header.has_delete_horizon:
+                    continue
+                before, batch = (Batch(one.base_offset, one.next_offset, one.crc) for one in (old, header))
+                if before != batch and log.cleaned.thinned_end <= batch.base < stood.must:
                     raise Violation("RecoveredIsPrefix", f"{topic}: {before} became {batch}")
         check_derived(topic, log, disk)
 

@@ -23,6 +23,7 @@ from odradek.core.wire.commits import (
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from odradek.core.wire.schema import maker
 from odradek.sim.model import Payload, Place
 from odradek.sim.unpacked import unpacked
 
@@ -32,6 +33,13 @@ BY_NAME = 12
 
 NO_ID: Final = bytes(16)
 NO_IDS: Final[Mapping[str, bytes]] = {}
+
+_produce_part = maker(PartitionProduceData)
+_produce_topic = maker(TopicProduceData)
+_produce = maker(ProduceRequest)
+_fetch_part = maker(FetchPartition)
+_fetch_topic = maker(FetchTopic)
+_fetch = maker(FetchRequest)
 
 
 def batch(payloads: Sequence[Payload], times: Sequence[int], key: bytes, **more: Any) -> bytes:
@@ -45,9 +53,9 @@ def batch(payloads: Sequence[Payload], times: Sequence[int], key: bytes, **more:
 
 def produce(place: Place, data: bytes, acks: int, topic_id: bytes = NO_ID, timeout_ms: int = 5000) -> ProduceRequest:
     """One batch for one partition; a version that names topics by id takes `topic_id`."""
-    part = PartitionProduceData(index=place[1], records=data)
-    topic = TopicProduceData(name=place[0], topic_id=topic_id, partition_data=(part,))
-    return ProduceRequest(acks=acks, timeout_ms=timeout_ms, topic_data=(topic,))
+    part = _produce_part(index=place[1], records=data)
+    topic = _produce_topic(name=place[0], topic_id=topic_id, partition_data=(part,))
+    return _produce(acks=acks, timeout_ms=timeout_ms, topic_data=(topic,))
 
 
 def produced(answer: Any) -> Any:
@@ -81,7 +89,7 @@ def fetch(
     """A fetch of some partitions, within a session or without; `given_up` are those that leave the session."""
     by_topic: dict[str, list[FetchPartition]] = {}
     for (topic, index), stand in positions:
-        part = FetchPartition(
+        part = _fetch_part(
             partition=index,
             fetch_offset=stand.offset,
             current_leader_epoch=stand.leader_epoch,
@@ -89,14 +97,14 @@ def fetch(
             partition_max_bytes=wants.part_bytes,
         )
         by_topic.setdefault(topic, []).append(part)
-    return FetchRequest(
+    return _fetch(
         max_wait_ms=wants.max_wait_ms,
         min_bytes=wants.min_bytes,
         max_bytes=1 << 20,
         session_id=session[0],
         session_epoch=session[1],
         topics=tuple(
-            FetchTopic(topic=topic, topic_id=ids.get(topic, NO_ID), partitions=tuple(parts))
+            _fetch_topic(topic=topic, topic_id=ids.get(topic, NO_ID), partitions=tuple(parts))
             for topic, parts in by_topic.items()
         ),
         forgotten_topics_data=tuple(

@@ -1,4 +1,4 @@
-"""The heap of scheduled actions, the hash, the tallies."""
+"""The queue of scheduled actions, the hash, the tallies."""
 
 from odradek.sim.world import TOOK_EFFECT, World
 
