@@ -49,6 +49,7 @@ from tests.bench import (
 MEASURES = (
     "produce",
     "consume",
+    "raw",
     "small",
     "access",
     "wide",
@@ -103,8 +104,10 @@ def parser() -> argparse.ArgumentParser:
     made.add_argument("--trials", type=int, default=0, help="of each measure (3; quick: 1)")
     made.add_argument("--megabytes", type=int, default=0, help="produced in a trial (512; quick: 16)")
     made.add_argument("--retained-mb", type=int, default=0, help="stored before a start (10000; quick: 200)")
-    made.add_argument("--warm-mb", type=int, default=-1, help="written and deleted before each start (1536; quick: 32)")
-    made.add_argument("--config", default=None, metavar="FILE", help="server.properties for Odradek (busy polling, …)")
+    made.add_argument("--warm-mb", type=int, default=-1, help="written and deleted before each trial (1536; quick: 32)")
+    settings = made.add_mutually_exclusive_group()
+    settings.add_argument("--config", metavar="FILE", help="server.properties for Odradek (busy polling, …)")
+    settings.add_argument("--guarded", action="store_true", help="Odradek checks ACLs and quotas, and serves metrics")
     made.add_argument("--dir", default=None, help="where the data goes (default: the temporary directory)")
     made.add_argument("--quick", action="store_true", help="tiny sizes: shows that it works, measures nothing")
     made.add_argument(
@@ -145,6 +148,9 @@ def chosen_sides(kinds: list[str], durabilities: list[str]) -> tuple[sides.Side,
 
 def made_plan(options: argparse.Namespace, directory: str) -> plan.Plan:
     quick = options.quick
+    if options.guarded:
+        options.config = Path(directory) / "guarded.properties"
+        options.config.write_text(sides.GUARDED, "utf-8")
     return plan.Plan(
         place=sides.Place(
             directory=directory,
@@ -152,6 +158,7 @@ def made_plan(options: argparse.Namespace, directory: str) -> plan.Plan:
             odradek=sides.installed_odradek() if "odradek" in options.sides else (),
             serve=("--config", str(Path(options.config).resolve())) if options.config else (),
             other=against.reached(options.against, options.pid) if options.against else None,
+            guarded=options.guarded,
         ),
         sides=chosen_sides(options.sides, options.durability) + ((sides.OTHER,) if options.against else ()),
         nodes=options.nodes,
@@ -173,6 +180,7 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
     both = "produce" in wanted, "consume" in wanted
     measures: dict[str, Callable[[], None]] = {
         "throughput": lambda: throughput.measure(made, tally, *both),
+        "raw": lambda: throughput.raw(made, tally),
         "small": lambda: small.measure(made, tally),
         "access": lambda: access.measure(made, tally),
         "wide": lambda: wide.measure(made, tally),

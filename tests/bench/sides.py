@@ -27,6 +27,15 @@ READY_S_MAX = 20.0
 STOP_S_MAX = 15.0
 WARM_CHUNK = 8 * 1024 * 1024
 DURABILITIES = ("sync", "replicated", "interval")
+GUARDED = """authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+allow.everyone.if.no.acl.found=true
+http.listener=127.0.0.1:0
+"""
+GUARDS = (
+    "acl add --allow-principal User:ANONYMOUS --operation All --topic *",
+    "quota set --default-user producer_byte_rate=100000000000 consumer_byte_rate=100000000000",
+)
+"""Rules that every request is checked against, and that refuse none."""
 
 
 class Side(NamedTuple):
@@ -73,6 +82,7 @@ class Place(NamedTuple):
     serve: tuple[str, ...] = ()
     nodes: int = 1
     other: Broker | None = None
+    guarded: bool = False
 
 
 def installed_odradek() -> tuple[str, ...]:
@@ -120,8 +130,14 @@ def command(side: Side, place: Place, port: int, directory: str, topics: dict[st
 @contextlib.contextmanager
 def running(side: Side, place: Place, topics: dict[str, int], warmed: bool = True) -> Iterator[Broker]:
     """Start `side` with these topics, yield it once it answers, end it and remove what it wrote."""
-    if warmed:
-        warm(place)
+    with started(side, place, topics) as broker:
+        if warmed:
+            warm(place)  # Last, because a virtual machine may soon give free memory back to its host.
+        yield broker
+
+
+@contextlib.contextmanager
+def started(side: Side, place: Place, topics: dict[str, int]) -> Iterator[Broker]:
     if side == OTHER:
         yield from borrowed(place.other, topics)
         return
@@ -143,6 +159,9 @@ def running(side: Side, place: Place, topics: dict[str, int], warmed: bool = Tru
         try:
             address = printed_address(said, process) if side.kind == "mock" or routed else ("127.0.0.1", port)
             started_s = wait_until_it_answers(address, process, began, said)
+            for words in GUARDS if side.kind == "odradek" and place.guarded else ():
+                called = [*place.odradek, *words.split(), "-b", f"{address[0]}:{address[1]}"]
+                subprocess.run(called, stdout=subprocess.DEVNULL, check=True, timeout=READY_S_MAX)
             if side.kind == "odradek" and topics:
                 create_topics(address, topics)
             if routed:

@@ -23,7 +23,7 @@ def lines(plan: Plan) -> list[str]:
         f"interpreter: CPython {platform.python_version()} ({'optimised' if optimised else 'not an optimised'} build), "
         f"{sys.executable}",
         f"software: {packages}, librdkafka {confluent_kafka.libversion()[0]}",
-        f"data: {plan.place.directory} on {file_system(plan.place.directory)}; before each start a file of "
+        f"data: {plan.place.directory} on {file_system(plan.place.directory)}; before each trial a file of "
         f"{plan.place.warm_mb} MB is written there and deleted; sides in turn, {plan.trials} trials, medians",
         f"records: {plan.record_bytes} bytes, {plan.megabytes} MB a trial, acks=all, no compression; "
         f"small records {plan.small_bytes} bytes, {plan.load_s:g} s; {plan.requests} synchronous sends",

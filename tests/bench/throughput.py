@@ -1,4 +1,4 @@
-"""Produce and consume in MB/s, and the broker's processor seconds for a GB, with librdkafka at both ends.
+"""Produce and consume in MB/s, and the broker's processor seconds for a GB, with librdkafka or with raw frames.
 
 Invariant: a consumer reads what the trial's own producer wrote, out of the same broker process.
 """
@@ -35,3 +35,15 @@ def one(plan: Plan, tally: Tally, cell: str, side: sides.Side, wanted: tuple[boo
             read = clients.run("consume", broker, *common, "--records", int(made["records"]))
             tally.add(f"consume {cell}: MB/s", "MB/s", side, read["mb_s"])
             tally.add(f"consume {cell}: broker CPU", "s/GB", side, read["cpu_s_gb"])
+
+
+def raw(plan: Plan, tally: Tally) -> None:
+    """The same with a client that does no work for a record."""
+    for trial in range(plan.trials):
+        for side in plan.rotated(trial, ("odradek", "other")):
+            with sides.running(side, plan.place, {TOPIC: 1}) as broker:
+                figures = clients.run("stream", broker, "--topic", TOPIC, "--megabytes", plan.megabytes)
+            for name in ("produce", "consume"):
+                tally.add(f"{name} raw: MB/s", "MB/s", side, figures[f"{name}_mb_s"])
+                tally.add(f"{name} raw: broker CPU", "s/GB", side, figures[f"{name}_cpu_s_gb"])
+        progress(f"raw: trial {trial + 1}/{plan.trials}")

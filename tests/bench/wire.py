@@ -1,6 +1,6 @@
 """The few Kafka frames that the bench sends.  They are built without Odradek's codec, so that its bugs show.
 
-Knows: Produce v7, ListOffsets v1 and ApiVersions v0, old layouts that every side serves.  Does not know: the broker.
+Knows: Produce v7, Fetch v4, ListOffsets v1 and ApiVersions v0, which are old layouts.  Does not know: the broker.
 Invariant: a frame is the same bytes each time it is sent; only the broker's answer differs.
 """
 
@@ -9,7 +9,7 @@ import struct
 
 import crc32c
 
-PRODUCE, LIST_OFFSETS, API_VERSIONS = 0, 2, 18
+PRODUCE, FETCH, LIST_OFFSETS, API_VERSIONS = 0, 1, 2, 18
 ACKS_ALL = -1
 BATCH_HEADER_BYTES = 61
 RESPONSE_BYTES_MAX = 64 * 1024 * 1024
@@ -31,11 +31,12 @@ def varint(value: int) -> bytes:
     return bytes(out)
 
 
-def batch(value: bytes, timestamp_ms: int = 1_700_000_000_000) -> bytes:
-    """A v2 batch of one record, without key or headers, with a right CRC."""
-    inner = b"\0" + varint(0) + varint(0) + varint(-1) + varint(len(value)) + value + varint(0)
-    record = varint(len(inner)) + inner
-    covered = struct.pack(">hiqqqhii", 0, 0, timestamp_ms, timestamp_ms, -1, -1, -1, 1) + record
+def batch(value: bytes, timestamp_ms: int = 1_700_000_000_000, records: int = 1) -> bytes:
+    """A v2 batch of equal records, without keys or headers, with a right CRC."""
+    rest = varint(-1) + varint(len(value)) + value + varint(0)
+    inners = [b"\0" + varint(0) + varint(delta) + rest for delta in range(records)]
+    covered = struct.pack(">hiqqqhii", 0, records - 1, timestamp_ms, timestamp_ms, -1, -1, -1, records)
+    covered += b"".join(varint(len(inner)) + inner for inner in inners)
     checked = struct.pack(">ibI", -1, 2, crc32c.crc32c(covered)) + covered
     return struct.pack(">qi", 0, len(checked)) + checked
 
@@ -55,6 +56,12 @@ def produce_error(response: bytes) -> int:
     (name_bytes,) = struct.unpack_from(">h", response, 8)
     (code,) = struct.unpack_from(">h", response, 10 + name_bytes + 8)
     return int(code)
+
+
+def fetch_frame(topic: str, offset: int, size: int) -> bytes:
+    """Of partition 0, without a wait."""
+    body = struct.pack(">iiiibi", -1, 0, 1, size, 0, 1) + text(topic)
+    return framed(FETCH, 4, body + struct.pack(">iiqi", 1, 0, offset, size))
 
 
 def api_versions_frame() -> bytes:
@@ -80,6 +87,11 @@ def read_exactly(sock: socket.socket, count: int) -> bytes:
 def ask(sock: socket.socket, frame: bytes) -> bytes:
     """Send one frame, return its answer without the length prefix."""
     sock.sendall(frame)
+    return answer(sock)
+
+
+def answer(sock: socket.socket) -> bytes:
+    """The next answer, without the length prefix."""
     (size,) = struct.unpack(">i", read_exactly(sock, 4))
     if not 4 <= size <= RESPONSE_BYTES_MAX:
         raise ConnectionError(f"an answer of {size} bytes is no answer")

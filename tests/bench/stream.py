@@ -1,0 +1,71 @@
+"""A raw client for large batches, as a process: it writes prebuilt batches to one partition, and fetches them again.
+
+Knows: frames and batch headers.  Does not know: records, so that the broker limits the rate, and not a client library.
+Invariant: as librdkafka does by default, it sends batches of 1 MB, and fetches 1 MiB with one request at a time.
+"""
+
+import argparse
+import json
+import socket
+import struct
+import time
+
+from tests.bench import gauge, leaders, wire
+
+RECORD_BYTES, BATCH_RECORDS = 1024, 960
+FETCH_BYTES = 1 << 20
+IN_FLIGHT = 5
+AGE_S = 1.0
+"""The pause before the reading.  Odradek checks records of this age before it sends them."""
+
+
+def write(sock: socket.socket, topic: str, batches: int) -> None:
+    frame = wire.produce_frame(topic, 0, wire.batch(bytes(RECORD_BYTES), records=BATCH_RECORDS))
+    for at in range(batches + IN_FLIGHT):
+        if at >= IN_FLIGHT and (code := wire.produce_error(wire.answer(sock))):
+            raise SystemExit(f"the broker refused a batch with error {code}")
+        if at < batches:
+            sock.sendall(frame)
+
+
+def read(sock: socket.socket, topic: str, batches: int) -> None:
+    """Each response has one whole batch.  Kafka adds the beginning of the next."""
+    view = memoryview(bytearray(2 * FETCH_BYTES))
+    for offset in range(0, batches * BATCH_RECORDS, BATCH_RECORDS):
+        sock.sendall(wire.fetch_frame(topic, offset, FETCH_BYTES))
+        size, got = int.from_bytes(wire.read_exactly(sock, 4)), 0
+        while got < size:
+            if not (came := sock.recv_into(view[got:size])):
+                raise SystemExit("the broker closed the connection")
+            got += came
+        code, held, first = struct.unpack_from(">h20xiq", view, 22 + len(topic))
+        if code or first != offset or held < BATCH_RECORDS * RECORD_BYTES:
+            raise SystemExit(f"a fetch at {offset} got error {code}, and {held} bytes from offset {first}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--bootstrap", required=True)
+    parser.add_argument("--pid", type=int, required=True, help="the broker's process, whose processor time is read")
+    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
+    parser.add_argument("--topic", required=True)
+    parser.add_argument("--megabytes", type=int, required=True)
+    options = parser.parse_args()
+    host, _, port = options.bootstrap.rpartition(":")
+    (leader,) = leaders.of((host, int(port)), options.topic, 1, options.routed)
+
+    batches = options.megabytes * gauge.MB // (BATCH_RECORDS * RECORD_BYTES)
+    size = batches * BATCH_RECORDS * RECORD_BYTES
+    figures = {}
+    with wire.connect(leader) as sock:
+        for name, move, pause_s in (("produce", write, 0), ("consume", read, AGE_S)):
+            time.sleep(pause_s)
+            cpu, began = gauge.broker_cpu_s(options.pid, options.routed), time.perf_counter()
+            move(sock, options.topic, batches)
+            figures[f"{name}_mb_s"] = size / (time.perf_counter() - began) / gauge.MB
+            figures[f"{name}_cpu_s_gb"] = (gauge.broker_cpu_s(options.pid, options.routed) - cpu) / (size / 1e9)
+    print(json.dumps(figures))
+
+
+if __name__ == "__main__":
+    main()
