@@ -130,7 +130,7 @@ Begin(p, k) ==
     /\ client' = With(client, p, [epoch |-> 0, next |-> k, fresh |-> TRUE, pending |-> {}])
     /\ UNCHANGED <<up, log, end, hw, files, prodState, snapshot, sent, answers, acked, forgotten>>
 
-Since(c, p) == {m \in sent : m.pid = p /\ m.epoch = c.epoch /\ \E x \in c.pending : x.k <= m.k}
+Since(c, p) == UNION {{m \in sent : m.pid = p /\ m.k >= x.k /\ m.epoch = c.epoch} : x \in c.pending}
 
 Send(p, n) ==
     LET c == client[p]
@@ -217,7 +217,8 @@ AdvanceHw(h) ==
     /\ UNCHANGED <<up, log, end, files, prodState, snapshot, client, sent, answers, acked, forgotten>>
 
 (* What lies below offset o of the log. *)
-Below(o) == SelectSeq(log, LAMBDA b : b.next <= o)
+EndingBy(q, o) == SelectSeq(q, LAMBDA b : b.next <= o)
+Below(o) == EndingBy(log, o)
 
 (* Offset o is where a batch begins, or the end. *)
 Boundary(o) == \A b \in Range(log) : b.next <= o \/ b.base >= o
@@ -388,8 +389,7 @@ RetryIsRecognised ==
 -----------------------------------------------------------------------------
 (* Action properties. *)
 
-CommittedStep == log' # log =>
-    SelectSeq(log, LAMBDA b : b.next <= hw) = SelectSeq(log', LAMBDA b : b.next <= hw)
+CommittedStep == log' # log => EndingBy(log, hw) = EndingBy(log', hw)
 
 AckedStep == acked \subseteq acked'
 

@@ -64,9 +64,11 @@ Max2(a, b) == IF a > b THEN a ELSE b
 MaxOf(S)   == CHOOSE x \in S : \A y \in S : y <= x
 Cut(q, n)  == SubSeq(q, 1, Min2(n, Len(q)))
 IsCut(p, q) == Len(p) <= Len(q) /\ SubSeq(q, 1, Len(p)) = p
+Parted(p, q) == IF Len(p) <= Len(q) THEN SubSeq(q, 1, Len(p)) # p ELSE SubSeq(p, 1, Len(q)) # q
 EpochAt(q, n) == IF n = 0 THEN 0 ELSE q[n].epoch
-EpochFor(q, e) == MaxOf({0} \union {q[i].epoch : i \in {j \in DOMAIN q : q[j].epoch <= e}})
-EndFor(q, e) == MaxOf({0} \union {i \in DOMAIN q : q[i].epoch <= e})
+EpochFor(q, e) == MaxOf({0} \union {IF q[i].epoch <= e THEN q[i].epoch ELSE 0 : i \in DOMAIN q})
+EndFor(q, e) == IF q # <<>> /\ q[Len(q)].epoch <= e THEN Len(q)
+                ELSE MaxOf({0} \union {i \in DOMAIN q : q[i].epoch <= e})
 LastEpoch(q) == EpochAt(q, Len(q))
 
 Majority(S) == 2 * Cardinality(S) > Cardinality(Voters)
@@ -441,7 +443,7 @@ Bounded ==
 ElectionSafety == \A a \in led, b \in led : a[1] = b[1] => a = b
 
 LogMatching ==
-    \A a \in Voters, b \in Voters : (a # b /\ log[a] # log[b]) =>
+    \A a \in Voters, b \in Voters : (a # b /\ Parted(log[a], log[b])) =>
         LET both == DOMAIN log[a] \intersect DOMAIN log[b]
             same == {i \in both : log[a][i] = log[b][i]}
         IN  /\ \A i \in both \ same : log[a][i].epoch # log[b][i].epoch

@@ -364,8 +364,10 @@ CleanShutdown ==
     /\ stale' = {}
     /\ UNCHANGED <<cache, disk, journal, leaderEpoch, acked>>
 
+Places(S) == {<<b.seg, b.base>> : b \in S}
+
 (* A position in a file holds one batch. *)
-OneEach(S) == \A a, b \in S : (a # b /\ a.seg = b.seg) => a.base # b.base
+OneEach(S) == Cardinality(Places(S)) = Cardinality(S)
 
 (* The process is killed.  S is what its files hold then: all completed writes, and any part of the pending ones. *)
 Kill(S) ==
@@ -542,18 +544,17 @@ NoFalseRot == ~Rots => phase # "quarantined"
 
 (* The epoch cache matches the log, except for an epoch that begins at its end. *)
 EpochCacheMatchesLog ==
-    LET live     == {b \in Range(mem) : b.next > start}
-        Began(e) == MinOf({Max2(b.base, start) : b \in {x \in live : x.epoch = e}})
+    LET live   == SelectSeq(mem, LAMBDA b : b.next > start)
+        begins == {<<b.epoch, Max2(b.base, start)>> : b \in Range(live)}
     IN  /\ \A i \in 1 .. Len(epochCache) - 1 : /\ epochCache[i].epoch < epochCache[i + 1].epoch
                                                /\ epochCache[i].start < epochCache[i + 1].start
-        /\ Serving => /\ {x \in Range(epochCache) : x.start < End}
-                              = {[epoch |-> e, start |-> Began(e)] : e \in {b.epoch : b \in live}}
-                      /\ \A x \in Range(epochCache) : x.start <= End
+        /\ Serving => /\ \A x \in Range(epochCache) : <<x.epoch, x.start>> \in begins \/ x.start = End
+                      /\ \A b \in Range(live) : \E x \in Range(epochCache) : x.epoch = b.epoch /\ x.start <= Max2(b.base, start)
 
 CleanMarkImpliesFlushed == cleanMark => phase \in {"down", "loading"} /\ cache \subseteq disk /\ stale = {}
 
 (* What the journal says is true. *)
-ProvenIsOnDisk  == (Serving /\ cutting = -1) => proven <= Max2(start, PrefixEnd(mem, disk, start))
+ProvenIsOnDisk  == (Serving /\ cutting = -1 /\ proven > start) => proven <= PrefixEnd(mem, disk, start)
 StartIsRecorded == Serving => diskStart <= start
 
 Inv ==
@@ -578,8 +579,6 @@ QuarantineStep == phase = "quarantined" =>
 
 (* Only a running process acts.  Without one, only rot can happen.  A loading process changes nothing before it serves; a
    closing one accepts nothing new, and keeps what is written. *)
-Places(S) == {<<b.seg, b.base>> : b \in S}
-
 RunsStep ==
     /\ phase = "down" =>
            /\ phase' \in {"down", "loading"}

@@ -76,13 +76,15 @@ MinOf(S)   == CHOOSE x \in S : \A y \in S : x <= y
 MaxOf(S)   == CHOOSE x \in S : \A y \in S : y <= x
 Cut(q, n)  == SubSeq(q, 1, Min2(n, Len(q)))
 IsCut(p, q) == Len(p) <= Len(q) /\ SubSeq(q, 1, Len(p)) = p
+Parted(p, q) == IF Len(p) <= Len(q) THEN SubSeq(q, 1, Len(p)) # p ELSE SubSeq(p, 1, Len(q)) # q
 
 EpochAt(q, n) == IF n = 0 THEN 0 ELSE q[n].epoch
 
 (* The largest epoch of q not above e, and where it ends. *)
-Known(q, e)  == {0} \union {q[i].epoch : i \in {j \in DOMAIN q : q[j].epoch <= e}}
+Known(q, e)  == {0} \union {IF q[i].epoch <= e THEN q[i].epoch ELSE 0 : i \in DOMAIN q}
 EpochFor(q, e) == MaxOf(Known(q, e))
-EndFor(q, e) == MaxOf({0} \union {i \in DOMAIN q : q[i].epoch <= e})
+EndFor(q, e) == IF q # <<>> /\ q[Len(q)].epoch <= e THEN Len(q)
+                ELSE MaxOf({0} \union {i \in DOMAIN q : q[i].epoch <= e})
 
 Leads(r)    == phase[r] = "up" /\ seen[r].leader = r
 Follows(f, l) == phase[f] = "up" /\ seen[f].leader = l /\ f # l
@@ -413,7 +415,7 @@ Symmetry == Permutations(Replicas \ {First})
 
 (* Where two logs have records of the same epoch at the same place, they are the same up to there. *)
 LogMatching ==
-    \A a \in Replicas, b \in Replicas : (a # b /\ log[a] # log[b]) =>
+    \A a \in Replicas, b \in Replicas : (a # b /\ Parted(log[a], log[b])) =>
         LET both == DOMAIN log[a] \intersect DOMAIN log[b]
             same == {i \in both : log[a][i] = log[b][i]}
         IN  /\ \A i \in both \ same : log[a][i].epoch # log[b][i].epoch
