@@ -25,7 +25,7 @@ from odradek.specs.tla.runtime import described
 from odradek.specs.tla.scope import Modules, Operator, Scope, Substituted, Variable
 from odradek.specs.tla.step import Steps
 from odradek.specs.tla.syntax import Expr, Module, SpecError
-from odradek.specs.tla.values import UNSET, EvalError, Value, boolean, from_python
+from odradek.specs.tla.values import READY, UNSET, EvalError, Value, boolean, from_python
 
 State: TypeAlias = tuple[Value, ...]
 Label: TypeAlias = tuple[str, Sequence[Value]]
@@ -45,6 +45,7 @@ class Spec:
         self.explainer = Explainer(self.program)
         self.checks: dict[str, Callable[..., Any]] = {}
         self.operators: dict[str, Operator] = {}
+        self.generators: dict[str | None, tuple[Operator, Callable[..., Any]]] = {}
         self.marks: dict[str, int] = {}
         self.init, self.next, self.subscript = self.behaviour()
 
@@ -160,23 +161,32 @@ class Spec:
     def initial(self) -> list[State]:
         if self.init is None:
             raise SpecError(self.modules.root.module.at, "no Init: the configuration must name one")
-        return self.collected(self.init, first=True)
+        generator: Callable[..., Any] = self.steps.generator(self.init, first=True)
+        try:
+            return list(generator(None))
+        except PYTHON_ERRORS as error:
+            raise self.explained(error, self.init) from error
 
     def successors(self, state: State, action: str | None = None, args: Sequence[Any] = ()) -> list[State]:
         """Each next state as often as the action allows it; of the whole Next when no action is named."""
+        operator, generator = self.generators.get(action) or self.generator(action)
+        for arg in args:
+            if type(arg) not in READY:
+                args = [*map(from_python, args)]
+                break
+        try:
+            return [*generator(state, *args)]
+        except PYTHON_ERRORS as error:
+            raise self.explained(error, operator) from error
+
+    def generator(self, action: str | None) -> tuple[Operator, Callable[..., Any]]:
         operator = self.next if action is None else self.operator(action)
         if operator is None:
             raise SpecError(self.modules.root.module.at, "no Next: the configuration must name one")
-        return self.collected(operator, False, state, *[from_python(arg) for arg in args])
+        self.generators[action] = operator, self.steps.generator(operator)
+        return self.generators[action]
 
-    def collected(self, operator: Operator, first: bool, *given: Value) -> list[State]:
-        generator = self.steps.generator(operator, first)
-        try:
-            return list(generator(*(given or (None,))))  # type: ignore[call-overload,no-any-return]
-        except PYTHON_ERRORS as error:
-            raise self.explained(error, operator, given) from error
-
-    def explained(self, error: Exception, operator: Operator, given: tuple[Value, ...]) -> EvalError:
+    def explained(self, error: Exception, operator: Operator) -> EvalError:
         if isinstance(error, EvalError):
             error.add_note(f"while evaluating {operator.label} ({operator.definition.at})")
             return error
@@ -240,7 +250,7 @@ class Spec:
         try:
             found = self.program.callable(operator)(s, t, *values)
         except PYTHON_ERRORS as error:
-            raise self.explained(error, operator, ()) from error
+            raise self.explained(error, operator) from error
         return boolean(found) if found.__class__ is bool else found
 
     def level(self, name: str) -> int:

@@ -12,6 +12,7 @@ from odradek.specs.tla import library
 from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.context import Binding, Context, Local, LocalOperator, Replaced, Whole
 from odradek.specs.tla.facts import ACTION, CONSTANT, Facts, is_range, names_used
+from odradek.specs.tla.resume import resumable
 from odradek.specs.tla.scope import Modules, Operator, Standard
 from odradek.specs.tla.syntax import Bound, Definition, Expr, Param, SpecError
 
@@ -79,7 +80,15 @@ class Calls:
         py = self.program.given(f"std_{node.name}", entry.value)
         if not entry.arity:
             return py
-        return f"{py}({', '.join([self.any_argument(arg, cx) for arg in node.args])})"
+        if entry.value is library.selected and isinstance(test := node.args[1], tla.Lambda) and len(test.params) == 1:
+            one = self.fresh(test.params[0])
+            clause = f"for _, {one} in elements_of({self.value(node.args[0], cx)})"
+            tail = f" if {self.test(test.body, cx.local(test.params[0], one))}])"
+            return resumable(f"tuple([{one}", [clause], tail, "concat", self.program.namespace)
+        args = ", ".join([self.any_argument(arg, cx) for arg in node.args])
+        if entry.value is library.length and SIMPLE.fullmatch(args):
+            return f"(len({args}) if type({args}) is tuple else {py}({args}))"
+        return f"{py}({args})"
 
     def any_argument(self, arg: Expr, cx: Context) -> str:
         """An argument of a standard operator: which are operators shows in the argument alone."""
@@ -215,6 +224,10 @@ class Calls:
 
     def loops(self, bounds: tuple[Bound, ...], cx: Context, body: Expr | None = None) -> tuple[str, Context]:
         """`for …` clauses of a comprehension, and the context of its body."""
+        clauses, inner = self.clauses(bounds, cx, body)
+        return " ".join(clauses), inner
+
+    def clauses(self, bounds: tuple[Bound, ...], cx: Context, body: Expr | None) -> tuple[list[str], Context]:
         clauses: list[str] = []
         inner = cx
         for bound in bounds:
@@ -232,7 +245,7 @@ class Calls:
                 names = [self.fresh(name) for name in pattern]
                 inner = inner.bind({name: Local(py) for name, py in zip(pattern, names, strict=True)})
                 clauses.append(f"for {self.target(names, bound.tupled)} in {source}")
-        return " ".join(clauses), inner
+        return clauses, inner
 
     def walked(self, bound: Bound, cx: Context, inner: Context, body: Expr) -> tuple[str, Context] | None:
         """A loop over the places of a function that is then applied to them: it has the values at hand.
@@ -269,7 +282,7 @@ class Calls:
         place, here, there = self.fresh(name), self.fresh(f"{name}_here"), self.fresh(f"{name}_next")
         at_hand = {**inner.at_hand, (f, place): here}
         if ends:
-            clause = f"for {place}, {here}, {there} in neighbours({f})"
+            clause = f"for {place}, ({here}, {there}) in neighbours({f})"
             at_hand[f, f"({place} + 1)"] = there
         else:
             clause = f"for {place}, {here} in {'items_of' if bound.set.op == 'domain' else 'elements_of'}({f})"

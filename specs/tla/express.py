@@ -13,6 +13,7 @@ from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.calls import SIMPLE, Calls
 from odradek.specs.tla.context import Context, Growing, Lazy, LazyOperator, Local, LocalOperator, Partly, Replaced
 from odradek.specs.tla.facts import ACTION, CONSTANT, is_range, names_used, surely
+from odradek.specs.tla.resume import OVER_SEQUENCE, resumable
 from odradek.specs.tla.scope import Constant, Inner, Operator, Standard, Substituted, Variable
 from odradek.specs.tla.syntax import Bound, Definition, Expr, SpecError
 
@@ -148,8 +149,14 @@ class Expressions(Calls):
         return last
 
     def quantified(self, node: tla.Quantified, cx: Context) -> str:
-        loops, inner = self.loops(node.bounds, cx, node.body)
-        return f"{'all' if node.every else 'any'}({self.test(node.body, inner)} {loops})"
+        clauses, inner = self.clauses(node.bounds, cx, node.body)
+        body = self.test(node.body, inner)
+        if node.every:
+            return resumable(f"all({body}", clauses, ")", "and_", self.program.namespace)
+        over = OVER_SEQUENCE.fullmatch(clauses[0])
+        if over is not None and over[1].endswith("values_of"):  # A set has no order, and a witness is mostly recent.
+            clauses[0] = f"{over[1].removesuffix('values_of')}reversed(values_of({over[2]}))"
+        return f"any({body} {' '.join(clauses)})"
 
     # -- operators of the language
 
@@ -396,14 +403,14 @@ class Expressions(Calls):
             case tla.TupleLiteral(items=items):
                 return f"({''.join([self.value(item, cx) + ', ' for item in items])})"
             case tla.SetFilter(bound=bound, body=body):
-                loops, inner = self.loops((bound,), cx, body)
-                kept = self.element(bound, inner)
-                return f"frozenset([{kept} {loops} if {self.test(body, inner)}])"
+                clauses, inner = self.clauses((bound,), cx, body)
+                return self.set_of(self.element(bound, inner), clauses, f" if {self.test(body, inner)}")
             case tla.SetMap(bounds=bounds) if is_range(node) and isinstance(bounds[0].set, tla.Builtin):
-                return f"frozenset(values_of({self.value(bounds[0].set.args[0], cx)}))"
+                loop = "lambda whole, skip: frozenset(values_of(whole, skip))"
+                return f"resumed({self.value(bounds[0].set.args[0], cx)}, (), {loop}, or_)"
             case tla.SetMap(body=body, bounds=bounds):
-                loops, inner = self.loops(bounds, cx, body)
-                return f"frozenset([{self.value(body, inner)} {loops}])"
+                clauses, inner = self.clauses(bounds, cx, body)
+                return self.set_of(self.value(body, inner), clauses)
             case tla.FunctionLiteral(bounds=bounds, body=body):
                 return self.function_literal(bounds, body, cx)
             case tla.FunctionSet(domain=base, range=values):
@@ -424,6 +431,9 @@ class Expressions(Calls):
                     raise SpecError(node.at, "@ outside the right side of EXCEPT")
                 return cx.previous
         raise SpecError(node.at, f"{type(node).__name__} is not supported here")
+
+    def set_of(self, element: str, clauses: list[str], condition: str = "") -> str:
+        return resumable(f"frozenset([{element}", clauses, f"{condition}])", "or_", self.program.namespace)
 
     def applied(self, function: str, arg: str) -> str:
         """Function application, spelt out where both sides may be evaluated twice: calls are what costs most."""
@@ -465,10 +475,11 @@ class Expressions(Calls):
     def excepted(self, node: tla.Except, cx: Context) -> str:
         py = self.value(node.function, cx)
         for update in node.updates:
-            path = "".join([self.value(step, cx) + ", " for step in update.path])
-            old = self.fresh("old")
-            new = self.value(update.value, cx._replace(previous=old))
-            py = f"changed({py}, ({path}), lambda {old}: {new})"
+            path = [self.value(step, cx) for step in update.path]
+            olds = [py, *[self.fresh("old") for _ in path]]
+            py = self.value(update.value, cx._replace(previous=olds[-1]))
+            for depth in reversed(range(len(path))):
+                py = f"changed({olds[depth]}, {path[depth]}, lambda {olds[depth + 1]}: {py})"
         return py
 
 

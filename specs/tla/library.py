@@ -77,14 +77,15 @@ def length(q: Value) -> int:
     return len(q if q.__class__ is tuple else sequence(q))
 
 
-def elements_of(q: Value) -> Iterator[tuple[int, Value]]:
-    """i and q[i], for i from 1 to Len(q)."""
-    return enumerate(sequence(q), 1)
+def elements_of(q: Value, skip: int = 0) -> Iterator[tuple[int, Value]]:
+    """i and q[i], for i from `skip` + 1 to Len(q)."""
+    return enumerate(sequence(q)[skip:], skip + 1)
 
 
-def neighbours(q: Value) -> Iterator[tuple[int, Value, Value]]:
-    """i, q[i] and q[i + 1], for i from 1 to Len(q) - 1."""
-    return zip(range(1, length(q)), q, q[1:], strict=False)
+def neighbours(q: Value, skip: int = 0) -> Iterator[tuple[int, tuple[Value, Value]]]:
+    """i with q[i] and q[i + 1], up to Len(q) - 1, without the pairs within the first `skip` elements."""
+    first = skip or 1
+    return enumerate(itertools.pairwise(sequence(q)[first - 1 :]), first)
 
 
 def append(q: Value, last: Value) -> Value:

@@ -6,6 +6,7 @@ Invariant: text that the grammar could not make sense of never becomes a tree; t
 
 import re
 import warnings
+from functools import lru_cache
 from pathlib import Path
 
 import tree_sitter
@@ -34,6 +35,7 @@ def parse_file(path: Path) -> Module:
     return parse(path.read_text("utf-8"), str(path))
 
 
+@lru_cache(maxsize=32)
 def parse(text: str, file: str = "<text>") -> Module:
     """The first module in the text.  Raises SpecError with line and column."""
     root = tree_sitter.Parser(LANGUAGE).parse(text.encode()).root_node

@@ -13,12 +13,16 @@ from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.context import Context, Whole
 from odradek.specs.tla.express import Expressions
 from odradek.specs.tla.facts import CONSTANT, Facts, names_used
+from odradek.specs.tla.resume import OVER_SEQUENCE
 from odradek.specs.tla.scope import Modules, Operator, Scope
 from odradek.specs.tla.syntax import Expr, Place
 from odradek.specs.tla.values import EvalError, Value, boolean
 
 REMEMBERED_MAX: Final = 2048
 """Results that one recursive operator remembers."""
+
+NESTING_MAX: Final = 16
+"""Python allows 20 loops inside one another."""
 
 PYTHON_ERRORS: Final = (EvalError, KeyError, TypeError, IndexError, ValueError, AttributeError, RecursionError)
 """What Python raises where TLA+ has no value."""
@@ -144,8 +148,26 @@ class Program:
                 *self.body(node.then, cx, condition, indent + 1),
                 *self.body(node.other, cx, condition, indent),
             ]
+        if condition and loops(node):
+            return [*self.demanded(node, cx, indent), f"{pad}return True"]
         form = self.expressions.test if condition else self.expressions.value
         return [f"{pad}return {form(node, cx)}"]
+
+    def demanded(self, node: Expr, cx: Context, indent: int) -> list[str]:
+        """Statements that return False unless a condition holds.  Over a few elements, a `for` statement is much faster
+        than `all` of a generator."""
+        pad = " " * indent
+        match node:
+            case tla.Junction(is_and=True, items=items):
+                return [line for item in items for line in self.demanded(item, cx, indent)]
+            case tla.Builtin(op="implies", args=(given, then)) if indent < NESTING_MAX:
+                return [f"{pad}if {self.expressions.test(given, cx)}:", *self.demanded(then, cx, indent + 1)]
+            case tla.Quantified(every=True, bounds=bounds, body=body):
+                clauses, inner = self.expressions.clauses(bounds, cx, body)
+                if indent + len(clauses) < NESTING_MAX and not OVER_SEQUENCE.fullmatch(clauses[0]):
+                    heads = [f"{pad}{' ' * depth}{clause}:" for depth, clause in enumerate(clauses)]
+                    return heads + self.demanded(body, inner, indent + len(clauses))
+        return [f"{pad}if not {self.expressions.test(node, cx)}: return False"]
 
     def run(self, lines: list[str]) -> None:
         text = "\n".join(lines)

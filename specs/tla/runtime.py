@@ -4,10 +4,11 @@ Knows: laziness, recursion, the errors that Python raises where TLA+ has no valu
 Invariant: a lazy value is evaluated at most once, and only if it is used.
 """
 
+import operator
 from collections.abc import Callable
 from typing import Any, Generic, NoReturn, TypeVar
 
-from odradek.specs.tla import library, sets, values
+from odradek.specs.tla import library, resume, sets, values
 from odradek.specs.tla.values import EvalError, Unfinished, Value, function
 
 T = TypeVar("T")
@@ -78,6 +79,8 @@ def names() -> dict[str, Any]:
         (sets, ("Functions", "Product", "Records", "Subsets", "as_set", "big_union", "difference", "intersection")),
         (sets, ("listed", "ordered", "subset", "union")),
         (values, ("items_of",)),
+        (resume, ("resumed",)),
+        (operator, ("and_", "or_", "concat")),
         (library, ("elements_of", "neighbours")),
         (library, ("choose", "joined", "number", "power", "quotient", "remainder", "truth", "largest", "smallest")),
     ):

@@ -14,7 +14,7 @@ Invariant: two values are `==` if and only if they are the same TLA+ value, and 
     any other function, record    `Fn`, a dict that cannot be changed; a record is a function on strings
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Reversible
 from typing import Any, Final, NoReturn, TypeAlias
 
 Value: TypeAlias = Any
@@ -38,9 +38,6 @@ class Bool:
 
     def __hash__(self) -> int:
         return 1000003 if self.truth else 1000033
-
-    def __eq__(self, other: object) -> bool:
-        return self is other
 
     def __repr__(self) -> str:
         return "TRUE" if self.truth else "FALSE"
@@ -143,8 +140,11 @@ def function(mapping: dict[Value, Value]) -> Value:
     size = len(mapping)
     if not size:
         return ()
-    if 1 in mapping and size in mapping and all(i in mapping for i in range(1, size + 1)):
-        return tuple([mapping[i] for i in range(1, size + 1)])
+    if 1 in mapping and size in mapping:
+        try:
+            return tuple(map(mapping.__getitem__, range(1, size + 1)))
+        except KeyError:
+            pass
     return Fn(mapping)
 
 
@@ -205,40 +205,38 @@ def places(f: Value) -> Iterable[Value]:
     return domain(f)
 
 
-def values_of(f: Value) -> Iterable[Value]:
-    """The values of a function, one per element of its domain."""
-    if f.__class__ is Fn:
-        return list(f.values())
-    if f.__class__ is tuple:
-        return list(f)
+def values_of(f: Value, skip: int = 0) -> Reversible[Value]:
+    """The values of a function, one per element of its domain; of a sequence, without the first `skip`."""
+    if type(f) is tuple:
+        return f[skip:]
+    if type(f) is Fn:
+        return f.values()
     raise EvalError(f"{show(f)} is not a function")
 
 
-def items_of(f: Value) -> list[tuple[Value, Value]]:
-    if f.__class__ is Fn:
+def items_of(f: Value, skip: int = 0) -> list[tuple[Value, Value]]:
+    if type(f) is Fn:
         return list(f.items())
-    if f.__class__ is tuple:
-        return list(enumerate(f, 1))
+    if type(f) is tuple:
+        return list(enumerate(f[skip:], skip + 1))
     raise EvalError(f"{show(f)} is not a function")
 
 
-def changed(f: Value, path: tuple[Value, ...], new: Callable[[Value], Value]) -> Value:
-    """[f EXCEPT !path = new(@)].  As TLC does, a place outside the domain is left out silently."""
-    at, rest = path[0], path[1:]
-    if f.__class__ is tuple:
-        if at.__class__ is not int or not 0 < at <= len(f):
+def changed(f: Value, at: Value, new: Callable[[Value], Value]) -> Value:
+    """[f EXCEPT ![at] = new(@)].  As TLC does, a place outside the domain is left out silently."""
+    if type(f) is tuple:
+        if type(at) is not int or not 0 < at <= len(f):
             return f
-        old = f[at - 1]
-        value = changed(old, rest, new) if rest else new(old)
-        return (*f[: at - 1], value, *f[at:])
-    if f.__class__ is not Fn:
+        elements = [*f]
+        elements[at - 1] = new(f[at - 1])
+        return tuple(elements)
+    if type(f) is not Fn:
         raise EvalError(f"EXCEPT on {show(f)}, which is not a function")
     if at not in f:
         return f
-    old = f[at]
-    copy = dict(f)
-    copy[at] = changed(old, rest, new) if rest else new(old)
-    return Fn(copy)
+    copy = Fn(f)
+    dict.__setitem__(copy, at, new(f[at]))
+    return copy
 
 
 # -- order: the same for every run, so that CHOOSE and the checker are deterministic
@@ -266,13 +264,19 @@ def rank(value: Value) -> tuple[Any, ...]:
 # -- to and from Python's own values
 
 
+READY: Final = frozenset([int, str, Bool, ModelValue, Fn])
+"""Every object of these classes is a TLA+ value."""
+
+
 def from_python(value: Any) -> Value:
     """A plain Python value as a TLA+ one: bool, int, str, list or tuple (a sequence), set, mapping (a function)."""
     kind = value.__class__
-    if kind is int or kind is str or kind is Bool or kind is ModelValue or kind is Fn:
+    if kind in READY or ((kind is tuple or kind is frozenset) and READY.issuperset(map(type, value))):
         return value
     if kind is bool:
         return TRUE if value else FALSE
+    if kind is dict and READY.issuperset(map(type, value)):
+        return function({k: v if type(v) in READY else from_python(v) for k, v in value.items()})
     if kind is tuple or kind is list:
         return tuple([from_python(x) for x in value])
     if isinstance(value, set | frozenset):
@@ -315,4 +319,4 @@ def show(value: Value) -> str:
 
 def placed(values: Value, place: Value, value: Value) -> Value:
     """[values EXCEPT ![place] = value]"""
-    return changed(values, (place,), lambda _: value)
+    return changed(values, place, lambda _: value)

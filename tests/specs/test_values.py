@@ -100,15 +100,15 @@ def test_a_function_is_never_changed_in_place():
 
 def test_changing_a_function_leaves_the_old_one():
     old = record(a=1, b=2)
-    new = changed(old, ("a",), lambda value: value + 10)
+    new = changed(old, "a", lambda value: value + 10)
 
     assert old == record(a=1, b=2)
     assert new == record(a=11, b=2)
 
 
 def test_changing_a_place_outside_the_domain_changes_nothing():
-    assert changed((1, 2), (3,), lambda value: 9) == (1, 2)
-    assert changed(record(a=1), ("b",), lambda value: 9) == record(a=1)
+    assert changed((1, 2), 3, lambda value: 9) == (1, 2)
+    assert changed(record(a=1), "b", lambda value: 9) == record(a=1)
 
 
 def test_a_model_value_equals_itself_alone():
