@@ -66,7 +66,7 @@ class Ballots:
 
     def my(self, variable: str) -> Value:
         """This voter's value of a variable, after the actions so far."""
-        return apply(self.walk[variable], self.me)
+        return apply(self.walk.state[self.walk.index[variable]], self.me)
 
     def act(self, action: str, *witnesses: Value, heard: Iterable[Speaker] = ()) -> None:
         """Take an action that reads these senders."""

@@ -31,7 +31,7 @@ class Changing:
 
     @property
     def spent_ns(self) -> int:
-        """Processor time that they took."""
+        """The time that they took."""
         return self.decisions.spent_ns + sum([part.spent_ns for part in self.parts])
 
     def ends(self) -> None:

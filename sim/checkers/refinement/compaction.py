@@ -11,9 +11,9 @@ moves the start back.  The module's follower is not mapped: the history checker 
 
 from collections import deque
 from collections.abc import Iterable
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
-from time import process_time_ns
+from time import perf_counter_ns
 from typing import Final, NamedTuple
 
 from odradek import specs
@@ -21,18 +21,20 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended, Copied
-from odradek.core.records.batch import scan
+from odradek.core.records.batch import Header, scan
 from odradek.core.records.read import records
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.disk import Disk
 from odradek.sim.host import Host
 from odradek.sim.world import Violation, World
 from odradek.specs.spec import Spec
-from odradek.specs.tla.values import Value, from_python
+from odradek.specs.tla.values import Fn, Value
 
 PLAIN: Final = -1
 ABORT_KEY: Final = bytes(4)
 SWAPS: Final = "log compacted"
+ON_FILES: Final = frozenset([ef.Append, ef.Remove, ef.Clean])
+"""The effects that are labels."""
 
 
 @cache
@@ -51,19 +53,26 @@ class Stored(NamedTuple):
 
 def stored(chunks: Iterable[bytes], start: int) -> dict[int, Stored]:
     """The records from `start` on, by offset."""
-    found = {}
+    found: dict[int, Stored] = {}
     for data in chunks:
         for at, header in scan(data):
-            txn = header.producer_id if header.is_transactional else PLAIN
-            for one in records(memoryview(data)[at:]):
-                kind = "value" if one.value is not None else "tombstone"
-                if header.is_control:
-                    kind = "abort" if one.key == ABORT_KEY else "commit"
-                key = "" if one.key is None else repr(one.key)
-                value = from_python({"off": one.offset, "kind": kind, "key": key, "txn": txn})
-                horizon = None if kind == "value" else header.delete_horizon
-                found[one.offset] = Stored(value, PLAIN if header.is_control else txn, horizon)
+            found |= _in_batch(header, bytes(data[at : at + header.size]))
     return {offset: one for offset, one in found.items() if offset >= start}
+
+
+@lru_cache(maxsize=1024)
+def _in_batch(header: Header, data: bytes) -> dict[int, Stored]:
+    """Each replica appends the same batches, and most of them are read again after each pass."""
+    found = {}
+    txn = header.producer_id if header.is_transactional else PLAIN
+    for one in records(memoryview(data)):
+        kind = "value" if one.value is not None else "tombstone"
+        if header.is_control:
+            kind = "abort" if one.key == ABORT_KEY else "commit"
+        value = Fn(off=one.offset, kind=kind, key="" if one.key is None else repr(one.key), txn=txn)
+        horizon = None if kind == "value" else header.delete_horizon
+        found[one.offset] = Stored(value, PLAIN if header.is_control else txn, horizon)
+    return found
 
 
 def _in_files(log: Log, disk: Disk, upto: int) -> dict[int, Stored]:
@@ -126,14 +135,11 @@ class ReplicaWalk:
         if high != self.high:
             self._take("Commit", high)
             self.high = high
-        self._deleted()
-        self.steady = log.steady and log.name not in log.ledger.recorder.uncut
-
-    def _deleted(self) -> None:
-        if self.log.start > self.start:
-            self.start = self.log.start
+        if log.start > self.start:
+            self.start = log.start
             self._take("Delete", self.start)
             self.held = {offset: one for offset, one in self.held.items() if offset >= self.start}
+        self.steady = log.steady and log.name not in log.ledger.recorder.uncut
 
     def asked(self, effect: ef.Effect) -> None:
         if type(effect) is ef.Clean:
@@ -200,20 +206,25 @@ class Compacting:
         node = host.node
         if node is None or (host.name in self.booting and node.store.committer.refusal):
             return
-        began = process_time_ns()
+        began = perf_counter_ns()
         walks = self.walks.setdefault(host.name, {})
         if host.name in self.booting:
             del self.booting[host.name]
             self._booted(host, node.store.logs)
+        quiet = type(getattr(event, "then", None)) is not Copied and ON_FILES.isdisjoint(map(type, effects))
         for name, log in node.store.logs.items():
             if log.quarantined:
                 walks.pop(name, None)
-            elif log.config.compaction is not None or name in walks:
+            elif name in walks or log.config.compaction is not None:
                 replica = node.broker.replicas.by_log.get(name)
-                self._follow(host, log, log.start if replica is None else replica.high, event, effects)
-        for name in [name for name in walks if name not in node.store.logs]:
-            del walks[name]
-        self.spent_ns += process_time_ns() - began
+                high, walk = log.start if replica is None else replica.high, walks.get(name)
+                if quiet and walk is not None and walk.log is log and walk.generation == log.generation:
+                    walk.moved([], high)
+                else:
+                    self._follow(host, log, high, event, effects)
+        if not walks.keys() <= node.store.logs.keys():
+            self.walks[host.name] = {name: walk for name, walk in walks.items() if name in node.store.logs}
+        self.spent_ns += perf_counter_ns() - began
 
     def _booted(self, host: Host, logs: dict[str, Log]) -> None:
         walks = self.walks[host.name]
@@ -242,7 +253,7 @@ class Compacting:
             held = _in_files(log, host.disk, end)
             walk = walks[name] = ReplicaWalk(f"{host.name} {name}", self.world, log, held, end)
         walk.moved(appended, high)
-        if isinstance(event, ev.Done | ev.Failed) and type(event.then) is Copied and event.then.name == name:
+        if isinstance(event, (ev.Done, ev.Failed)) and type(event.then) is Copied and event.then.name == name:
             if isinstance(event, ev.Done) and any(type(one) is ef.Note and one.text == SWAPS for one in effects):
                 walk.swapped(host.disk, event.value.outputs[-1][0].next)
             else:

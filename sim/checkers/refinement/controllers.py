@@ -32,7 +32,7 @@ from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation
 from odradek.specs.config import read_config
 from odradek.specs.spec import Spec
-from odradek.specs.tla.values import Fn, Value, apply, boolean, function
+from odradek.specs.tla.values import Fn, Value, apply, boolean, function, placed
 
 NO_ONE: Final = -1
 
@@ -52,11 +52,18 @@ def module(brokers: frozenset[int], min_isr: int, unclean: bool) -> Spec:
 
 def registrations(image: Image, brokers: Collection[int]) -> dict[str, Value]:
     """What the log says of the brokers.  One that never registered counts as fenced."""
-    known = {int(one.node_id): one for one in image.brokers.values()}
+    known = [(one.node_id, one.epoch, one.fenced, one.in_controlled_shutdown) for one in image.brokers.values()]
+    return dict(_registrations(tuple(known), frozenset(brokers)))
+
+
+@lru_cache(maxsize=1)
+def _registrations(known: tuple[tuple[int, int, bool, bool], ...], brokers: frozenset[int]) -> dict[str, Value]:
+    """A decision about a broker is mapped for every partition."""
+    epochs = {one: epoch for one, epoch, _, _ in known}
     return {
-        "reg": function({one: known[one].epoch if one in known else 0 for one in brokers}),
-        "fenced": frozenset([one for one in brokers if one not in known or known[one].fenced]),
-        "leaving": frozenset([one for one in brokers if one in known and known[one].in_controlled_shutdown]),
+        "reg": function({one: epochs.get(one, 0) for one in brokers}),
+        "fenced": brokers - {one for one, _, fenced, _ in known if not fenced},
+        "leaving": brokers & {one for one, _, _, leaving in known if leaving},
     }
 
 
@@ -142,20 +149,16 @@ class Decided:
         if now.life and not apply(walk["life"], broker) and now.life == apply(first["reg"], broker):
             # It registered before the partition was created, and has applied both by now.
             led = [(first["epoch"], broker, now.life)] if first["leader"] == broker else []
-            walk.stand({"life": self._with("life", broker, now.life), "led": walk["led"].union(led)})
+            walk.stand({"life": placed(walk["life"], broker, now.life), "led": walk["led"].union(led)})
         committed = self._count(high) - walk["high"]
         applied = self._count(now.applied) - apply(walk["seen"], broker)
         steps: list[tuple[str, tuple[Any, ...]]] = [("Commit", ())] * committed + [("Learn", (broker,))] * applied
         if steps:
-            walk.take(steps, {"life": self._with("life", broker, now.life)})
+            walk.take(steps, {"life": placed(walk["life"], broker, now.life)})
 
     def _count(self, upto: int) -> int:
         """How many decisions lie below an offset; the first one always counts."""
         return max(1, bisect_right(self.ends, upto))
-
-    def _with(self, variable: str, broker: int, value: Value) -> Value:
-        old = self.walk[variable]
-        return function({one: value if one == broker else apply(old, one) for one in self.brokers})
 
     def ended(self, broker: int, end: End) -> None:
         """The process of a broker ended.  The controller learns that only when its session expires."""

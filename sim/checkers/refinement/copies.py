@@ -11,7 +11,8 @@ from functools import lru_cache
 from typing import Final
 
 from odradek.core.log.log import Log
-from odradek.sim.checkers.refinement.logs import Piece, held
+from odradek.sim.checkers.refinement.logs import held
+from odradek.sim.checkers.refinement.stages import Piece
 from odradek.sim.disk import Disk
 from odradek.specs.tla.values import Fn, Value
 
@@ -43,8 +44,8 @@ class Batches:
 
     def cut(self, end: int) -> None:
         """Drop the batches after `end`.  The old lists are not changed."""
-        kept = self.at(end)
-        if kept < len(self.ends):
+        if self.ends and self.ends[-1] > end:
+            kept = self.at(end)
             self.values, self.ends = self.values[:kept], self.ends[:kept]
 
     def add(self, pieces: Iterable[Piece]) -> None:
@@ -101,9 +102,10 @@ class Copy:
             self.synced = self.batches.ends[same - 1] if same else 0
         self.alive = True
         self.batches.cut(end)
-        self.batches.add(new)
+        if new:
+            self.batches.add(new)
         self.synced = min(self.synced, end)
-        self.written, self.disk = log.written, max(log.durable, self.synced)
+        self.written, self.disk = log.written, log.durable if log.durable > self.synced else self.synced
 
     def dies(self, power: bool) -> None:
         """The process is gone: what is written stays, or what is durable."""
@@ -118,9 +120,8 @@ def shared(copies: Iterable[Copy], most: int) -> int:
 
 def alike(logs: Sequence[Sequence[Value]]) -> int:
     """How many batches at their beginning are the same."""
-    found = 0
-    for batches in zip(*logs, strict=False):
-        if any(batch != batches[0] for batch in batches):
-            break
-        found += 1
+    found = min(map(len, logs)) if logs else 0
+    for log in logs[1:]:
+        if log[:found] != logs[0][:found]:
+            found = next((at for at in range(found) if log[at] != logs[0][at]), found)
     return found

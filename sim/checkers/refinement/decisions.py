@@ -12,7 +12,7 @@ matter.
 
 from collections.abc import Callable, Collection, Iterator
 from enum import Enum
-from time import process_time_ns
+from time import perf_counter_ns
 from typing import NamedTuple, Protocol
 
 from odradek.core import effects as ef
@@ -161,7 +161,7 @@ class Decisions:
         news = metadata.applied > known.applied or (not known.life and self._life(node))
         if not news and not metadata.written and metadata.controller in (None, self.controller):
             return
-        began = process_time_ns()
+        began = perf_counter_ns()
         if metadata.controller not in (None, self.controller):
             self._refused(metadata)
         for one in metadata.written:
@@ -174,7 +174,7 @@ class Decisions:
             self._follow(metadata, metadata.log.end, whole=True)
             if self.image != metadata.controller.image:
                 raise Violation("ActiveOnlyAtLeo", f"{host.name} decides on other metadata than those in its log")
-        self.spent_ns += process_time_ns() - began
+        self.spent_ns += perf_counter_ns() - began
 
     def _refused(self, metadata: MetadataLog) -> None:
         """A controller begins, or its draft is made anew because a full disk undid appends.  Decisions of its own epoch

@@ -7,7 +7,7 @@ reads all logs.
 Most steps touch one log or none, and looking at all would be much of what the tie costs.
 """
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from typing import Any, Final
 
 from odradek.core import events as ev
@@ -17,20 +17,46 @@ from odradek.core.log.log import Log
 from odradek.core.log.rounds import FrameWritten
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.node import Node
+from odradek.core.replica.follower import Follower
+from odradek.core.replica.leader import Leader
 
 APART: Final = frozenset([ReadFor, FrameWritten])
 """Tokens of what changes no log."""
 
-READS: Final = frozenset([(key).to_bytes(2, "big") for key in (1, 2, 3, 9, 10, 12, 15, 16, 18, 23, 32, 60, 75)])
+READS: Final = frozenset([f"{key:04x}" for key in (1, 2, 3, 9, 10, 12, 15, 16, 18, 23, 32, 60, 75)])
 """The first bytes of read-only requests: Fetch, ListOffsets, Metadata, OffsetFetch, Heartbeat, and the like."""
 
+SERVING: Final = Stage.SERVING
 
-def glance(log: Log) -> tuple[Any, ...]:
-    """What a walk reads of a log."""
-    return (
-        log.end, log.written, log.durable, log.start, log.generation, log.cutting, log.active,
-        log.quarantined, log.epochs.latest, log.rebuild,
-    )  # fmt: skip
+
+class Glance:
+    """What a walk reads of a log, as it was when the log was named last."""
+
+    def __init__(self, log: Log, leader: Leader | Follower | None) -> None:
+        self.end, self.written, self.durable = log.end, log.written, log.durable
+        self.start, self.generation, self.cutting = log.start, log.generation, log.cutting
+        self.active, self.quarantined, self.rebuild = log.active, log.quarantined, log.rebuild
+        self.latest = log.epochs.latest
+        self.producers = len(log.producers.table)
+        self.high, self.epoch = (leader.high, leader.epoch) if leader is not None else (-1, -1)
+        self.reached = reached(log) if log.durable < log.end or log.lagging else None
+        """How far its files are, if it has something in memory that the disk lacks."""
+
+    def differs(self, log: Log) -> bool:
+        """Whether the log itself has changed, apart from its leader and its producers."""
+        return (
+            log.end != self.end
+            or log.written != self.written
+            or log.durable != self.durable
+            or log.start != self.start
+            or log.generation != self.generation
+            or log.cutting != self.cutting
+            or log.active is not self.active
+            or log.quarantined != self.quarantined
+            or log.epochs.latest != self.latest
+            or log.rebuild is not self.rebuild
+            or (self.reached is not None and reached(log) != self.reached)
+        )
 
 
 class Glances:
@@ -38,74 +64,65 @@ class Glances:
 
     def __init__(self) -> None:
         self.whole: tuple[Any, ...] = ()
-        self.logs: dict[str, Any] = {}
-        self.leaders: dict[str, Any] = {}
-        self.producers: dict[str, int] = {}
-        self.moving: dict[str, int] = {}
-        """Logs that have something in memory which the disk lacks, and how far their files are."""
+        self.logs: dict[str, Log] = {}
+        self.shown: dict[str, Glance] = {}
 
-    def changed(self, node: Node, event: ev.Event) -> Iterable[str]:
+    def changed(self, node: Node, event: ev.Event) -> Sequence[str]:
         """Names of logs."""
-        found: Iterable[str]
-        if self.logs.keys() != node.store.logs.keys():
-            self.logs = {name: shown for name, shown in self.logs.items() if name in node.store.logs}
+        logs = node.store.logs
+        if logs != self.logs:
+            self.logs = dict(logs)
+            self.shown = {name: shown for name, shown in self.shown.items() if name in logs}
             found = self._of_all(node)
-        elif isinstance(event, ev.Done) and node.stage is Stage.SERVING:
-            found = self._done(node, event.then)
-        elif isinstance(event, (ev.Opened, ev.Closed)):
-            found = ()
-        elif isinstance(event, ev.Received):
-            found = self._of_all(node) if bytes(event.frame[:2]) not in READS else ()
+        elif type(event) is ev.Done and node.life.stage is SERVING:
+            if type(event.then) in APART:
+                return ()
+            found = self._done(event.then)
+        elif event.frame[:2].hex() in READS if type(event) is ev.Received else type(event) in (ev.Opened, ev.Closed):
+            return ()
         else:
             found = self._of_all(node)
         for name in found:
-            self._look(node, name)
+            self.shown[name] = Glance(logs[name], node.broker.replicas.by_log.get(name))
         return found
 
-    def _done(self, node: Node, token: object) -> Iterable[str]:
+    def _done(self, token: object) -> list[str]:
         """A completion concerns the log that its token names, else those that have something to make durable, and that
         of the metadata: an epoch of the quorum begins when a vote is durable.
         """
-        if type(token) in APART:
-            return ()
-        logs = node.store.logs
-        name = getattr(token, "name", None)
-        if name in logs:
-            return (name,)
-        here = [logs[name] for name in dict.fromkeys([METADATA_LOG, *self.moving]) if name in logs]
-        return [log.name for log in here if glance(log) != self.logs[log.name] or self._went_on(log)]
+        named = getattr(token, "name", None)
+        if named in self.logs:
+            return [named]
+        return [
+            name
+            for name, shown in self.shown.items()
+            if (shown.reached is not None or name == METADATA_LOG) and shown.differs(self.logs[name])
+        ]
 
-    def _went_on(self, log: Log) -> bool:
-        return log.name in self.moving and reached(log) != self.moving[log.name]
-
-    def _of_all(self, node: Node) -> dict[str, None]:
-        logs, leaders = node.store.logs, node.broker.replicas.by_log
-        raft = node.broker.metadata.raft
-        whole = (node.stage, node.store.dead, raft.role if raft is not None else None)
+    def _of_all(self, node: Node) -> list[str]:
+        leaders, raft = node.broker.replicas.by_log, node.broker.metadata.raft
+        whole = (node.life.stage, node.store.dead, raft.role if raft is not None else None)
         if whole != self.whole:
             self.whole = whole
-            return dict.fromkeys(logs)
-        found = {name: None for name, log in logs.items() if glance(log) != self.logs.get(name)}
-        for name, leader in leaders.items():
-            if (leader.high, leader.epoch) != self.leaders.get(name) and name in logs:
-                found[name] = None
-        for name, log in logs.items():
-            if log.producers.verdicts or len(log.producers.table) != self.producers.get(name):
-                found[name] = None
-        return found | {name: None for name in self.moving if name in logs and self._went_on(logs[name])}
-
-    def _look(self, node: Node, name: str) -> None:
-        log, leader = node.store.logs[name], node.broker.replicas.by_log.get(name)
-        self.logs[name] = glance(log)
-        self.producers[name] = len(log.producers.table)
-        if leader is not None:
-            self.leaders[name] = leader.high, leader.epoch
-        if log.durable < log.end or log.lagging:
-            self.moving[name] = reached(log)
-        else:
-            self.moving.pop(name, None)
+            return list(self.logs)
+        found = []
+        for name, log in self.logs.items():
+            shown, leader = self.shown.get(name), leaders.get(name)
+            if (
+                shown is None
+                or shown.differs(log)
+                or (leader is not None and (leader.high != shown.high or leader.epoch != shown.epoch))
+                or log.producers.verdicts
+                # There is a list of verdicts where a walk follows the producers.
+                or (log.producers.verdicts is not None and len(log.producers.table) != shown.producers)
+            ):
+                found.append(name)
+        return found
 
 
 def reached(log: Log) -> int:
     """Grows whenever bytes of the log are written, or synced."""
-    return sum([one.covered + one.written.position for one in log.segments])
+    total = 0
+    for one in log.segments:
+        total += one.covered + one.written.position
+    return total

@@ -30,7 +30,7 @@ from odradek.sim.clients import words
 from odradek.sim.model import Place
 from odradek.sim.world import Violation
 from odradek.specs.spec import Spec
-from odradek.specs.tla.values import Fn, Value, from_python, show
+from odradek.specs.tla.values import Fn, Value, boolean, from_python, function, show
 
 NO_ONE: Final = ""
 
@@ -53,24 +53,27 @@ def module() -> Spec:
 
 def parts(assignment: bytes) -> Value:
     """The partitions of an assignment.  An unreadable assignment counts as one partition of its own."""
-    if not assignment:
-        return frozenset()
+    return _read_parts(bytes(assignment)) if assignment else frozenset()
+
+
+@lru_cache(maxsize=256)
+def _read_parts(assignment: bytes) -> Value:
     try:
         return frozenset([tuple(place) for place in words.assigned(assignment)])
     except Exception:  # a hostile client may say anything
-        return frozenset([("unreadable", bytes(assignment).hex())])
+        return frozenset([("unreadable", assignment.hex())])
 
 
 def members(group: Group | None) -> Value:
     found = group.members.values() if group is not None else ()
-    return from_python(
+    return function(
         {
-            one.id: {
-                "instance": one.instance_id or NO_ONE,
-                "joined": one.join is not None,
-                "waiting": one.sync is not None,
-                "assigned": parts(one.assignment),
-            }
+            one.id: Fn(
+                instance=one.instance_id or NO_ONE,
+                joined=boolean(one.join is not None),
+                waiting=boolean(one.sync is not None),
+                assigned=parts(one.assignment),
+            )
             for one in found
         }
     )
@@ -78,15 +81,15 @@ def members(group: Group | None) -> Value:
 
 def ledger(shard: Shard, group: str) -> Value:
     stored = shard.ledger.metadata.get(group)
-    generation: dict[str, Any] = {"gen": 0, "leader": NO_ONE, "assigned": {}}
+    generation = Fn(gen=0, leader=NO_ONE, assigned=())
     if stored is not None:
         assigned = {
-            one.member_id: {"instance": one.group_instance_id or NO_ONE, "parts": parts(bytes(one.assignment))}
+            one.member_id: Fn(instance=one.group_instance_id or NO_ONE, parts=parts(bytes(one.assignment)))
             for one in stored.members
         }
-        generation = {"gen": stored.generation, "leader": stored.leader or NO_ONE, "assigned": assigned}
-    offsets = {where: value.offset for where, value in shard.ledger.offsets_of(group).items()}
-    return from_python({"group": generation, "offsets": offsets})
+        generation = Fn(gen=stored.generation, leader=stored.leader or NO_ONE, assigned=function(assigned))
+    offsets = {tuple(where): value.offset for where, value in shard.ledger.offsets_of(group).items()}
+    return Fn(group=generation, offsets=function(offsets))
 
 
 def actions(label: GroupLabel) -> list[Label]:

@@ -16,7 +16,7 @@ A log may grow for a whole run, and the specification reads all of it at each st
 remove old segments from the walk, as if a client had deleted their records.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable, Sequence
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
@@ -32,6 +32,7 @@ from odradek.core.node import Node
 from odradek.core.raft.leader import RaftLeader as QuorumLeader
 from odradek.core.records.batch import Header, check_crc, scan
 from odradek.sim.checkers.refinement.paper import Label
+from odradek.sim.checkers.refinement.stages import Piece, Places, Stages
 from odradek.sim.checkers.refinement.walk import Seen, Walk, whole
 from odradek.sim.disk import Disk
 from odradek.sim.model import Place
@@ -43,17 +44,6 @@ BATCHES_MAX: Final = 24
 
 BATCHES_KEPT: Final = 8
 """How many it has then at least."""
-
-
-class Piece(NamedTuple):
-    """One batch that was asked to be appended: as the specification has it, and where it ends in its file."""
-
-    batch: Value
-    base: int
-    next: int
-    segment: int
-    ends_at: int
-    header: Header
 
 
 class Acked(NamedTuple):
@@ -69,7 +59,9 @@ def module(sync: bool) -> Spec:
     return Spec.load(path, constants={"Sync": sync, "Powers": True, "Cuts": True, "Deletes": True})
 
 
+@lru_cache(maxsize=2048)
 def piece(header: Header, segment: int, ends_at: int) -> Piece:
+    """A batch that is read again after a crash is the same object, so that comparisons are fast."""
     batch = Fn(
         {
             "base": header.base_offset,
@@ -83,11 +75,11 @@ def piece(header: Header, segment: int, ends_at: int) -> Piece:
     return Piece(batch, header.base_offset, header.next_offset, segment, ends_at, header)
 
 
-def asked(effects: list[ef.Effect]) -> dict[str, list[Piece]]:
-    """What a step's effects append, by log."""
+def asked(effects: list[ef.Effect], logs: Container[str] | None = None) -> dict[str, list[Piece]]:
+    """What a step's effects append to these logs, or to any; by log."""
     found: dict[str, list[Piece]] = {}
     for effect in effects:
-        if type(effect) is ef.Append and type(effect.then) is Appended:
+        if type(effect) is ef.Append and type(effect.then) is Appended and (logs is None or effect.then.name in logs):
             chunk = effect.chunks[0]
             start = effect.then.mark.position - len(chunk)
             pieces = found.setdefault(effect.then.name, [])
@@ -109,15 +101,6 @@ def held(log: Log, disk: Disk, floor: int, upto: int) -> list[Piece]:
                 return found
             found.append(piece(header, segment.base, at + header.size))
     return found
-
-
-Places = dict[int, tuple[int, int]]
-"""By segment, up to which position it is written, and synced."""
-
-NOTHING: Final = (0, 0)
-
-
-Kept = tuple[list[Value], frozenset[Value]]
 
 
 class Leads(Protocol):
@@ -145,16 +128,6 @@ def leading_quorum(node: Node) -> Standing | None:
     return Standing(node.broker.metadata.log.durable, raft.epoch)
 
 
-class Mapped(NamedTuple):
-    """What was mapped last."""
-
-    pieces: list[Piece]
-    marks: Places
-    mem: Value
-    cache: Kept
-    disk: Kept
-
-
 class LogWalk:
     """One log, across restarts of its host."""
 
@@ -163,17 +136,16 @@ class LogWalk:
         self.title = title
         self.count = count
         self.walk: Walk | None = None
-        self.pieces: list[Piece] = []
+        self.stages = Stages()
         self.deaths: list[bool] = []
         """For each death since the log was last seen: whether power was cut."""
         self.acked: frozenset[int] = frozenset()
-        self.mapped: Mapped | None = None
         self.generation = 0
         self.place: Place | None = None
         self.floor = 0
         """Where the segment begins that is the walk's first."""
-        self.epochs: tuple[Any, int, Value] = ((), 0, ())
-        """The epochs that were mapped last, from which floor on, and what they became."""
+        self.epochs: tuple[Any, Value] = ((), ())
+        """The epochs that were mapped last with their floor, and what they became."""
         self.sync = True
 
     @property
@@ -188,7 +160,7 @@ class LogWalk:
         self.sync = log.config.durability is Durability.SYNC
         spec = module(self.sync)
         self.walk = Walk(spec, self.title, spec.initial()[0], self.count)
-        self.pieces = []
+        self.stages = Stages()
         self.deaths = []
         self.generation = log.generation
 
@@ -206,14 +178,15 @@ class LogWalk:
             self.walk = None
             return
         end = min([item.base for item in new], default=log.end)
-        self.mapped = None
-        self.pieces = held(log, disk, self.floor, end)
+        pieces = held(log, disk, self.floor, end)
+        self.stages = Stages(pieces)
         self.generation = log.generation
-        read = tuple([item.batch for item in self.pieces])
-        labels = [*self._acks(walk), *self._crash(walk, log, frozenset(read), clean)]
-        last_disk = self._disk_after(walk, frozenset(read))
+        read = self.stages.mem
+        found = frozenset(read)
+        labels = [*self._acks(walk), *self._crash(walk, log, found, clean)]
+        last_disk = self._disk_after(walk, found)
         known = frozenset(
-            [item.batch for item in self.pieces if item.batch in last_disk and item.ends_at <= _covered(log, item)]
+            [item.batch for item in pieces if item.batch in last_disk and item.ends_at <= _covered(log, item)]
         )
         epochs = tuple([_epoch(pair) for pair in log.epochs.entries if pair[1] <= end])
         labels.append(("Recover", (read, known, self._from_floor(epochs))))
@@ -224,7 +197,7 @@ class LogWalk:
     def _acks(self, walk: Walk) -> list[Label]:
         high = walk["hw"]
         below = [b for b in walk["mem"] if b["next"] <= high]
-        told = [b for b in below if any(o in self.acked for o in range(b["base"], b["next"]))]
+        told = [b for b in below if not self.acked.isdisjoint(range(b["base"], b["next"]))]
         return [("Ack", (frozenset(told),))] if told and walk["phase"] in ("up", "closing") else []
 
     def _crash(self, walk: Walk, log: Log, read: frozenset[Value], clean: bool) -> list[Label]:
@@ -262,35 +235,44 @@ class LogWalk:
             self.count("spec logs left alone: quarantined")
             self.walk = None
             return
-        first = min([item.base for item in new], default=log.end)
-        marks = {one.base: (one.written.position, one.covered) for one in log.segments if one.base >= self.floor}
-        before = [item for item in self.pieces if item.next <= first and item.segment in marks]
-        labels = self._labels(walk, node, log, leader, event, before, new, removed, marks)
-        self.pieces = before + new
+        first = min([item.base for item in new]) if new else log.end
+        stages, marks = self.stages, self._marks(log)
+        stages.keep(first, marks)
+        cache = walk["cache"]
+        dropped = cache is not stages.cache and not {b["seg"] for b in cache - stages.cache} <= marks.keys()
+        end = stages.pieces[-1].next if stages.pieces else min(log.end, first)
+        labels = self._labels(walk, node, log, leader, event, end, new, removed, stages.move(marks))
+        for item in new:
+            stages.add(item)
 
-        def look(variable: str, value: Value) -> Value:
-            return frozenset([b for b in value if b["seg"] in marks]) if variable in ("cache", "disk") else value
-
-        last = self.mapped
-        kept = last is not None and walk["cache"] is last.cache[1] and last.marks.keys() <= marks.keys()
-        dropped = not kept and not {b["seg"] for b in walk["cache"]} <= marks.keys()
-        walk.take(labels, self._seen(log, leader, marks), look if dropped else whole)
-        if len(self.pieces) > BATCHES_MAX:
+        walk.take(labels, self._seen(log, leader), self._in_segments if dropped else whole)
+        if len(stages.pieces) > BATCHES_MAX and (len(marks) > 1 or min(marks) > walk["start"]):
             self._shorten(walk, log, leader)
+
+    def _marks(self, log: Log) -> Places:
+        floor = self.floor
+        return {one.base: (one.written.position, one.covered) for one in log.segments if one.base >= floor}
+
+    def _in_segments(self, variable: str, value: Value) -> Value:
+        """The files of a segment that the log has dropped cannot be seen."""
+        if variable not in ("cache", "disk"):
+            return value
+        return value.difference([b for b in value - self.stages.cache if b["seg"] not in self.stages.marks])
 
     def _shorten(self, walk: Walk, log: Log, leader: Leads | None) -> None:
         """Take old segments out of the walk: up to the last that leaves BATCHES_KEPT, and is wholly committed.  The
         first segment that stays has a durable batch, so that it exists after any crash."""
-        most = min(walk["hw"], walk["durable"] - 1, self.pieces[-BATCHES_KEPT].base)
-        floor = max([one.base for one in log.segments if one.base <= most], default=0)
+        stages = self.stages
+        most = min(walk["hw"], walk["durable"] - 1, stages.pieces[-BATCHES_KEPT].base)
+        floor = max([base for base in stages.marks if base <= most], default=0)
         if floor <= walk["start"] or walk["phase"] != "up" or walk["ioFailed"] or walk["cutting"] != -1:
             return
         gone = sorted({b["seg"] for b in walk["cache"] if b["seg"] < floor})
         self.floor = floor
-        self.pieces = [item for item in self.pieces if item.segment >= floor]
-        marks = {one.base: (one.written.position, one.covered) for one in log.segments if one.base >= floor}
+        self.stages = Stages([item for item in stages.pieces if item.segment >= floor])
+        self.stages.move(self._marks(log))
         labels: list[Label] = [("DeleteRecords", (floor,)), ("RecordStart", (floor,))]
-        walk.take([*labels, *[("RemoveFiles", (segment,)) for segment in gone]], self._seen(log, leader, marks))
+        walk.take([*labels, *[("RemoveFiles", (segment,)) for segment in gone]], self._seen(log, leader))
 
     def _labels(
         self,
@@ -299,43 +281,37 @@ class LogWalk:
         log: Log,
         leader: Leads | None,
         event: ev.Event,
-        before: list[Piece],
+        end: int,
         new: list[Piece],
         removed: list[int],
-        marks: Places,
+        passed: tuple[Sequence[Value], Sequence[Value]],
     ) -> list[Label]:
         labels: list[Label] = []
-        end = before[-1].next if before else min(log.end, min([item.base for item in new], default=log.end))
+        active = walk["active"]
         known = walk["epochCache"]
         if log.generation != self.generation:
             self.generation = log.generation
             if any(b["next"] > end for b in walk["mem"]):
                 labels.append(("TruncateTo", (end,)))
                 known = walk.spec.evaluate("CutEnd", args=(known, end))
+                left = tuple([b for b in walk["mem"] if b["next"] <= end])
+                active = walk.spec.evaluate("LastSegment", args=(left, end))
         epoch = leader.epoch if leader is not None else log.epochs.latest
         if (leader is not None and epoch > walk["leaderEpoch"]) or begins_anew(known, log, epoch):
             labels.append(("BeginEpoch", (epoch,)))
         if not log.cutting and walk["cutting"] != -1:
             labels.append(("CutFiles", ()))
-        mapped = self.mapped
-        if mapped is None or mapped.marks != marks:
-            cache, disk = walk["cache"], walk["disk"]
-            old = mapped.marks if mapped is not None else {}  # What had reached these marks is in the walk.
-            moved = {base: old.get(base, NOTHING) for base, mark in marks.items() if mark != old.get(base)}
-            near = [item for item in before if item.segment in moved]
-            written = [item.batch for item in near if moved[item.segment][0] < item.ends_at <= marks[item.segment][0]]
+        written, synced = passed
+        if written:
+            cache = walk["cache"]
             labels += [("Write", (batch,)) for batch in written if batch not in cache]
-            synced = [item.batch for item in near if moved[item.segment][1] < item.ends_at <= marks[item.segment][1]]
-            fresh = frozenset([batch for batch in synced if batch not in disk])
-        else:
-            fresh = frozenset()
+        fresh = frozenset(synced) - walk["disk"] if synced else frozenset()
         if fresh or log.durable > walk["durable"]:
             labels.append(("Flush", (fresh, log.durable)))
         if leader is not None and leader.high > walk["hw"]:
             labels.append(("AdvanceHw", (leader.high,)))
         if node.store.committer.refusal and node.stage in (Stage.STOPPING, Stage.HALTED) and walk["phase"] == "up":
             labels.append(("Stop", ()))
-        active = LastSegment(walk, labels, end)
         base = log.active.base if log.active is not None else log.end
         if log.start > walk["start"]:
             if base == end != active and not new:
@@ -359,46 +335,24 @@ class LogWalk:
             labels.append(("DiskError", ()))
         return labels
 
-    def _map(self, marks: Places) -> "Mapped":
-        """The three stages of a batch; what has not changed is not mapped again."""
-        known = self.mapped
-        same_pieces = known is not None and known.pieces == self.pieces
-        if known is not None and same_pieces and known.marks == marks:
-            return known
-        every, cache, disk = [], [], []
-        for item in self.pieces:
-            if mark := marks.get(item.segment):
-                batch, ends_at = item.batch, item.ends_at
-                every.append(batch)
-                if ends_at <= mark[0]:
-                    cache.append(batch)
-                if ends_at <= mark[1]:
-                    disk.append(batch)
-        mem = tuple(every)
-        if known is None:
-            known = Mapped([], {}, (), ([], frozenset()), ([], frozenset()))
-        mem = known.mem if mem == known.mem else mem
-        self.mapped = Mapped(list(self.pieces), marks, mem, grown(known.cache, cache), grown(known.disk, disk))
-        return self.mapped
-
-    def _seen(self, log: Log, leader: Leads | None, marks: Places) -> Seen:
-        mapped = self._map(marks)
-        entries = log.epochs.entries
-        if (entries, self.floor) != self.epochs[:2]:
-            self.epochs = entries, self.floor, self._from_floor(tuple([_epoch(pair) for pair in entries]))
+    def _seen(self, log: Log, leader: Leads | None) -> Seen:
+        stages, floor, epochs = self.stages, self.floor, log.epochs
+        if (epochs.epochs, epochs.starts, floor) != self.epochs[0]:
+            mapped = self._from_floor(tuple([_epoch(pair) for pair in epochs.entries]))
+            self.epochs = (epochs.epochs[:], epochs.starts[:], floor), mapped
         seen: Seen = {
-            "mem": mapped.mem,
-            "cache": mapped.cache[1],
-            "disk": mapped.disk[1],
-            "start": max(log.start, self.floor),
+            "mem": stages.mem,
+            "cache": stages.cache,
+            "disk": stages.disk,
+            "start": log.start if log.start > floor else floor,
             "written": log.written,
             # After a kill less is known to be durable than was, down to below what was taken out of the walk.
-            "durable": max(log.durable, self.floor),
+            "durable": log.durable if log.durable > floor else floor,
             "active": log.active.base if log.active is not None else log.end,
-            "epochCache": self.epochs[2],
+            "epochCache": self.epochs[1],
         }
         if leader is not None:
-            seen["hw"] = max(leader.high, self.floor)
+            seen["hw"] = leader.high if leader.high > floor else floor
             seen["leaderEpoch"] = leader.epoch
         return seen
 
@@ -409,28 +363,11 @@ class LogWalk:
         return module(self.sync).evaluate("CutStart", args=(epochs, self.floor))
 
 
-def grown(known: Kept, batches: list[Value]) -> Kept:
-    """These batches as a sequence and as a set.  The known set is extended if possible, because hashing is slow."""
-    before, made = known
-    if batches[: len(before)] != before:
-        return batches, frozenset(batches)
-    return batches, made.union(batches[len(before) :]) if len(batches) > len(before) else made
-
-
 def begins_anew(known: Value, log: Log, epoch: int) -> bool:
     """Whether the log has an epoch that the walk lacks: a restart or a truncation left nothing of it, or its leader
     resigned in the same step.
     """
     return log.epochs.latest == epoch > (known[-1]["epoch"] if known else -1)
-
-
-def LastSegment(walk: Walk, labels: list[Label], end: int) -> int:
-    """The active segment after a truncation, by the specification's own operator; else as it was."""
-    if not any(action == "TruncateTo" for action, _ in labels):
-        active: int = walk["active"]
-        return active
-    left = tuple([b for b in walk["mem"] if b["next"] <= end])
-    return int(walk.spec.evaluate("LastSegment", args=(left, end)))
 
 
 def _epoch(pair: tuple[int, int]) -> Value:

@@ -7,18 +7,17 @@ An action that a message causes is taken with the sender's state from when it se
 receiver's part of the result is kept.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache
+from operator import itemgetter
 from typing import Any, Final
 
 from odradek.sim.checkers.refinement.copies import alike
-from odradek.sim.checkers.refinement.replicas import NO_ONE, NO_REQUEST, Part
-from odradek.sim.checkers.refinement.walk import Seen, Walk
+from odradek.sim.checkers.refinement.replicas import NO_ONE, UNHEARD, Part
+from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation
-from odradek.specs.spec import State
-from odradek.specs.tla.values import Fn, Value, apply, show
-
-UNHEARD: Final[Value] = Fn({"end": 0, "be": 0})
-"""The position of a follower that has not fetched."""
+from odradek.specs.spec import Spec, State
+from odradek.specs.tla.values import Fn, Value, placed, show
 
 TOO_MANY: Final = 1000
 """A count of losses that allows no further one."""
@@ -30,20 +29,32 @@ Parts = Mapping[int, Part]
 """By node, from 1 on, what its replica shows."""
 
 
-def columns(parts: Parts) -> Seen:
-    """The variables that have a place for each replica: a function of the nodes 1..n is a tuple."""
-    return dict(zip(Part._fields, zip(*parts.values(), strict=True), strict=True))
+class Layout:
+    """Where the variables of the replicas are in a state.  A function of the nodes 1..n is a tuple."""
+
+    def __init__(self, spec: Spec) -> None:
+        self.columns: Callable[[State], State] = itemgetter(*[spec.index[name] for name in Part._fields])
+        places = spec.index | {name: at for at, name in enumerate(["ask", *Part._fields], len(spec.variables))}
+        self._pick: Callable[[State], State] = itemgetter(*places.values())
+
+    def state(self, base: State, parts: Sequence[Part], ask: Value) -> State:
+        """`base` with these replicas and this AlterPartition."""
+        return self._pick((*base, ask, *zip(*parts)))  # noqa: B905
+
+
+layout = lru_cache(maxsize=16)(Layout)
 
 
 class Moves:
     """One step of one replica.  `part`: its state after the actions so far; `parts`: all replicas before the step;
     `message`: the sender of the step's message, as it was then; `ask`: this node's last AlterPartition."""
 
-    def __init__(self, walk: Walk, here: int, parts: Parts, message: Parts, ask: Value = NO_REQUEST) -> None:
+    def __init__(self, walk: Walk, here: int, parts: list[Part], message: Parts, ask: Value) -> None:
         self.walk = walk
         self.here = here
         self.parts = parts
-        self.part = parts[here]
+        self.part = parts[here - 1]
+        self.layout = layout(walk.spec)
         self.message = message
         self.ask = ask
 
@@ -55,13 +66,17 @@ class Moves:
 
     def take(self, action: str, *witnesses: Any, others: Parts | None = None, **known: Value) -> State:
         """Take this action.  `others`: replicas with earlier states; `known`: variables with other values."""
-        after = self.walk.after(self.here, OWN, action, witnesses, **self._where(others or {}, known))
-        index = self.walk.spec.index
-        self.part = Part(*[apply(after[index[name]], self.here) for name in Part._fields])
+        after = self.walk.after(self.here, OWN, action, witnesses, self._where(others, known))
+        self.part = Part._make(map(itemgetter(self.here - 1), self.layout.columns(after)))
         return after
 
-    def _where(self, others: Parts, known: Seen) -> Seen:
-        return {**columns({**self.parts, **others, self.here: self.part}), "ask": self.ask, **known}
+    def _where(self, others: Parts | None = None, known: dict[str, Value] | None = None) -> State:
+        parts = self.parts[:]
+        for node, part in others.items() if others else ():
+            parts[node - 1] = part
+        parts[self.here - 1] = self.part
+        state = self.layout.state(self.walk.state, parts, self.ask)
+        return self.walk.spec.state(state, **known) if known else state
 
     # Restarts --------------------------------------------------------------------------------------------------------
 
@@ -92,19 +107,20 @@ class Moves:
 
     def hears(self, pos: Value) -> None:
         """It records the positions of followers."""
-        for node in self.parts:
-            heard, known = apply(pos, node), apply(self.part.pos, node)
+        if pos == self.part.pos:
+            return
+        for node, heard in enumerate(pos, 1):
+            known = self.part.pos[node - 1]
             if heard == UNHEARD != known:
                 # It was not a replica for a while.  The module does not describe reassignments.
-                left = [UNHEARD if one == node else apply(self.part.pos, one) for one in self.parts]
-                self.part = self.part._replace(pos=tuple(left))
+                self.part = self.part._replace(pos=placed(self.part.pos, node, UNHEARD))
             elif heard != known:
                 self._hears(node)
 
     def _hears(self, node: int) -> None:
         if node not in self.message:
             raise self._wrong(f"{self.here} counts a fetch of {node} that it did not get")
-        if self.message[node] == self.parts[node]:
+        if self.message[node] == self.parts[node - 1]:
             self.take("Fetch", node, self.here)
             return
         delayed = self.take("Delay", node, self.here, others=self.message)
@@ -117,7 +133,7 @@ class Moves:
 
     def may_commit(self, high: int) -> None:
         """The same, but only if it is allowed at this point."""
-        if high > self.part.hw and self.walk.could("AdvanceHw", (self.here, high), **self._where({}, {})):
+        if high > self.part.hw and self.walk.spec.successors(self._where(), "AdvanceHw", (self.here, high)):
             self.commits(high)
 
     def is_refused(self, pend: Value) -> None:
@@ -134,10 +150,11 @@ class Moves:
 
     def follows(self, goal: Part) -> None:
         """It uses an answer of its leader."""
-        part, leader = self.part, self.part.seen["leader"]
-        end, same = len(part.log), alike([part.log, goal.log])
-        if same == end == len(goal.log) and goal.hw <= part.hw:
+        part = self.part
+        if goal.hw <= part.hw and goal.log == part.log:
             return
+        leader, end = part.seen["leader"], len(part.log)
+        same = end if goal.log[:end] == part.log else alike([part.log, goal.log])
         if same < end and not self.message:
             self.take("GiveUp", self.here, same)
             return
@@ -158,6 +175,8 @@ class Moves:
 
     def ends(self, goal: Part) -> None:
         """The actions must have led to this state."""
+        if goal == self.part:
+            return
         for name, wanted, found in zip(Part._fields, goal, self.part, strict=True):
             if wanted != found:
                 raise self._wrong(f"{name}[{self.here}] is {show(wanted)}, the specification says {show(found)}")

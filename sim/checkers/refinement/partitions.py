@@ -22,7 +22,7 @@ A long prefix that all replicas have, and that clients received, is left out.  T
 
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import lru_cache
 from itertools import islice
 from pathlib import Path
@@ -31,7 +31,7 @@ from typing import Final, NamedTuple
 from odradek import specs
 from odradek.core.quorum.image import PartitionImage
 from odradek.sim.checkers.refinement.copies import BATCHES_KEPT, BATCHES_MAX, Batches, alike
-from odradek.sim.checkers.refinement.moves import Moves, columns
+from odradek.sim.checkers.refinement.moves import Moves, layout
 from odradek.sim.checkers.refinement.past import Past
 from odradek.sim.checkers.refinement.replicas import ABSENT, NO_ONE, NO_REQUEST, Part, Role, Shown, seen
 from odradek.sim.checkers.refinement.walk import Seen, Walk
@@ -77,6 +77,8 @@ class Committed(NamedTuple):
 LOSS: Final = ("CandidateCompleteness", "ToldInLeader", "NoLossBelowMinIsrFailures", "ConsistentRead")
 """The invariants that are suspended while `unclean`."""
 
+COUNTS: Final = {one: Fn({"made": 0, "crashes": 0, "losses": 0, "unclean": boolean(one)}) for one in (False, True)}
+
 
 class PartitionWalk:
     """One partition on all nodes, which are 1..n."""
@@ -89,6 +91,7 @@ class PartitionWalk:
         self.count = count
         self.walk = Walk(spec, name, spec.initial()[0], count)
         self.roles = {node: Role() for node in sorted(nodes)}
+        self.nodes = tuple(self.roles)
         self.past: Past[Shown] = Past()
         self.kept = kept
         self.begun = False
@@ -113,28 +116,35 @@ class PartitionWalk:
         """The last AlterPartition of each leader."""
         self.controls: dict[int, Value] = {}
         """What the controller committed, by partition epoch."""
+        self.decided: tuple[Committed | None, Value] = None, ()
+        """The metadata that was mapped last, and its `reserve`."""
 
     def mapped(self, now: Committed) -> Seen:
         """The variables, as the nodes are now."""
-        nodes = tuple(self.roles)
         ask: Value = self.asks.get(now.ctl["leader"], NO_REQUEST)
-        return columns({node: role.shown.part(self.first, nodes) for node, role in self.roles.items()}) | {
-            "ctl": now.ctl,
-            "reserve": Fn({"elr": now.eligible - now.ctl["isr"], "last": frozenset()}),
-            "reg": now.reg,
-            "fenced": now.fenced,
-            "ask": ask if ask != NO_REQUEST and ask["pepoch"] == now.ctl["pepoch"] else NO_REQUEST,
+        if now is not self.decided[0]:
+            reserve = Fn({"elr": now.eligible - now.ctl["isr"], "last": frozenset()})
+            self.decided = now, reserve
+        phase, known, start, pos, pend, high, log, disk, _ = zip(*self._parts(self.first))  # noqa: B905
+        return {
+            "phase": phase, "seen": known, "start": start, "pos": pos, "pend": pend,
+            "hw": high, "log": log, "disk": disk,
+            "ctl": now.ctl, "reserve": self.decided[1], "reg": now.reg, "fenced": now.fenced,
+            "ask": ask if ask and ask["pepoch"] == now.ctl["pepoch"] else NO_REQUEST,
             "told": tuple(self.committed.values[self.first : self._told_batches()]),
-            "count": Fn({"made": 0, "crashes": 0, "losses": 0, "unclean": boolean(self.unclean)}),
-        }
+            "count": COUNTS[self.unclean],
+        }  # fmt: skip
+
+    def _parts(self, first: int) -> list[Part]:
+        return [role.shown.part(first, self.nodes) for role in self.roles.values()]
 
     def go(self, now: Committed) -> None:
         """Something changed: judge the new state, and the pair of states."""
         self._weigh_losses(now)
         self._commit()
         told = self._hear()
-        logs = [role.shown for role in self.roles.values() if role.shown is not ABSENT]
-        if min([shown.length for shown in logs], default=0) < self.first:
+        lengths = sorted([role.shown.length for role in self.roles.values() if role.shown is not ABSENT]) or [0]
+        if lengths[0] < self.first:
             self._begin_at(0, now)
         if self.begun:
             if told and not self.unclean:
@@ -143,7 +153,8 @@ class PartitionWalk:
         else:
             self.begun = True
             self.walk.stand(self.mapped(now))
-        if max([shown.length for shown in logs], default=0) - self.first > BATCHES_MAX:
+        if lengths[-1] - self.first > BATCHES_MAX:
+            logs = [role.shown for role in self.roles.values() if role.shown is not ABSENT]
             same = alike([shown.batches[: shown.length] for shown in logs])
             self._begin_at(max(0, min(self._told_batches(), same) - BATCHES_KEPT), now)
 
@@ -157,9 +168,8 @@ class PartitionWalk:
             self.unclean |= self._is_excused(self.walk["reg"])
 
     def _weigh_losses(self, now: Committed) -> None:
-        told = self.committed.values[: self._told_batches()]
         for node in list(self.lost):
-            role = self.roles[node]
+            role, told = self.roles[node], self.committed.values[: self._told_batches()]
             if not role.deaths and role.shown.batches[: min(role.shown.firm, len(told))] == told:
                 del self.lost[node]
         self.eligible = now.eligible
@@ -171,6 +181,8 @@ class PartitionWalk:
     def _is_excused(self, reg: Value) -> bool:
         """Whether every replica that may be elected may lack records, and the controller has not heard of it: it does
         when the replica's next process registers."""
+        if not self.lost:
+            return not self.eligible
         return self.eligible.issubset([node for node, epoch in self.lost.items() if apply(reg, node) == epoch])
 
     def _begin_anew(self, now: Committed) -> None:
@@ -206,9 +218,9 @@ class PartitionWalk:
         wrong: list[Violation] = []
         lines = self.walk.page.lines if self.walk.page is not None else []
         recorded = len(lines)
-        for message in [{sender: view} for view in views] or [{}]:
+        for view in views or (None,):
             try:
-                self.asks[here] = self._explained(here, before, ctl, message)
+                self.asks[here] = self._explained(here, before, ctl, sender, view)
             except Violation as violation:
                 wrong.append(violation)
                 del lines[recorded:]
@@ -231,14 +243,13 @@ class PartitionWalk:
             role.stale = []
         role.deaths = []
 
-    def _explained(self, here: int, before: Shown, ctl: Value, message: Mapping[int, Shown]) -> Value:
+    def _explained(self, here: int, before: Shown, ctl: Value, sender: int, view: Shown | None) -> Value:
         """The same, with one view of the sender.  Gives the last AlterPartition of this node."""
-        role, nodes = self.roles[here], tuple(self.roles)
+        role, nodes = self.roles[here], self.nodes
         first = self.first if role.shown.length >= self.first else 0
-        parts = {node: one.shown.part(first, nodes) for node, one in self.roles.items()}
-        parts[here] = before.part(first, nodes)
-        goal = role.shown.part(first, nodes)
-        senders = {node: one.part(first, nodes) for node, one in message.items()}
+        parts = self._parts(first)
+        goal, parts[here - 1] = parts[here - 1], before.part(first, nodes)
+        senders = {sender: view.part(first, nodes)} if view is not None else {}
         moves = Moves(self.walk, here, parts, senders, self.asks.get(here, NO_REQUEST))
         if role.deaths:
             self._dies(moves, role, before, first, goal)
@@ -320,11 +331,12 @@ class PartitionWalk:
         while self.reached[0][0] < told:
             self.reached.popleft()
         _, node, shown = self.reached[0]
-        nodes = tuple(self.roles)
-        parts = {one: role.shown.part(self.first, nodes) for one, role in self.roles.items()}
-        if told - self.first > len(self.walk["told"]):
-            then = columns({**parts, node: shown.part(self.first, nodes)})
-            self.walk.after(node, (), "Tell", (node, told - self.first), **then)
+        walk = self.walk
+        if told - self.first > len(walk["told"]):
+            parts = self._parts(self.first)
+            parts[node - 1] = shown.part(self.first, self.nodes)
+            then = layout(walk.spec).state(walk.state, parts, walk["ask"])
+            walk.after(node, (), "Tell", (node, told - self.first), then)
 
     def _hear(self) -> bool:
         """What clients were told since: offsets of records with acks=all, and of those that were read.  Whether it is

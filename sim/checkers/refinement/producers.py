@@ -20,12 +20,13 @@ from typing import Any, Final
 from odradek import specs
 from odradek.core.log.config import Durability
 from odradek.core.log.log import Log
+from odradek.core.log.producer_table import ProducerTable
 from odradek.core.log.producers import BATCHES_KEPT, Producer, Verdict
 from odradek.core.records.batch import SEQUENCES, Header
 from odradek.sim.checkers.refinement.paper import Label
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.specs.spec import Spec
-from odradek.specs.tla.values import Value, apply, from_python, function
+from odradek.specs.tla.values import Fn, Value, apply, boolean, function
 
 BATCHES_MAX: Final = 120
 """A partition whose producers have stored more than this is followed no further."""
@@ -42,8 +43,8 @@ def module() -> Spec:
 
 
 def remembered(producer: Producer) -> Value:
-    batches = tuple([from_python({"first": b[0], "last": b[1], "offset": b[2]}) for b in producer.batches])
-    return from_python({"epoch": producer.epoch, "batches": batches})
+    batches = tuple([Fn({"first": b[0], "last": b[1], "offset": b[2]}) for b in producer.batches])
+    return Fn({"epoch": producer.epoch, "batches": batches})
 
 
 class ProducerWalk:
@@ -57,6 +58,8 @@ class ProducerWalk:
         self.known: dict[int, tuple[Producer, Value]] = {}
         self.mapped: Value = ()
         self.table: dict[int, Producer] = {}
+        self.stored: tuple[dict[int, Producer], dict[int, bytes]] = ({}, {})
+        self.unpacked: dict[int, Producer] = {}
         self.rereading = False
         self.deaths: list[bool] = []
         self.sync = True
@@ -80,8 +83,8 @@ class ProducerWalk:
         labels += [("BumpEpoch", (producer_id,))] * (epoch - before)
         fresh = bool(labels)
         labels.append(("Send", (producer_id, count)))
-        message = {"pid": producer_id, "epoch": epoch, "k": at, "n": count, "fresh": fresh}
-        self.messages[producer_id, epoch, sequence] = from_python(message)
+        message = {"pid": producer_id, "epoch": epoch, "k": at, "n": count, "fresh": boolean(fresh)}
+        self.messages[producer_id, epoch, sequence] = Fn(message)
         walk.take(labels, {})
 
     def answered(self, producer_id: int, epoch: int, sequence: int, base: int) -> None:
@@ -100,7 +103,7 @@ class ProducerWalk:
             self.count("spec producers left alone: too many batches or quarantined")
             self.walk = None
             return
-        if any(header.is_transactional for header in new):
+        if new and any(header.is_transactional for header in new):
             self.count("spec producers left alone: transactions")
             self.walk = None
             return
@@ -109,7 +112,7 @@ class ProducerWalk:
             producers.verdicts = []
         verdicts = producers.verdicts
         ended = self.rereading and log.rebuild is None
-        quiet = not new and not verdicts and not removed and not ended and producers.by_id == self.table
+        quiet = not new and not verdicts and not removed and not ended and self._by_id(producers.table) == self.table
         if quiet and log.end == walk["end"] and high <= walk["hw"]:
             return
         labels = self._labels(walk, log, high, new, removed, verdicts, ended)
@@ -117,7 +120,7 @@ class ProducerWalk:
         self.rereading = log.rebuild is not None
         seen: Seen = {"end": log.end}
         if not self.rereading:
-            seen["prodState"] = self._state(producers.by_id)
+            seen["prodState"] = self._state(self._by_id(producers.table))
         walk.take(labels, seen)
         self._forgot(walk)
 
@@ -157,7 +160,8 @@ class ProducerWalk:
             first = log.bases[0] if log.bases else log.end
             if first > walk["files"]:
                 labels += [("Snapshot", (first,)), ("Delete", (first,))]
-        if not new and not ended and log.rebuild is None and not self.rereading:
+        fewer = not self.table.keys() <= self._by_id(log.producers.table).keys()
+        if fewer and not new and not ended and log.rebuild is None and not self.rereading:
             gone = [one for one in self.table if one not in log.producers.table]
             kept = _places(walk["prodState"])
             labels += [("Expire", (one,)) for one in gone if one in kept and end >= walk["end"]]
@@ -167,6 +171,16 @@ class ProducerWalk:
         """What the client sent.  For an unknown batch: a message that the specification will refuse."""
         never = {"pid": key[0], "epoch": key[1], "k": key[2], "n": 0, "fresh": False}
         return self.messages.get(key, never)
+
+    def _by_id(self, table: ProducerTable) -> dict[int, Producer]:
+        """`Producers.by_id`.  A packed producer is unpacked again only when its bytes have changed."""
+        if (table._awake, table._asleep) != self.stored:
+            packed, known = self.stored[1], self.unpacked
+            self.unpacked = {
+                one: known[one] if packed.get(one) == data else table[one] for one, data in table._asleep.items()
+            } | table._awake
+            self.stored = dict(table._awake), dict(table._asleep)
+        return self.unpacked
 
     def _state(self, by_id: dict[int, Producer]) -> Value:
         """`Producers.by_id`; what has not changed is mapped once."""

@@ -16,7 +16,7 @@ Records that were deleted from a log, or came in a snapshot, are committed: the 
 from bisect import bisect_left
 from functools import lru_cache
 from pathlib import Path
-from time import process_time_ns
+from time import perf_counter_ns
 from typing import Final, NamedTuple
 
 from odradek import specs
@@ -88,7 +88,7 @@ class Reconfig:
         raft = node.broker.metadata.raft if node is not None and node.stage in AMONG_NODES else None
         if node is None or raft is None:
             return
-        began = process_time_ns()
+        began = perf_counter_ns()
         self.hearing.hears(host, raft, bool(self.crowd.views[self.hearing.here[host.name]]["leads"]))
         log, ballot = node.broker.metadata.log, raft.ballot
         starts = log.epochs.starts
@@ -99,7 +99,7 @@ class Reconfig:
         if glance != self.glances.get(host.name):
             self.glances[host.name] = glance
             self._moves(host, raft, log, isinstance(event, ev.Failed))
-        self.spent_ns += process_time_ns() - began
+        self.spent_ns += perf_counter_ns() - began
 
     def _moves(self, host: Host, raft: Raft, log: Log, failed: bool) -> None:
         """Its view may have changed: explain the change."""

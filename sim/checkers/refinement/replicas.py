@@ -14,8 +14,9 @@ Invariant: it reads a node and the batches that it asks to be appended; what it 
     reg          the epoch of the node's own registration
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from copy import copy
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from odradek.core.log.config import Durability
@@ -24,7 +25,7 @@ from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.refinement.copies import Batches, Copy, alike
-from odradek.sim.checkers.refinement.logs import Piece
+from odradek.sim.checkers.refinement.stages import Piece
 from odradek.sim.disk import Disk
 from odradek.sim.socket import Sent
 from odradek.specs.tla.values import Fn, Value
@@ -32,6 +33,8 @@ from odradek.specs.tla.values import Fn, Value
 NO_ONE: Final = -1
 NO_REQUEST: Final = ()
 NOTHING: Final[Value] = Fn({"leader": NO_ONE, "epoch": 0, "isr": frozenset(), "pepoch": 0})
+UNHEARD: Final[Value] = Fn({"end": 0, "be": 0})
+"""The position of a follower that has not fetched."""
 
 Replica = Leader | Follower
 
@@ -84,21 +87,17 @@ class Shown:
         self.epoch = 0
         self._part: tuple[int, Part] | None = None
 
-    def part(self, first: int, nodes: Iterable[int]) -> Part:
-        """The same in the specification's values, the `first` batches left out, for a cluster of these nodes."""
+    def part(self, first: int, nodes: Sequence[int]) -> Part:
+        """The same in the specification's values, the `first` batches left out, for the nodes 1..n."""
         if self._part is None or self._part[0] != first:
-            heard = [self.ends.get(node, (0, 0)) for node in nodes]
-            part = Part(
-                phase=self.phase,
-                seen=self.seen,
-                start=max(0, self.start - first),
-                pos=tuple([Fn({"end": max(0, end - first), "be": be}) for end, be in heard]),
-                pend=self.pend,
-                hw=max(0, self.high - first),
-                log=tuple(self.batches[first : self.length]),
-                disk=max(0, self.firm - first),
-                reg=self.epoch,
-            )
+            pos = [UNHEARD] * len(nodes)
+            for node, (end, epoch) in self.ends.items():
+                pos[node - 1] = position(end - first, epoch)
+            start = self.start - first if self.start > first else 0
+            high = self.high - first if self.high > first else 0
+            firm = self.firm - first if self.firm > first else 0
+            log = tuple(self.batches[first : self.length])
+            part = Part(self.phase, self.seen, start, tuple(pos), self.pend, high, log, firm, self.epoch)
             self._part = first, part
         return self._part[1]
 
@@ -122,7 +121,7 @@ ABSENT: Final = Shown()
 class Role:
     """One node's replica of a partition, across restarts."""
 
-    __slots__ = ("_glance", "cut_by", "deaths", "kept", "log", "shown", "stale")
+    __slots__ = ("_glance", "_own", "cut_by", "deaths", "kept", "log", "shown", "stale")
 
     def __init__(self) -> None:
         self.log = Copy()
@@ -137,22 +136,32 @@ class Role:
         self.kept: Log | None = None
         """The log of this process, once it was read."""
         self._glance: object = None
+        self._own: object = None
 
-    def look(self, node: Node, replica: Replica, disk: Disk, new: list[Piece], committed: Batches) -> bool:
-        """Map a replica after a step of its node.  Returns whether it changed."""
+    def has_changed(self, replica: Replica) -> bool:
+        """Whether the replica differs from what it was at the last call.  This runs for all replicas in each step."""
         log = replica.log
-        looks = (log.end, log.generation, log.written, log.durable, log.steady, replica.high, replica.epoch)
-        if isinstance(replica, Leader):
-            followers = replica.followers
-            progress = followers.by_node.values() if followers is not None else ()
-            heard = [(one.node, one.end, one.broker_epoch) for one in progress if one.end >= 0]
-            asked = followers.asked if followers is not None else ()
-            glance: object = (looks, replica.partition_epoch, replica.isr, asked, heard)
+        glance: tuple[object, ...] = (
+            log, log.start, log.quarantined, log.end, log.generation, log.written, log.durable, log.steady,
+            replica.high, replica.epoch,
+        )  # fmt: skip
+        if isinstance(replica, Follower):
+            own: list[object] = [replica.leader_high, replica.cut_to]
+        elif replica.followers is None:
+            own = [replica.partition_epoch, replica.isr, ()]
         else:
-            glance = (looks, replica.leader_high, replica.cut_to)
-        if not new and glance == self._glance:
+            own = [replica.partition_epoch, replica.isr, replica.followers.asked]
+            for one in replica.followers.by_node.values():
+                if one.end >= 0:
+                    own += one.node, one.end, one.broker_epoch
+        if glance == self._glance and own == self._own:
             return False
-        self._glance = glance
+        self._glance, self._own = glance, own
+        return True
+
+    def look(self, node: Node, replica: Replica, disk: Disk, new: Sequence[Piece], committed: Batches) -> None:
+        """Map a replica that has changed."""
+        log = replica.log
         self.kept = log
         self.log.look(log, disk, new, committed)
         at = self.log.batches.at
@@ -162,9 +171,12 @@ class Role:
         shown.batches = self.log.batches.values
         if isinstance(replica, Leader):
             shown.seen = seen(node.broker.config.node_id, replica.epoch, replica.isr, replica.partition_epoch)
-            shown.pend = frozenset(asked)
             shown.start = at(replica.begun_at)
-            shown.ends = {one: (at(end), epoch) for one, end, epoch in heard}
+            if replica.followers is not None:
+                shown.pend = frozenset(replica.followers.asked)
+                for one in replica.followers.by_node.values():
+                    if one.end >= 0:
+                        shown.ends[one.node] = at(one.end), one.broker_epoch
             shown.high = at(replica.high)
             shown.length = at(max(log.written, replica.begun_at))
         else:
@@ -179,7 +191,6 @@ class Role:
             shown.uncut = was.uncut or (was.batches[: was.length] if was.length > shown.length else [])
         self._keep_stale(shown)
         self.shown = shown
-        return True
 
     def _keep_stale(self, now: Shown) -> None:
         was = self.shown
@@ -197,6 +208,13 @@ class Role:
         self._glance = self.cut_by = self.kept = None
 
 
-def seen(leader: int, epoch: int, isr: Sequence[int] = (), partition_epoch: int = 0) -> Value:
+@lru_cache(maxsize=1024)
+def position(end: int, broker_epoch: int) -> Value:
+    """Where a follower fetched last."""
+    return Fn({"end": max(0, end), "be": broker_epoch})
+
+
+@lru_cache(maxsize=1024)
+def seen(leader: int, epoch: int, isr: tuple[int, ...] = (), partition_epoch: int = 0) -> Value:
     """What is known of the controller's state."""
     return Fn({"leader": leader, "epoch": epoch, "isr": frozenset(isr), "pepoch": partition_epoch})

@@ -7,8 +7,8 @@ Invariant: it reads nodes, their appends, and what clients received; it changes 
 A partition is no longer followed once records are deleted or damaged, or its topic is deleted.
 """
 
-from collections.abc import Mapping
-from time import process_time_ns
+from collections.abc import Mapping, Sequence
+from time import perf_counter_ns
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
@@ -19,9 +19,10 @@ from odradek.core.quorum.image import Image, PartitionImage
 from odradek.core.replica.follower import Follower
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.refinement.branches import Branches
-from odradek.sim.checkers.refinement.logs import Piece, asked
+from odradek.sim.checkers.refinement.logs import asked
 from odradek.sim.checkers.refinement.partitions import Committed, PartitionWalk, Terms, control
 from odradek.sim.checkers.refinement.replicas import ABSENT, NO_ONE, Replica, Role
+from odradek.sim.checkers.refinement.stages import Piece
 from odradek.sim.checkers.refinement.written import Written
 from odradek.sim.host import AMONG_NODES, Host
 from odradek.sim.model import Kept, Place
@@ -44,6 +45,10 @@ class Replication:
         self.applied: dict[str, tuple[int, bool]] = {}
         """By machine: the end of its metadata, and whether its broker acts on it."""
         self.nodes: dict[str, int] = {}
+        self.replicas: dict[str, tuple[dict[str, Replica], dict[str, Replica]]] = {}
+        """By machine: all its replicas when they last came or went, and those that were followed then."""
+        self.committed: dict[str, Committed] = {}
+        """By log, what the newest image says."""
         self.decided = -1
         """The end of the metadata log when a controller was looked at last."""
         self.newest = -1
@@ -69,11 +74,11 @@ class Replication:
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """A node took a step.  Its controller may decide before its broker serves."""
         node = host.node
-        if node is None or node.stage not in AMONG_NODES:
+        if node is None or node.life.stage not in AMONG_NODES:
             return
-        began = process_time_ns()
+        began = perf_counter_ns()
         self.sent = host.sent
-        if host.sent is not None and isinstance(event, ev.Received) and event.conn > 0:
+        if host.sent is not None and type(event) is ev.Received and event.conn > 0:
             self.sent = self.written.of(host.sent, event.frame)
         self.written.stepped(host.name, node, self.world.steps)
         changed: dict[str, None] = {}
@@ -88,23 +93,31 @@ class Replication:
                 changed |= self._left(host, node)
         # A broker that stops serves no clients any more, but its replicas still fetch and are fetched from.
         if node.broker.ready or node.stage is Stage.STOPPING:
-            changed |= self._looked(host, node, effects)
+            self._looked(host, node, effects, changed)
         for name in changed:
             self._go(name)
-        self.spent_ns += process_time_ns() - began
+        self.spent_ns += perf_counter_ns() - began
 
-    def _looked(self, host: Host, node: Node, effects: list[ef.Effect]) -> dict[str, None]:
-        """Map all replicas of a node.  Returns those that changed."""
-        here = self.nodes[host.name] = node.broker.config.node_id
-        appended = asked(effects)
-        changed: dict[str, None] = {}
-        for name, replica in node.broker.replicas.by_log.items():
+    def _looked(self, host: Host, node: Node, effects: list[ef.Effect], changed: dict[str, None]) -> None:
+        """Map the replicas of a node that changed, and add their names to `changed`."""
+        here, replicas = node.broker.config.node_id, node.broker.replicas.by_log
+        known = self.replicas.get(host.name)
+        if known is None or known[0] != replicas:
+            self.nodes[host.name] = here
+            known = self.replicas[host.name] = dict(replicas), self._followed(node)
+        appended = asked(effects, known[1])
+        for name, replica in known[1].items():
+            walk = self.walks[name]
+            if walk is not None and (walk.roles[here].has_changed(replica) or name in appended):
+                self._look(walk, here, host, replica, appended.get(name, ()))
+                changed[name] = None
+
+    def _followed(self, node: Node) -> dict[str, Replica]:
+        replicas = node.broker.replicas.by_log
+        for name, replica in replicas.items():
             if name not in self.walks:
                 self._met(name, replica, node)
-            walk = self.walks[name]
-            if walk is not None and self._look(walk, here, host, replica, appended.get(name, [])):
-                changed[name] = None
-        return changed
+        return {name: replica for name, replica in replicas.items() if self.walks[name] is not None}
 
     def _left(self, host: Host, node: Node) -> dict[str, None]:
         """Returns the replicas that were moved away from this node."""
@@ -120,9 +133,11 @@ class Replication:
     def _go(self, name: str) -> None:
         walk = self.walks[name]
         if walk is not None:
-            state = self.states[name]
-            eligible = frozenset((*state.isr, *state.elr))
-            walk.go(Committed(control(state), self.reg, self.fenced, eligible, state.recovering))
+            if name not in self.committed:
+                state = self.states[name]
+                eligible = frozenset((*state.isr, *state.elr))
+                self.committed[name] = Committed(control(state), self.reg, self.fenced, eligible, state.recovering)
+            walk.go(self.committed[name])
             self.world.count("spec PartitionReplication states")
             if walk.unclean:
                 self.world.count("spec PartitionReplication states where records may be lost")
@@ -144,20 +159,20 @@ class Replication:
         walk.controls[state.partition_epoch] = control(state)
         self.partitions[name] = replica.partition
 
-    def _look(self, walk: PartitionWalk, here: int, host: Host, replica: Replica, new: list[Piece]) -> bool:
-        """Map one replica.  Returns whether it changed."""
+    def _look(self, walk: PartitionWalk, here: int, host: Host, replica: Replica, new: Sequence[Piece]) -> None:
+        """Map one replica, and explain how it changed."""
         assert host.node is not None
         role = walk.roles[here]
         log = replica.log
         if log.start or log.quarantined:
             self._leave(log.name, "records were deleted, or damaged")
-            return False
+            return
         if role.kept is not None and role.kept is not log:
             # It was removed and added again within one step: it is a new replica.
             role = walk.roles[here] = Role()
+            role.has_changed(replica)
         before = role.shown
-        if not role.look(host.node, replica, host.disk, new, walk.committed):
-            return False
+        role.look(host.node, replica, host.disk, new, walk.committed)
         sent = role.cut_by or self.sent
         role.cut_by = sent if isinstance(replica, Follower) and replica.cut_to is not None else None
         state = host.node.broker.metadata.image.topics_by_id[replica.partition.topic_id]
@@ -168,7 +183,6 @@ class Replication:
             views = dict.fromkeys(walk.past.until(sent.by, sent.step, sent.step - 1))
             walk.moved(here, before, ctl, self.nodes[sent.by], list(views))
         walk.remember(host.name, self.world.steps, before, role.shown)
-        return True
 
     def _leave(self, name: str, why: str) -> None:
         self.walks[name] = None
@@ -179,6 +193,7 @@ class Replication:
         if applied <= self.newest:
             return {}
         self.newest, self.image = applied, image
+        self.committed.clear()
         fenced = frozenset([node for node, broker in image.brokers.items() if broker.fenced])
         reg = function(dict.fromkeys(self.brokers, 0) | {node: one.epoch for node, one in image.brokers.items()})
         changed = dict.fromkeys(self.partitions) if (fenced, reg) != (self.fenced, self.reg) else {}

@@ -15,7 +15,7 @@ KRaftReconfig judges the voter set and the votes.  Here an election is judged by
 from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
-from time import process_time_ns
+from time import perf_counter_ns
 from typing import Any, Final
 
 from odradek import specs
@@ -103,7 +103,7 @@ class SnapshotTie:
         raft = node.broker.metadata.raft if node is not None and node.stage in AMONG_NODES else None
         if node is None or raft is None:
             return
-        began = process_time_ns()
+        began = perf_counter_ns()
         self.hearing.hears(host, raft, bool(self.crowd.views[self.hearing.here[host.name]]["leads"]))
         metadata = node.broker.metadata
         log, ballot = metadata.log, raft.ballot
@@ -114,7 +114,7 @@ class SnapshotTie:
         if glance != self.glances.get(host.name):
             self.glances[host.name] = glance
             self._moves(host, raft, metadata, isinstance(event, ev.Failed))
-        self.spent_ns += process_time_ns() - began
+        self.spent_ns += perf_counter_ns() - began
 
     def _moves(self, host: Host, raft: Raft, metadata: MetadataLog, failed: bool) -> None:
         """Its view may have changed: explain the change."""

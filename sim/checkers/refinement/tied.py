@@ -5,13 +5,14 @@ Invariant: nothing is followed in a run beyond the fault budget, because the tie
 data.
 """
 
-from collections.abc import Callable
-from time import process_time_ns
+from collections.abc import Callable, Iterable
+from time import perf_counter_ns
 from typing import Concatenate, ParamSpec, TypeVar
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.log.log import Log
+from odradek.core.log.tokens import Appended
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
@@ -21,6 +22,7 @@ from odradek.sim.checkers.refinement.glances import Glances
 from odradek.sim.checkers.refinement.groups import GroupWalk, ShardWalk
 from odradek.sim.checkers.refinement.logs import LogWalk, asked, given_up, leading_quorum
 from odradek.sim.checkers.refinement.producers import ProducerWalk
+from odradek.sim.checkers.refinement.stages import Piece
 from odradek.sim.host import Host
 from odradek.sim.model import Place
 from odradek.sim.world import World
@@ -34,14 +36,14 @@ Made = TypeVar("Made")
 
 
 def clocked(method: Callable[Concatenate["Tied", Given], Made]) -> Callable[Concatenate["Tied", Given], Made]:
-    """The same, with its processor time added up."""
+    """The same, with its time added up."""
 
     def taken(tie: "Tied", /, *args: Given.args, **named: Given.kwargs) -> Made:
-        began = process_time_ns()
+        began = perf_counter_ns()
         try:
             return method(tie, *args, **named)
         finally:
-            tie.spent_ns += process_time_ns() - began
+            tie.spent_ns += perf_counter_ns() - began
 
     return taken
 
@@ -56,7 +58,7 @@ class Tied:
         self.logs: dict[str, dict[str, LogWalk]] = {}
         self.producers: dict[str, dict[str, ProducerWalk]] = {}
         self.places: dict[Place, ProducerWalk] = {}
-        self.shards: dict[tuple[str, int], ShardWalk] = {}
+        self.shards: dict[int, ShardWalk] = {}
         self.compacted: dict[str, None] = {}
         self.serving: dict[str, bool] = {}
         self.glances: dict[str, Glances] = {}
@@ -72,8 +74,9 @@ class Tied:
         """A process started."""
         self.serving[host.name] = False
         self.glances[host.name] = Glances()
+        self.logs.setdefault(host.name, {})
+        self.producers.setdefault(host.name, {})
 
-    @clocked
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """A node took a step."""
         node = host.node
@@ -83,11 +86,38 @@ class Tied:
             if node.store.committer.refusal:
                 return
             self.serving[host.name] = True
-        walks = self.logs.setdefault(host.name, {})
-        producers = self.producers.setdefault(host.name, {})
-        appended, removed = asked(effects), given_up(effects)
+        began = perf_counter_ns()
         touched = self.glances[host.name].changed(node, event)
-        for name in dict.fromkeys([*touched, *appended, *removed]):
+        for effect in effects:
+            if type(effect) is ef.Remove or (type(effect) is ef.Append and type(effect.then) is Appended):
+                appended, removed = asked(effects), given_up(effects)
+                self._follow(host, event, effects, dict.fromkeys([*touched, *appended, *removed]), appended, removed)
+                break
+        else:
+            if touched:
+                self._follow(host, event, effects, touched, {}, {})
+        for index, shard_host in node.broker.coordinator.hosts.items():
+            shard = self.shards.get(index)
+            if shard is None:
+                shard = self.shards[index] = ShardWalk(f"{host.name} shard {index}", self.world.count)
+            if not shard.same(shard_host):
+                shard.stepped(shard_host)
+        self.spent_ns += perf_counter_ns() - began
+
+    def _follow(
+        self,
+        host: Host,
+        event: ev.Event,
+        effects: list[ef.Effect],
+        names: Iterable[str],
+        appended: dict[str, list[Piece]],
+        removed: dict[str, list[int]],
+    ) -> None:
+        """The step may have changed these logs, and their producers."""
+        node = host.node
+        assert node is not None
+        walks, producers = self.logs[host.name], self.producers[host.name]
+        for name in names:
             log = node.store.logs.get(name)
             if log is None or self._is_compacted(host, log):
                 continue
@@ -108,13 +138,6 @@ class Tied:
                 writers.recovered(log, new[0].base if new else log.end)
             if writers.walk is not None and leader is not None:
                 writers.stepped(log, leader.high, [item.header for item in new], gone)
-        for index, shard_host in node.broker.coordinator.hosts.items():
-            shard = self.shards.get((host.name, index))
-            if shard is not None and shard.same(shard_host):
-                continue
-            if shard is None:
-                shard = self.shards[host.name, index] = ShardWalk(f"{host.name} shard {index}", self.world.count)
-            shard.stepped(shard_host)
 
     def _is_compacted(self, host: Host, log: Log) -> bool:
         """Such a log is tied to `Compaction`, even after its policy has changed."""

@@ -4,7 +4,7 @@ Knows: when a leader begins, appends, commits and undoes.  Does not know: any mo
 Invariant: it reads nodes and their appends; it changes nothing.
 """
 
-from time import process_time_ns
+from time import perf_counter_ns
 from typing import Any
 
 from odradek.core import effects as ef
@@ -13,6 +13,7 @@ from odradek.core.broker import Broker
 from odradek.core.coordinator.groups.routing import shard_of
 from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.records.batch import parse
+from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.sim.atomicity import GROUP
 from odradek.sim.checkers.refinement import txn_ids, txn_leaders
@@ -37,6 +38,8 @@ class Term:
         self.walks = [ImageWalk(name, title, ids.count) for name in names.get(leader.name, ("TxnPartition",))]
         self.head = self.base = tree.committed
         self.shard: Any = None
+        self.compared: tuple[Any, Any] = None, None
+        """The last head and entries that were equal.  Entries are immutable, so a copy compares by identity."""
         self.shown: tuple[Any, ...] = ()
 
     def stepped(self, broker: Broker, effects: list[ef.Effect], leads: bool) -> None:
@@ -58,9 +61,11 @@ class Term:
                 txn_leaders.compare_partition(self.walks[0].walk, leader, self.compacted)
             if serving and self.walks:
                 txn_leaders.compare_offsets(self.walks[1].walk, self.shard)
-        if serving and not self.walks and self.shard.entries != txn_ids.entries(self.head):
-            what = f"it has {self.shard.entries}, its log {txn_ids.entries(self.head)}"
-            raise Violation("StateEqualsReplay", f"{self.title}: {what}")
+        if serving and not self.walks and (self.head, self.shard.entries) != self.compared:
+            if self.shard.entries != txn_ids.entries(self.head):
+                what = f"it has {self.shard.entries}, its log {txn_ids.entries(self.head)}"
+                raise Violation("StateEqualsReplay", f"{self.title}: {what}")
+            self.compared = self.head, dict(self.shard.entries)
 
     def _place(self, end: int) -> None:
         """The log ended here before the appends of this step."""
@@ -105,6 +110,8 @@ class Transactions:
         self.trees: dict[str, Tree] = {}
         self.terms: dict[str, dict[str, Term]] = {}
         """By machine and log."""
+        self.replicas: dict[str, dict[str, Leader | Follower]] = {}
+        """By machine: its replicas when its terms were last brought up to date."""
         self.branches = Branches([self.ids.spec, *map(txn_leaders.module, txn_leaders.CONSTANTS)])
         self.spent_ns = 0
 
@@ -115,7 +122,7 @@ class Transactions:
 
     def began(self, host: Host) -> None:
         """A process started."""
-        self.terms[host.name] = {}
+        self.terms[host.name], self.replicas[host.name] = {}, {}
 
     def dies(self, host: Host, power: bool) -> None:
         """What a process loses shows when the next leader begins."""
@@ -124,9 +131,17 @@ class Transactions:
         """A node took a step."""
         if host.node is None or not hasattr(host.node.broker, "replicas"):  # It has not read its directory yet.
             return
-        began = process_time_ns()
-        broker, terms = host.node.broker, self.terms[host.name]
-        replicas = broker.replicas.by_log
+        began = perf_counter_ns()
+        broker = host.node.broker
+        if broker.replicas.by_log != self.replicas[host.name]:
+            self._roles_changed(host, broker, effects)
+        for term in self.terms[host.name].values():
+            term.stepped(broker, effects, leads=True)
+        self.spent_ns += perf_counter_ns() - began
+
+    def _roles_changed(self, host: Host, broker: Broker, effects: list[ef.Effect]) -> None:
+        terms = self.terms[host.name]
+        replicas = self.replicas[host.name] = dict(broker.replicas.by_log)
         for name in [name for name, term in terms.items() if replicas.get(name) is not term.leader]:
             terms.pop(name).stepped(broker, effects, leads=False)
         for name, leader in replicas.items():
@@ -134,9 +149,6 @@ class Transactions:
                 title = f"{host.name} {leader.name}-{leader.partition.partition} in epoch {leader.epoch}"
                 tree = self.trees.setdefault(name, Tree())
                 terms[name] = Term(title, leader, tree, self.ids, self.topics[leader.name])
-        for term in terms.values():
-            term.stepped(broker, effects, leads=True)
-        self.spent_ns += process_time_ns() - began
 
     def _followed(self, broker: Broker, leader: Leader) -> bool:
         if leader.name == OFFSETS_TOPIC:

@@ -13,6 +13,7 @@ Invariant: it reads the node, its vote file and the batches it asks to be append
 """
 
 from collections.abc import Collection, Sequence
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
@@ -20,7 +21,7 @@ from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.roles import Candidate, Prospective, RaftFollower, Role
 from odradek.sim.checkers.refinement.copies import Batches, Copy
-from odradek.sim.checkers.refinement.logs import Piece
+from odradek.sim.checkers.refinement.stages import Piece
 from odradek.sim.checkers.refinement.walk import Seen
 from odradek.sim.disk import Disk
 from odradek.specs.tla.values import FALSE, Fn, Value, boolean, function
@@ -28,9 +29,15 @@ from odradek.specs.tla.values import FALSE, Fn, Value, boolean, function
 NO_ONE: Final = -1
 
 
+@lru_cache(maxsize=64)
 def stands(election: VoteState) -> Value:
     voted = election.voted.id if election.voted is not None else NO_ONE
     return Fn({"epoch": election.epoch, "voted": voted, "leader": election.leader})
+
+
+@lru_cache(maxsize=64)
+def filed(data: bytes) -> Value:
+    return stands(decode_election(data))
 
 
 NOTHING: Final = stands(VoteState())
@@ -90,13 +97,12 @@ class Part(NamedTuple):
 
 def remembered(role: Role) -> Any:
     """What belongs to a role and may change while it lasts."""
-    match role:
-        case RaftLeader():
-            return tuple([(key.id, one.end) for key, one in role.positions.items()])
-        case RaftFollower():
-            return (role.heard, role.told)
-        case Prospective() | Candidate():
-            return tuple([key.id for key in role.poll.granted])
+    if type(role) is RaftFollower:
+        return (role.heard, role.told)
+    if type(role) is RaftLeader:
+        return [(key.id, one.end) for key, one in role.positions.items()]
+    if isinstance(role, (Prospective, Candidate)):
+        return tuple([key.id for key in role.poll.granted])
     return None
 
 
@@ -126,7 +132,7 @@ class Voter:
         self.part = Part(
             role=role.name.lower(),
             vote=stands(ballot.election),
-            file=stands(decode_election(bytes(file.platter or b""))) if file is not None else NOTHING,
+            file=filed(bytes(file.platter or b"")) if file is not None else NOTHING,
             heard=boolean(isinstance(role, RaftFollower) and role.heard),
             polled=frozenset(own) if isinstance(role, Candidate) else frozenset(),
             start=batches.at(role.start) if isinstance(role, RaftLeader) else 0,

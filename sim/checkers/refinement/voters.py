@@ -11,15 +11,13 @@ After a crash a voter keeps its last state until the next process has read the f
 from collections.abc import Callable
 from functools import lru_cache
 from pathlib import Path
-from time import process_time_ns
+from time import perf_counter_ns
 from typing import Final
 
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.node import Node
-from odradek.core.raft.raft import Raft
 from odradek.sim.checkers.refinement.ballots import Ballots, Heard
 from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.copies import BATCHES_MAX, Batches, shared
@@ -76,20 +74,26 @@ class Voters:
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """A node took a step."""
         node = host.node
-        raft = node.broker.metadata.raft if node is not None and node.stage in AMONG_NODES else None
+        raft = node.broker.metadata.raft if node is not None and node.life.stage in AMONG_NODES else None
         if node is None or raft is None or self.left:
             return
-        began = process_time_ns()
+        began = perf_counter_ns()
         if self.walk is None:
             self._begin(frozenset([voter.key.id for voter in raft.voters.voters]))
-        here = self.nodes[host.name] = raft.key.id
-        why = self._out_of_reach(here, node, raft)
-        if why:
-            self.left = True
-            self.count(f"spec quorum left alone: {why}")
+        here = self.nodes[host.name] = raft.me.key.id
+        voter, log = self.voters.get(here), node.broker.metadata.log
+        if voter is None or len(raft.history.current.voters) != len(self.voters):
+            self._leave("its voters changed")
+        elif raft.snapshots.latest is not None:
+            self._leave("a snapshot stands for a part of the log")
+        elif log.quarantined:
+            self._leave("its log is damaged")
         else:
-            self._look(here, host, node, raft, effects)
-        self.spent_ns += process_time_ns() - began
+            new = asked(effects, (METADATA_LOG,)).get(METADATA_LOG, ())
+            part = voter.look(raft, log, host.disk, new, self.committed, self.first)
+            if part is not None:
+                self._explain(here, host, part, effects)
+        self.spent_ns += perf_counter_ns() - began
 
     def dies(self, host: Host, power: bool) -> None:
         """A process is about to die, or power is cut where none runs."""
@@ -98,13 +102,10 @@ class Voters:
             self.voters[here].dies(power)
             self.died[here] = None
 
-    def _out_of_reach(self, here: int, node: Node, raft: Raft) -> str:
-        """Why the module no longer applies; empty while it does."""
-        if here not in self.voters or len(raft.voters.voters) != len(self.voters):
-            return "its voters changed"
-        if raft.snapshots.latest is not None:
-            return "a snapshot stands for a part of the log"
-        return "its log is damaged" if node.broker.metadata.log.quarantined else ""
+    def _leave(self, why: str) -> None:
+        """The module no longer applies."""
+        self.left = True
+        self.count(f"spec quorum left alone: {why}")
 
     def _begin(self, ids: frozenset[int]) -> None:
         spec = module(ids)
@@ -114,12 +115,7 @@ class Voters:
         self.walk = walk = Walk(spec, "quorum", spec.initial()[0], self.count)
         self.accounts = {one: Ballots(walk, self.past, self.parts, self._placed, one) for one in self.voters}
 
-    def _look(self, here: int, host: Host, node: Node, raft: Raft, effects: list[ef.Effect]) -> None:
-        """Map a node after its step, and explain what changed."""
-        new = asked(effects).get(METADATA_LOG, [])
-        part = self.voters[here].look(raft, node.broker.metadata.log, host.disk, new, self.committed, self.first)
-        if part is None:
-            return
+    def _explain(self, here: int, host: Host, part: Part, effects: list[ef.Effect]) -> None:
         sent = host.sent
         heard = Heard(self.nodes[sent.by], sent.by, sent.step) if sent is not None and sent.by in self.nodes else None
         self.shows(here, host.name, part, effects, heard)

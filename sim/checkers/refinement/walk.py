@@ -9,6 +9,7 @@ must agree with the machine.  Variables that cannot be observed, such as the con
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
+from itertools import compress
 from operator import is_not
 from typing import Any
 
@@ -16,6 +17,7 @@ from odradek.sim.checkers.refinement.paper import Label, page_for
 from odradek.sim.world import Violation
 from odradek.specs.spec import Spec, State
 from odradek.specs.tla import syntax as tla
+from odradek.specs.tla.program import PYTHON_ERRORS
 from odradek.specs.tla.values import Value, apply, from_python, placed, show
 from odradek.specs.trace import ASSUME, OBSERVE
 
@@ -37,6 +39,8 @@ class Walk:
     def __init__(self, spec: Spec, name: str, state: State, count: Callable[[str], None]) -> None:
         self.page = page_for(spec, name, state)
         self.spec = spec
+        self.index = spec.index
+        self.tally = f"spec {spec.modules.root.name}."
         self.name = name
         self.state = state
         self.count = count
@@ -45,14 +49,13 @@ class Walk:
         """The last state in which every invariant held."""
 
     def __getitem__(self, variable: str) -> Value:
-        return self.state[self.spec.index[variable]]
+        return self.state[self.index[variable]]
 
-    def take(self, labels: Iterable[Label], seen: Seen, look: Look = whole) -> None:
+    def take(self, labels: Sequence[Label], seen: Seen, look: Look = whole) -> None:
         """Take these actions, to a state that agrees with `seen`.  Raises Violation: for the first false conjunct, a
         difference, or an invariant.
         """
         began = before = self.state
-        labels = list(labels)
         reached = [before]
         for action, witnesses in labels:
             after: list[State] = []
@@ -60,20 +63,20 @@ class Walk:
                 after += self.spec.successors(state, action, witnesses)
             if not after:
                 raise self.refused(action, witnesses, reached[0])
-            self.count(f"spec {self.spec.modules.root.name}.{action}")
+            self.count(self.tally + action)
             reached = after if len(after) == 1 else list(dict.fromkeys(after))
             if len(reached) == 1:
                 self._judge_step(before, reached[0], action)
                 before = reached[0]
         for state in reached:
-            wrong = self._differs(state, seen, look)
-            if not wrong:
+            agreed = self._agreed(state, seen, look) if seen else state
+            if not isinstance(agreed, str):
                 if self.page is not None:
                     self.page.took(began, labels, state)
-                self.state = self._shared(state, seen, look)
+                self.state = agreed
                 self._judge()
                 return
-        raise Violation("StepAllowed", f"{self.name}: after {_said(labels)}: {self._differs(reached[0], seen, look)}")
+        raise Violation("StepAllowed", f"{self.name}: after {_said(labels)}: {self._agreed(reached[0], seen, look)}")
 
     def show(self, seen: Seen) -> None:
         """Take a step without labels: the action properties and the invariants are judged."""
@@ -84,26 +87,26 @@ class Walk:
 
     def stand(self, seen: Seen, how: str = ASSUME) -> None:
         """Set variables without a step: only the invariants are judged.  `how` labels the change in a trace."""
-        index, state = self.spec.index, list(self.state)
-        changed = [(index[variable], value) for variable, value in seen.items() if state[index[variable]] != value]
+        index, state, changed = self.index, list(self.state), False
+        for variable, value in seen.items():
+            old = state[index[variable]]
+            if old is not value and old != value:
+                state[index[variable]], changed = value, True
         if changed:
-            for place, value in changed:
-                state[place] = value
             self.state = tuple(state)
         if self.page is not None:
             self.page.reached(how, self.state)
         if changed:
             self._judge()
 
-    def after(self, who: Value, own: Collection[str], action: str, witnesses: Sequence[Any], **where: Value) -> State:
-        """The result of an action of `who` in a state with the values `where`; the walk does not move.  `own`: the
-        variables of which the caller keeps the place of `who`.  Raises Violation if the action is not allowed.
+    def after(self, who: Value, own: Collection[str], action: str, witnesses: Sequence[Any], state: State) -> State:
+        """The result of an action of `who` in this state; the walk does not move.  `own`: the variables of which the
+        caller keeps the place of `who`.  Raises Violation if the action is not allowed.
         """
-        state = self._before(where)
         found = self.spec.successors(state, action, witnesses)
         if not found:
             raise self.refused(action, witnesses, state)
-        self.count(f"spec {self.spec.modules.root.name}.{action}")
+        self.count(self.tally + action)
         if self.page is not None:
             self.page.acted(who, own, state, (action, witnesses), found[0])
         return found[0]
@@ -117,14 +120,13 @@ class Walk:
         if not after:
             raise self.refused(action, witnesses, scene)
         self._judge_step(scene, after[0], action)
-        self.count(f"spec {self.spec.modules.root.name}.{action}")
+        self.count(self.tally + action)
         if self.page is not None:
             kept = [name for name, value in were.items() if apply(value, who) == apply(self[name], who)]
             self.page.acted(who, kept, scene, (action, witnesses), after[0])
         state = list(self.state)
-        for index, (old, new) in enumerate(zip(scene, after[0], strict=True)):
-            if new is old:
-                continue
+        for index in compress(range(len(state)), map(is_not, scene, after[0])):
+            old, new = scene[index], after[0][index]
             if old is state[index]:
                 state[index] = new
             else:
@@ -136,7 +138,7 @@ class Walk:
     def shows(self, who: Value, seen: Seen) -> None:
         """The step of `who` is complete: its value of each variable must be as in `seen`.  Raises Violation."""
         for variable, value in seen.items():
-            wanted = apply(self[variable], who)
+            wanted = apply(self.state[self.index[variable]], who)
             if wanted is not value and wanted != value:
                 told = f"{variable} is {show(value)}, the specification says {show(wanted)}"
                 raise Violation("StepAllowed", f"{self.name}: {show(who)} after its step: {told}")
@@ -156,18 +158,24 @@ class Walk:
     def _before(self, values: Seen) -> State:
         state = list(self.state)
         for variable, value in values.items():
-            state[self.spec.index[variable]] = value
+            state[self.index[variable]] = value
         return tuple(state)
 
-    def _differs(self, state: State, seen: Seen, look: Look) -> str:
+    def _agreed(self, state: State, seen: Seen, look: Look) -> State | str:
+        """The first difference, in words.  If there is none: the state, with the machine's own objects for the new
+        values, so that the next comparison is fast."""
+        index, last, shared = self.index, self.judged, list(state)
         for variable, value in seen.items():
-            wanted = state[self.spec.index[variable]]
+            place = index[variable]
+            wanted = state[place]
             if wanted is value:
                 continue
-            wanted = look(variable, wanted)
-            if wanted != value:
-                return f"{variable} is {show(value)}, the specification says {show(wanted)}"
-        return ""
+            visible = look(variable, wanted)
+            if visible != value:
+                return f"{variable} is {show(value)}, the specification says {show(visible)}"
+            if (last is None or wanted is not last[place]) and (visible is wanted or wanted == value):
+                shared[place] = value
+        return tuple(shared)
 
     def refused(self, action: str, witnesses: Sequence[Any], state: State) -> Violation:
         """What to raise where an action is not allowed: its first false conjunct."""
@@ -176,55 +184,50 @@ class Walk:
         told = ", ".join(show(value) for value in given)
         return Violation("StepAllowed", f"{self.name}: {action}({told}) is not allowed: {why}")
 
-    def _shared(self, state: State, seen: Seen, look: Look) -> State:
-        """The same state with the machine's own objects for the new values, so that the next comparison is fast."""
-        last = self.judged
-        shared = list(state)
-        for variable, value in seen.items():
-            index = self.spec.index[variable]
-            if last is not None and shared[index] is last[index]:
-                continue
-            if look is whole or shared[index] == value:
-                shared[index] = value
-        return tuple(shared)
-
     def _judge(self) -> None:
         """An invariant is judged again when a variable that it reads has another value."""
-        state, last = self.state, self.judged
-        for invariant in self.invariants.all if last is None else self.invariants.between(last, state):
-            wrong = self.spec.holds(invariant, state)
-            if wrong is not None:
-                raise Violation(invariant, f"{self.name}: {wrong}")
+        state = self.state
+        name = self.invariants.broken(self.judged, state)
+        if name is not None:
+            raise Violation(name, f"{self.name}: {self.spec.holds(name, state)}")
         self.judged = state
 
     def _judge_step(self, before: State, after: State, action: str) -> None:
         """An action property is checked only if a variable that it reads changed: each allows stuttering."""
-        for name in self.steps.between(before, after):
-            wrong = self.spec.allows(name, (), before, after)
-            if wrong is not None:
-                raise Violation(name, f"{self.name}: {action}: {wrong}")
+        name = self.steps.broken(before, after) if self.steps.all else None
+        if name is not None:
+            raise Violation(name, f"{self.name}: {action}: {self.spec.allows(name, (), before, after)}")
 
 
 class Rules:
-    """Some rules of a module, and the variables that each reads."""
+    """The invariants of a module, or with `of_steps` its action properties, and the variables that each reads."""
 
-    def __init__(self, spec: Spec, names: Iterable[str]) -> None:
-        self.all = list(names)
-        self._reads = {name: spec.reads(name) for name in self.all}
+    def __init__(self, spec: Spec, names: Iterable[str], of_steps: bool) -> None:
+        self.all = [(name, spec.check(name)) for name in names]
+        self._of_steps = of_steps
+        self._reads = {name: spec.reads(name) for name, _ in self.all}
         self._remembered = lru_cache(maxsize=1024)(self._reading)
 
-    def between(self, before: State, after: State) -> list[str]:
-        """Those that read a variable which is another object in the second state."""
-        return self._remembered(bytes(map(is_not, before, after)))
+    def broken(self, before: State | None, after: State) -> str | None:
+        """The first that is false or has no value, of those that read a variable which is another object in `after`."""
+        s, t = (before, after) if self._of_steps else (after, None)
+        for name, holds in self.all if before is None else self._remembered(bytes(map(is_not, before, after))):
+            try:
+                if not holds(s, t):
+                    return name
+            except PYTHON_ERRORS:
+                return name
+        return None
 
-    def _reading(self, moved: bytes) -> list[str]:
-        return [name for name in self.all if any(moved[index] for index in self._reads[name])]
+    def _reading(self, moved: bytes) -> list[tuple[str, Callable[..., Any]]]:
+        return [rule for rule in self.all if any(moved[index] for index in self._reads[rule[0]])]
 
 
 @lru_cache(maxsize=64)
 def _judged_of(spec: Spec) -> tuple[Rules, Rules]:
     """The action properties, and the invariants."""
-    return Rules(spec, [_step_of(spec, name) for name in spec.config.properties]), Rules(spec, spec.config.invariants)
+    steps = [_step_of(spec, name) for name in spec.config.properties]
+    return Rules(spec, steps, of_steps=True), Rules(spec, spec.config.invariants, of_steps=False)
 
 
 def _said(labels: Iterable[Label]) -> str:

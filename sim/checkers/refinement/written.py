@@ -19,8 +19,8 @@ class Written:
     def __init__(self) -> None:
         self._waiting: dict[str, dict[LinkRequest, int]] = {}
         """By host: the step in which each was written."""
-        self._left: dict[tuple[str, int, int], int] = {}
-        """The same by host, step in which it left, and correlation id."""
+        self._left: dict[int, dict[tuple[str, int], int]] = {}
+        """The same by the step in which it left, then by host and correlation id."""
 
     def stepped(self, name: str, node: Node, step: int) -> None:
         """A node took this step."""
@@ -28,10 +28,10 @@ class Written:
         if waiting:
             for ask in list(waiting):
                 if ask.body is None:
-                    self._left[name, step, ask.correlation_id] = waiting.pop(ask)
+                    self._left.setdefault(step, {})[name, ask.correlation_id] = waiting.pop(ask)
         found: dict[LinkRequest, int] = {}
         for link in node.broker.links.links.values():
-            for ask in link.queued:
+            for ask in link.queued or ():
                 if type(ask.body) is FetchRequest:
                     found[ask] = waiting.get(ask, step) if waiting else step
         if found or waiting:
@@ -43,5 +43,5 @@ class Written:
 
     def of(self, sent: Sent, frame: memoryview) -> Sent:
         """The sender of this request, and the step in which it was written."""
-        step = self._left.pop((sent.by, sent.step, int.from_bytes(frame[4:8], "big")), sent.step)
-        return Sent(sent.by, step)
+        left = self._left.get(sent.step)
+        return Sent(sent.by, left.pop((sent.by, int.from_bytes(frame[4:8], "big")), sent.step)) if left else sent

@@ -1,0 +1,89 @@
+"""The batches of one log as LogStorage has them: appended, written, and synced.
+
+Knows: where each batch ends in its file, and how far each file is written and synced.  Does not know: nodes, actions.
+Invariant: `cache` and `disk` hold exactly the batches of `mem` that end before the marks of their segments.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from odradek.core.records.batch import Header
+from odradek.specs.tla.values import Value
+
+Places = dict[int, tuple[int, int]]
+"""By segment, up to which position it is written, and synced."""
+
+
+class Piece(NamedTuple):
+    """One batch that was asked to be appended: as the specification has it, and where it ends in its file."""
+
+    batch: Value
+    base: int
+    next: int
+    segment: int
+    ends_at: int
+    header: Header
+
+
+class Stages:
+    """While the log only grows, a batch that has passed a mark is not compared with that mark again."""
+
+    def __init__(self, pieces: Sequence[Piece] = ()) -> None:
+        self._begin(pieces)
+
+    def _begin(self, pieces: Sequence[Piece]) -> None:
+        self.pieces, self._unwritten, self._unsynced = list(pieces), list(pieces), list(pieces)
+        self.marks: Places = dict.fromkeys([item.segment for item in pieces], (0, 0))
+        self.mem = tuple([item.batch for item in pieces])
+        self.cache: frozenset[Value] = frozenset()
+        self.disk: frozenset[Value] = frozenset()
+
+    def keep(self, end: int, marks: Places) -> None:
+        """Keep the batches below `end` in these segments.  If the log lost anything, all pass their marks anew."""
+        if (self.pieces and self.pieces[-1].next > end) or (marks != self.marks and self._receded(marks)):
+            self._begin([item for item in self.pieces if item.next <= end and item.segment in marks])
+
+    def _receded(self, marks: Places) -> bool:
+        for base, (written, synced) in self.marks.items():
+            now = marks.get(base)
+            if now is None or now[0] < written or now[1] < synced:
+                return True
+        return False
+
+    def move(self, marks: Places) -> tuple[Sequence[Value], Sequence[Value]]:
+        """After `keep`: the files have reached these marks.  Returns the batches newly written, and newly synced."""
+        if marks == self.marks:
+            return (), ()
+        self.marks = marks
+        written, self._unwritten = self._split(self._unwritten, 0)
+        synced, self._unsynced = self._split(self._unsynced, 1)
+        if written:
+            self.cache = self.cache.union(written)
+        if synced:
+            self.disk = self.disk.union(synced)
+        return written, synced
+
+    def _split(self, pieces: list[Piece], mark: int) -> tuple[list[Value], list[Piece]]:
+        passed, waiting = [], []
+        for item in pieces:
+            if item.ends_at <= self.marks[item.segment][mark]:
+                passed.append(item.batch)
+            else:
+                waiting.append(item)
+        return passed, waiting
+
+    def add(self, item: Piece) -> None:
+        """After `move`: a batch was appended."""
+        mark = self.marks.get(item.segment)
+        if mark is None:
+            return
+        self.pieces.append(item)
+        self.mem += (item.batch,)
+        if item.ends_at <= mark[0]:
+            self.cache |= {item.batch}
+        else:
+            self._unwritten.append(item)
+        if item.ends_at <= mark[1]:
+            self.disk |= {item.batch}
+        else:
+            self._unsynced.append(item)
