@@ -40,7 +40,7 @@ def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...
     outcome = perform(plan, hashed=False)
     if outcome.code != OK:
         outcome.digest = perform(plan).digest
-    outcome.history = []
+    outcome.history.clear()
     gc.collect(1)  # The whole run is garbage now.
     return One(seed, outcome, plan.beyond, time.process_time_ns() - began)
 

@@ -1,9 +1,10 @@
 """Performs one run: from a plan to its outcome.
 
 Knows: how the parts are put together, the two phases, the end.  Does not know: how a plan was drawn, what is printed.
-Invariant: the outcome is a function of the plan; nothing outside is read.
+Invariant: the outcome is a function of the plan, except for the time that the ties took.
 """
 
+import time
 import traceback
 from collections.abc import Callable
 from functools import partial
@@ -91,7 +92,7 @@ class Tie(Watcher, Protocol):
 
     @property
     def spent_ns(self) -> int:
-        """The processor time that it took."""
+        """The elapsed time that it took: the processor clock is too slow to read in each step."""
 
     def ends(self) -> None:
         """The run is over."""
@@ -342,6 +343,7 @@ def _plain_plan(name: str, start_ms: int) -> ClientPlan:
 def perform(plan: Plan, listener: Callable[[Step], None] | None = None, hashed: bool = True) -> Outcome:
     """Run a plan to its end, or to the first rule that does not hold, or until the listener raises `Enough`.
     Without `hashed` it takes the same steps in less time, and the outcome has no digest."""
+    began, began_cpu = time.perf_counter_ns(), time.process_time_ns()
     code, rule, what, trail, run = OK, "", "", "", None
     try:
         run = Run(plan, listener, hashed)
@@ -368,6 +370,7 @@ def perform(plan: Plan, listener: Callable[[Step], None] | None = None, hashed: 
     for host in run.hosts.values():
         for text, count in host.notes.items():
             notes[text] = notes.get(text, 0) + count
+    running = (time.process_time_ns() - began_cpu) / (time.perf_counter_ns() - began)
     return Outcome(
         code=code,
         rule=rule,
@@ -381,7 +384,7 @@ def perform(plan: Plan, listener: Callable[[Step], None] | None = None, hashed: 
         history=run.history.entries,
         where=world.clock,
         trail=trail,
-        tied_ns=sum([tie.spent_ns for tie in run.ties]),
+        tied_ns=round(running * sum([tie.spent_ns for tie in run.ties])),
     )
 
 
