@@ -179,8 +179,7 @@ class Steps:
         if shows["leads"] and not self.replica.here["leads"]:
             self._wins(shows["epoch"])
         if end_of(shows["snap"]) > end_of(self.replica.here["image"]):
-            self._follows("Download", end_of(shows["snap"]))
-            self.replica.does("Install")
+            self._downloads(end_of(shows["snap"]))
         self._writes(shows["log"])
         if shows["disk"] > self.replica.here["disk"]:
             self.replica.does("Flush", shows["disk"])
@@ -192,6 +191,13 @@ class Steps:
             self.replica.does("Clean")
         if self.replica.here["leads"] and not shows["leads"]:
             self.replica.does("Hear", shows["epoch"])
+
+    def _downloads(self, end: int) -> None:
+        """Explain a fetched snapshot.  A node that is stopping stores it, and leaves the rest to its next start."""
+        if end > end_of(self.replica.here["snap"]):
+            self._follows("Download", end)
+        if end <= end_of(self.shows["image"]):
+            self.replica.does("Install")
 
     def _crashes(self) -> None:
         """Explain a crash.  A snapshot may have become durable just before it."""
