@@ -15,14 +15,11 @@ from odradek.core.quorum import level
 from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, why_invalid
 from odradek.core.quorum.topics import default_shape
-from odradek.core.requests import shown
-from odradek.core.requests.shown import NOT_ASKED, ShownCluster, ShownTopic
 from odradek.core.requests.topics import create_missing
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.security.quota import MUTATION_RATE
-from odradek.core.types import MS, NO_TOPIC_ID, NodeId, Now, TopicId, made
+from odradek.core.types import MS, NO_TOPIC_ID, Now
 from odradek.core.wire.cluster import DescribeClusterBroker, DescribeClusterResponse
-from odradek.core.wire.frames import renumbered
 from odradek.core.wire.membership import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 from odradek.core.wire.metadata import (
     DescribeTopicPartitionsRequest,
@@ -31,6 +28,11 @@ from odradek.core.wire.metadata import (
     DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
     MetadataRequest,
+    MetadataRequestTopic,
+    MetadataResponse,
+    MetadataResponseBroker,
+    MetadataResponsePartition,
+    MetadataResponseTopic,
 )
 from odradek.core.wire.schema import maker
 
@@ -50,22 +52,26 @@ COORDINATED = {
 }
 """By key type: the topic, the partition of a key, the name of the feature, and the prefix of the topic's settings."""
 
+NOT_ASKED = -(2**31)
+"""The authorized operations, if the client did not ask for them."""
+
 TOPIC, CLUSTER = ResourceType.TOPIC, ResourceType.CLUSTER
 DENIED = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
+_shown_topic = maker(MetadataResponseTopic)
+_shown_partition = maker(MetadataResponsePartition)
 _located = maker(Coordinator)
 
 
 def metadata(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer a Metadata request (key 3), when the topics that it creates can be used."""
     body: MetadataRequest = call.body
-    unknown = [topic for topic in body.topics or () if topic.name not in broker.topics]
-    if not unknown:
+    if body.topics is None or (call.version == 0 and not body.topics):
         _answer(broker, call, {}, out)
         return
     may_create = broker.config.auto_create_topics_enable and (call.version < 4 or body.allow_auto_topic_creation)
-    names = [topic.name for topic in unknown if topic.topic_id == NO_TOPIC_ID and topic.name is not None]
-    missing = [name for name in dict.fromkeys(names) if why_invalid(name) is None]
+    names = [topic.name for topic in body.topics if topic.topic_id == NO_TOPIC_ID and topic.name is not None]
+    missing = [name for name in dict.fromkeys(names) if name not in broker.topics and why_invalid(name) is None]
     denied = {name: DENIED for name in missing if may_create and not _may_create(broker, call, name, out)}
     missing = [name for name in missing if name not in denied][: broker.limits.auto_created_topics_per_request]
     if may_create and missing:
@@ -107,63 +113,77 @@ def _on_cluster(broker: Broker, call: Call) -> int:
 
 def _answer(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
     body: MetadataRequest = call.body
-    wanted: dict[tuple[str | None, TopicId], None]
-    if body.topics is None or (call.version == 0 and not body.topics):
-        wanted = {(name, NO_TOPIC_ID): None for name in _visible(broker, call)}
-    else:  # Each topic once, as in Kafka: a request that names a large topic many times gets no larger response.
-        wanted = {(topic.name, topic.topic_id): None for topic in body.topics}
-    topics = []
-    partitions = 0
-    for name, topic_id in wanted:
-        topics.append(_topic(broker, call, name, topic_id, errors, out))
-        partitions += len(topics[-1].partitions)
-    brokers, online = tuple(broker.reachable(call.session)), _online(broker)
-    operations = _on_cluster(broker, call) if body.include_cluster_authorized_operations else NOT_ASKED
-    cluster = ShownCluster(broker.cluster_id, broker.shown_controller, brokers, online, tuple(topics), operations)
+    wanted = body.topics
+    if wanted is None or (call.version == 0 and not wanted):
+        wanted = tuple(MetadataRequestTopic(name=name) for name in _visible(broker, call))
+    response = MetadataResponse(
+        brokers=tuple(
+            MetadataResponseBroker(node_id=node, host=host, port=port, rack=rack)
+            for node, host, port, rack in broker.reachable(call.session)
+        ),
+        cluster_id=broker.cluster_id,
+        controller_id=broker.shown_controller,
+        topics=tuple(_topic(broker, call, topic, errors, out) for topic in _once(wanted)),
+    )
+    if body.include_cluster_authorized_operations:
+        response.cluster_authorized_operations = _on_cluster(broker, call)
+    broker.reply(call, response, out)
 
-    if call.amends or partitions > shown.KEPT_PARTITIONS_MAX or call.size > shown.KEPT_REQUEST_BYTES_MAX:
-        broker.reply(call, shown.response(cluster), out)
-    else:
-        call.session.finish(call, renumbered(shown.encoded(cluster, call.version), call.correlation_id), out)
+
+def _once(wanted: tuple[MetadataRequestTopic, ...]) -> list[MetadataRequestTopic]:
+    """Each topic once, as in Kafka: a request that names a large topic many times gets no larger response."""
+    return list({(topic.name, topic.topic_id): topic for topic in wanted}.values())
 
 
 def _topic(
-    broker: Broker, call: Call, name: str | None, topic_id: TopicId, errors: dict[str, ErrorCode], out: Out
-) -> ShownTopic:
-    by_id = topic_id != NO_TOPIC_ID
-    topic = broker.topic_of(name or "", topic_id, by_id)
-    known = topic.name if topic is not None else None if by_id else name
-    rights = broker.authorizer
-    denied = rights.enabled and known is not None and not rights.admits(call, Operation.DESCRIBE, TOPIC, known, out)
+    broker: Broker, call: Call, wanted: MetadataRequestTopic, errors: dict[str, ErrorCode], out: Out
+) -> MetadataResponseTopic:
+    by_id = wanted.topic_id != NO_TOPIC_ID
+    topic = broker.topic_of(wanted.name or "", wanted.topic_id, by_id)
+    known = topic.name if topic is not None else None if by_id else wanted.name
+    denied = known is not None and not broker.authorizer.admits(call, Operation.DESCRIBE, TOPIC, known, out)
     if topic is not None and not denied:
         asked = call.body.include_topic_authorized_operations
-        operations = rights.operations(call.session, TOPIC, topic.name) if asked else NOT_ASKED
-        states = tuple(broker.metadata.image.topics_by_id[topic.id].partitions[: len(topic.leaders)])
-        return made(ShownTopic, (0, topic.name, topic.id, topic.internal, states, _failed(topic), operations))
+        operations = broker.authorizer.operations(call.session, TOPIC, topic.name) if asked else NOT_ASKED
+        return _shown_topic(
+            name=topic.name,
+            topic_id=topic.id,
+            is_internal=topic.internal,
+            partitions=tuple(_partition(broker, topic, index) for index in range(len(topic.leaders))),
+            topic_authorized_operations=operations,
+        )
     if denied:
         code = DENIED
     elif by_id:
         code = ErrorCode.UNKNOWN_TOPIC_ID
-    elif name is None:
+    elif wanted.name is None:
         code = ErrorCode.INVALID_REQUEST
-    elif why_invalid(name) is not None:
+    elif why_invalid(wanted.name) is not None:
         code = ErrorCode.INVALID_TOPIC_EXCEPTION
     else:
-        code = errors.get(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    return ShownTopic(code, None if by_id and call.version >= 12 else name or "", topic_id)
+        code = errors.get(wanted.name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    name = None if by_id and call.version >= 12 else wanted.name or ""
+    return _shown_topic(error_code=code, name=name, topic_id=wanted.topic_id)
 
 
-def _failed(topic: Topic) -> frozenset[int]:
-    """The partitions that this node leads and cannot serve."""
-    failed = []
-    for own in topic.leaders:
-        if own is not None and own.failure is not None:
-            failed.append(own.partition.partition)
-    return frozenset(failed)
-
-
-def _online(broker: Broker) -> tuple[NodeId, ...]:
-    return tuple([one.node_id for one in broker.metadata.image.brokers.values() if not one.fenced])
+def _partition(broker: Broker, topic: Topic, index: int) -> MetadataResponsePartition:
+    image = broker.metadata.image
+    state = image.topics_by_id[topic.id].partitions[index]
+    own = topic.leaders[index]
+    leader = NO_LEADER if own is not None and own.failure is not None else state.leader
+    return _shown_partition(
+        error_code=ErrorCode.LEADER_NOT_AVAILABLE if leader == NO_LEADER else ErrorCode.NONE,
+        partition_index=index,
+        leader_id=leader,
+        leader_epoch=state.leader_epoch,
+        replica_nodes=state.replicas,
+        isr_nodes=state.isr,
+        offline_replicas=tuple(
+            node
+            for node in state.replicas
+            if node not in image.brokers or image.brokers[node].fenced or (own is not None and own.failure is not None)
+        ),
+    )
 
 
 def describe_cluster(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -234,12 +254,11 @@ def _unknown(name: str, code: ErrorCode) -> DescribeTopicPartitionsResponseTopic
     return DescribeTopicPartitionsResponseTopic(error_code=code, name=name)
 
 
-def _described(broker: Broker, call: Call, topic: Topic, page: range) -> DescribeTopicPartitionsResponseTopic:
+def _described(broker: Broker, call: Call, topic: Topic, shown: range) -> DescribeTopicPartitionsResponseTopic:
     states = broker.metadata.image.topics_by_id[topic.id].partitions
     partitions = []
-    failed, online = _failed(topic), _online(broker)
-    for index in page:
-        told = shown.partition(index, states[index], index in failed, online)
+    for index in shown:
+        told = _partition(broker, topic, index)
         partitions.append(
             DescribeTopicPartitionsResponsePartition(
                 error_code=told.error_code,

@@ -166,11 +166,6 @@ def encode_response(key: int, version: int, correlation_id: int, body: Any) -> C
     return _framed(head, chunks)
 
 
-def renumbered(response: bytes, correlation_id: int) -> Chunks:
-    """A whole frame from the `payload` of a response, for another request of the same API and version."""
-    return (_pack_size_and_id(len(response), correlation_id) + response[4:],)
-
-
 def encode_request(key: int, version: int, correlation_id: int, client_id: str | None, body: Any) -> Chunks:
     """A whole request frame in chunks, the four bytes of its size first; errors as in `encode_response`."""
     encode, flexible = _request_encoder(key, version)
