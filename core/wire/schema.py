@@ -26,12 +26,13 @@ A tagged `nested` field that is absent reads None, whatever Kafka's default is: 
 
 from collections.abc import Callable
 from functools import cache
-from typing import Any, Final, TypeVar, dataclass_transform
+from typing import Any, Final, ParamSpec, TypeVar, dataclass_transform
 
 from odradek.core.effects import Chunks
 from odradek.core.types import Buffer
 
 T = TypeVar("T")
+Fields = ParamSpec("Fields")
 
 Records = Buffer | Chunks | None
 """Record batches: a slice of the frame when decoded; bytes, or chunks that the driver writes, when encoded."""
@@ -276,7 +277,7 @@ def _init(self: Any, **values: Any) -> None:
     cls.__init__(self, **values)
 
 
-def maker(cls: Callable[..., T]) -> Callable[..., T]:
+def maker(cls: Callable[Fields, T]) -> Callable[Fields, T]:
     """A function that takes the arguments of the class and makes the same instance in a third of the time: calling a
     class with keywords costs a dict and two calls through C.  It is for the most frequent messages."""
     return _maker(cls)
