@@ -233,8 +233,7 @@ class Run:
         """Both phases and the end.  Raises Violation."""
         for host in self.hosts.values():
             host.start()
-        self.setup.begin(setup(self.setup, self.plan.topics))
-        self._until(lambda: self.setup.done, 60_000, "the topics of the plan", STUCK)
+        self._create_topics()
         for client in self.clients:
             client.begin(self.program(client))
         if not self.plan.beyond:  # Otherwise the run may be given up after any action.
@@ -257,6 +256,15 @@ class Run:
         for name, program in self.finals.items():
             self._read(name, program)
         self._judge()
+
+    def _create_topics(self) -> None:
+        """Faults may prevent this for as long as they last."""
+        self.setup.begin(setup(self.setup, self.plan.topics))
+        self._until(lambda: self.setup.done, max(self.plan.safety_ms, SETTLING_MS), "", OK)
+        if not self.setup.done:
+            self.world.count("runs without topics until the faults ended")
+            self.faults.heal()
+            self._until(lambda: self.setup.done, SETTLING_MS, "the topics of the plan", STUCK)
 
     def _read(self, name: str, program: Callable[[Client], Program]) -> None:
         reader = self._client(_plain_plan(name, self.world.now // MS))

@@ -34,3 +34,10 @@ def test_the_seeds_take_every_action_and_crash_during_passes():
     wanted = ["files left by compaction removed", "reads that began at a removed record"]
 
     assert [name for name in (*wanted, *(f"spec Compaction.{one}" for one in ACTIONS)) if not met.get(name)] == []
+
+
+@pytest.mark.parametrize("seed", ["571", "578"], ids=["no topics during the faults", "offsets aborted at once"])
+def test_a_rare_but_correct_run_is_not_reported(seed):
+    outcome = perform(draw_plan(seed, nodes=3, workloads=(*BOTH, "scrub")))
+
+    assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"

@@ -100,8 +100,9 @@ def offsets_labels(link: Link, shard: Shard) -> list[Label]:
         if value is None or link.kind == "plain":
             labels.append(("CommitOffset", (key[1:], -1 if value is None else value.offset)))
             continue
-        group, (generation, _, member) = shard.groups[GROUP], value.metadata.partition(" ")
-        labels.append(("Rebalance", (group.generation, frozenset(group.members))))
+        # A group without members is gone if an abort in the same step took its only offsets.
+        group, (generation, _, member) = shard.groups.get(GROUP), value.metadata.partition(" ")
+        labels.append(("Rebalance", (group.generation, frozenset(group.members)) if group else (0, frozenset())))
         labels.append(("TxnOffsetCommit", (producer_id, member, int(generation), key[1:], value.offset)))
     return labels
 
