@@ -148,9 +148,6 @@ def chosen_sides(kinds: list[str], durabilities: list[str]) -> tuple[sides.Side,
 
 def made_plan(options: argparse.Namespace, directory: str) -> plan.Plan:
     quick = options.quick
-    if options.guarded:
-        options.config = Path(directory) / "guarded.properties"
-        options.config.write_text(sides.GUARDED, "utf-8")
     return plan.Plan(
         place=sides.Place(
             directory=directory,

@@ -31,6 +31,9 @@ GUARDED = """authorizer.class.name=org.apache.kafka.metadata.authorizer.Standard
 allow.everyone.if.no.acl.found=true
 http.listener=127.0.0.1:0
 """
+GUARDED_NODES = """listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0
+controller.listener.names=CONTROLLER
+"""
 GUARDS = (
     "acl add --allow-principal User:ANONYMOUS --operation All --topic *",
     "quota set --default-user producer_byte_rate=100000000000 consumer_byte_rate=100000000000",
@@ -114,12 +117,15 @@ def free_port() -> int:
 def command(side: Side, place: Place, port: int, directory: str, topics: dict[str, int]) -> list[str]:
     listed = [word for name, count in topics.items() for word in ("--topic", f"{name}:{count}")]
     if side.kind == "odradek":
-        listen = f"127.0.0.1:{port}"
-        promise = ["--durability", side.durability]
+        words = ["--durability", side.durability, *place.serve]
+        if place.guarded:
+            settings = Path(directory) / "server.properties"
+            settings.write_text(GUARDED + (GUARDED_NODES if place.nodes > 1 else ""), "utf-8")
+            words += ["--config", str(settings)]
         if place.nodes > 1:
-            where = ["--data-dir", f"{directory}/data", "--listen", "127.0.0.1:0"]
-            return [*place.odradek, "cluster", "serve", "--nodes", str(place.nodes), *where, *promise, *place.serve]
-        return [*place.odradek, "serve", "--ephemeral", "--listen", listen, *promise, *place.serve]
+            where = ["--data-dir", f"{directory}/data", *([] if place.guarded else ["--listen", "127.0.0.1:0"])]
+            return [*place.odradek, "cluster", "serve", "--nodes", str(place.nodes), *where, *words]
+        return [*place.odradek, "serve", "--ephemeral", "--listen", f"127.0.0.1:{port}", *words]
     if side.kind == "floor":
         sync = ["--sync"] if side.durability == "sync" else []
         file = ["--port", str(port), "--file", str(Path(directory) / "floor.log")]

@@ -16,7 +16,7 @@ def lines(plan: Plan) -> list[str]:
     optimised = "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "")
     packages = ", ".join(f"{name} {installed(name)}" for name in ("odradek", "trio", "crc32c", "confluent-kafka"))
     load = os.getloadavg()[0]
-    serve = " ".join(plan.place.serve) or "with its defaults"
+    serve = " ".join(plan.place.serve) or ("guarded" if plan.place.guarded else "with its defaults")
     other = f"; the other broker is at {plan.place.other.bootstrap}" if plan.place.other else ""
     return [
         f"machine: {os.cpu_count()} cores, {processor()}, Linux {platform.release()}, load {load:.2f} now",
