@@ -3,6 +3,7 @@
 Knows: a client module prints one line of JSON.  Invariant: a client that hangs is ended, by its own id.
 """
 
+import argparse
 import json
 import subprocess
 import sys
@@ -11,6 +12,16 @@ from itertools import pairwise
 from tests.bench.sides import CHECKOUT, Broker
 
 CLIENT_S_MAX = 180
+
+
+def client_parser(description: str) -> argparse.ArgumentParser:
+    """The options that every client takes."""
+    parser = argparse.ArgumentParser(description=description)
+    parser.add_argument("--bootstrap", required=True)
+    parser.add_argument("--pid", type=int, required=True, help="the broker's process, whose processor time is read")
+    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
+    parser.add_argument("--topic", required=True)
+    return parser
 
 
 def run(module: str, broker: Broker, *words: object) -> dict[str, float]:

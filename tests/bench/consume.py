@@ -4,7 +4,6 @@ Knows: librdkafka's settings.  Does not know: which side it talks to.
 Invariant: the time is measured from the first records to the last, without the time to connect.
 """
 
-import argparse
 import json
 import time
 from typing import Any
@@ -12,17 +11,14 @@ from typing import Any
 from confluent_kafka import Consumer, TopicPartition
 
 from tests.bench import gauge
+from tests.bench.clients import client_parser
 
 AT_ONCE = 5000
 SILENCE_S_MAX = 30
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--bootstrap", required=True)
-    parser.add_argument("--pid", type=int, required=True, help="the broker's process, whose processor time is read")
-    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
-    parser.add_argument("--topic", required=True)
+    parser = client_parser(__doc__)
     parser.add_argument("--partitions", type=int, required=True)
     parser.add_argument("--records", type=int, required=True)
     parser.add_argument("--record-bytes", type=int, default=1024)

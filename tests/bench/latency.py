@@ -4,22 +4,18 @@ Knows: librdkafka's settings.  Does not know: which side it talks to.  A good pa
 threads wake each other); load.py with --requests shows the broker's part.
 """
 
-import argparse
 import json
 import time
 from typing import Any
 
 from confluent_kafka import Producer
 
+from tests.bench.clients import client_parser
 from tests.bench.load import quantile
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--bootstrap", required=True)
-    parser.add_argument("--pid", type=int, required=True, help="unused here; every client takes it")
-    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
-    parser.add_argument("--topic", required=True)
+    parser = client_parser(__doc__)
     parser.add_argument("--requests", type=int, required=True)
     parser.add_argument("--record-bytes", type=int, default=1024)
     options = parser.parse_args()

@@ -4,7 +4,6 @@ Knows: frames and sockets.  Does not know: which side it talks to.
 Invariant: a connection has at most `in-flight` open requests; the log's end offset proves that all succeeded.
 """
 
-import argparse
 import json
 import resource
 import select
@@ -12,6 +11,7 @@ import socket
 import time
 
 from tests.bench import gauge, leaders, wire
+from tests.bench.clients import client_parser
 
 READ_BYTES = 256 * 1024
 
@@ -125,11 +125,7 @@ def quantile(values: list[float], part: float) -> float:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--bootstrap", required=True)
-    parser.add_argument("--pid", type=int, required=True, help="the broker's process, whose processor time is read")
-    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
-    parser.add_argument("--topic", required=True)
+    parser = client_parser(__doc__)
     parser.add_argument("--partitions", type=int, default=1)
     parser.add_argument("--connections", type=int, default=1)
     parser.add_argument("--in-flight", type=int, default=1)

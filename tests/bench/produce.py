@@ -4,7 +4,6 @@ Knows: librdkafka's settings.  Does not know: which side it talks to.
 Invariant: it counts only what was acknowledged, and checks the end offsets of the broker's logs.
 """
 
-import argparse
 import json
 import time
 from typing import Any
@@ -12,6 +11,7 @@ from typing import Any
 from confluent_kafka import Producer
 
 from tests.bench import gauge, leaders
+from tests.bench.clients import client_parser
 
 SHAPES: dict[str, dict[str, object]] = {
     "default": {},
@@ -23,11 +23,7 @@ FLUSH_S_MAX = 120
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--bootstrap", required=True)
-    parser.add_argument("--pid", type=int, required=True, help="the broker's process, whose processor time is read")
-    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
-    parser.add_argument("--topic", required=True)
+    parser = client_parser(__doc__)
     parser.add_argument("--partitions", type=int, required=True)
     parser.add_argument("--megabytes", type=int, required=True)
     parser.add_argument("--record-bytes", type=int, default=1024)

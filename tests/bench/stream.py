@@ -4,13 +4,13 @@ Knows: frames and batch headers.  Does not know: records, so that the broker lim
 Invariant: as librdkafka does by default, it sends batches of 1 MB, and fetches 1 MiB with one request at a time.
 """
 
-import argparse
 import json
 import socket
 import struct
 import time
 
 from tests.bench import gauge, leaders, wire
+from tests.bench.clients import client_parser
 
 RECORD_BYTES, BATCH_RECORDS = 1024, 960
 FETCH_BYTES = 1 << 20
@@ -44,11 +44,7 @@ def read(sock: socket.socket, topic: str, batches: int) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--bootstrap", required=True)
-    parser.add_argument("--pid", type=int, required=True, help="the broker's process, whose processor time is read")
-    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
-    parser.add_argument("--topic", required=True)
+    parser = client_parser(__doc__)
     parser.add_argument("--megabytes", type=int, required=True)
     options = parser.parse_args()
     host, _, port = options.bootstrap.rpartition(":")
