@@ -72,6 +72,13 @@ def differences(pair: dircmp[str]) -> Iterator[str]:
         yield from differences(below)
 
 
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """With compiled modules, the tests with the marker `interpreted` are deselected."""
+    if os.environ.get("ODRADEK_COMPILED"):
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("interpreted")])
+        items[:] = [item for item in items if not item.get_closest_marker("interpreted")]
+
+
 def pytest_collection_finish() -> None:
     """What was collected is there to stay: the collector need not look through it for every few objects of a test."""
     gc.collect()

@@ -26,6 +26,7 @@ def named(canary):
 
 
 @pytest.mark.parametrize("canary", BUGS, ids=named)
+@pytest.mark.interpreted
 def test_a_planted_bug_is_found_in_its_recorded_seed(canary):
     known = RECORDED[canary.id]
 

@@ -105,6 +105,7 @@ def found_by(bug: Bug, seed: int) -> str:
 
 
 @pytest.mark.parametrize("bug", BUGS, ids=named)
+@pytest.mark.interpreted
 def test_a_planted_bug_is_found_by_name(bug: Bug, monkeypatch: Patch) -> None:
     bug.plant(monkeypatch)
     found = next(filter(None, (found_by(bug, seed) for seed in range(bug.seeds))), "")

@@ -76,6 +76,7 @@ def test_several_actions_make_one_step():
     assert len(walk["mem"]) == 2
 
 
+@pytest.mark.interpreted
 def test_an_acknowledgement_before_the_sync_is_found(monkeypatch):
     monkeypatch.setattr(Log, "acked_end", property(lambda log: log.written))
 
