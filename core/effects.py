@@ -149,7 +149,7 @@ class Close(NamedTuple):
 
 
 class Pause(NamedTuple):
-    """Deliver no further `Received` of this connection until `Resume`: stop reading, so that TCP slows the peer
+    """Deliver no further frame of this connection until `Resume`: stop reading, so that TCP slows the peer
     down."""
 
     conn: ConnId
@@ -159,6 +159,13 @@ class Resume(NamedTuple):
     """Undo `Pause`."""
 
     conn: ConnId
+
+
+class Taken(NamedTuple):
+    """The answer to `Offered`, in the same step: how many frames of each connection the node took, in the order of the
+    offer.  Without this effect it took none."""
+
+    counts: list[int]
 
 
 class Note(NamedTuple):
@@ -178,7 +185,7 @@ class Halt(NamedTuple):
 
 
 _OnFiles = Append | Sync | Read | Truncate | Replace | Remove | List | Clean | StopCleaning
-Effect = _OnFiles | Dial | Send | Close | Pause | Resume | Note | Halt
+Effect = _OnFiles | Dial | Send | Close | Pause | Resume | Taken | Note | Halt
 
 
 def note(text: str, **fields: Any) -> Note:

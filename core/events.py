@@ -53,6 +53,17 @@ class Received(NamedTuple):
     frame: memoryview
 
 
+class Offered(NamedTuple):
+    """Whole frames that wait on several connections, or several on one.  A driver need not use this event: it lets
+    requests share work.
+
+    The node takes the first frames of each connection, possibly none, as if they were `Received`, and says with `Taken`
+    how many.  The driver feeds the others as `Received`.
+    """
+
+    frames: dict[ConnId, list[memoryview]]
+
+
 class Closed(NamedTuple):
     """The connection ended, whichever side closed it.  Comes exactly once for each client that was `Opened`, and for
     each `Dial`, even if the connection was never made."""
@@ -109,6 +120,5 @@ class Stopping(NamedTuple):
     """Stop in order: make everything durable, write the clean-shutdown marker, then emit `Halt`."""
 
 
-Event = (
-    Started | Opened | Received | Closed | Done | Failed | Unreadable | SpaceMeasured | Spent | Woke | Stopping
-) | Provided
+_OnConnections = Opened | Received | Offered | Closed | Spent
+Event = _OnConnections | Started | Provided | Done | Failed | Unreadable | SpaceMeasured | Woke | Stopping

@@ -34,6 +34,7 @@ from odradek.core.machine_settings import group_config
 from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_metadata
 from odradek.core.quorum.identity import Identity
 from odradek.core.replica.leader import Leader
+from odradek.core.requests import repeated
 from odradek.core.requests.dispatch import for_clients, for_nodes, receive, serve
 from odradek.core.scrub import SCRUB_FILE
 from odradek.core.types import Instant, Now
@@ -70,6 +71,7 @@ class Node:
         self.broker.authorizer.is_current = life.is_current
         self._events: dict[type, Callable[[Any, Now, Out], None]] = {
             ev.Received: self._received,
+            ev.Offered: self._offered,
             ev.Done: self._done,
             ev.Opened: self._opened,
             ev.Closed: self._closed,
@@ -168,6 +170,9 @@ class Node:
                 self.broker.links.received(conn, frame, now, out)
         elif not session.closing and (session.gate is None or session.gate.admits(frame, now, out)):
             receive(self.broker, session, frame, now, out)
+
+    def _offered(self, event: ev.Offered, now: Now, out: Out) -> None:
+        repeated.take(self.broker, event.frames, now, out)
 
     def _closed(self, event: ev.Closed, now: Now, out: Out) -> None:
         if event.conn < 0:

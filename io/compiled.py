@@ -15,7 +15,7 @@ from typing import Final
 MODULES: Final = (
     *("core.node", "core.machine", "core.timers", "core.connections.session", "core.connections.served"),
     *("core.requests.dispatch", "core.requests.repeated", "core.wire.produce_form", "core.replica.leader"),
-    *("core.records.batch", "core.records.validate"),
+    *("core.records.batch", "core.records.validate", "core.requests.produce_run"),
     *("core.log.log", "core.log.segment", "core.log.store", "core.log.window"),
     *("io.disk", "io.inbox", "io.net", "io.outbox"),
     *("core.cluster.controllers", "core.requests.forward"),

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
 
-from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning
-from odradek.core.events import Event, Received, SpaceMeasured, Started, Stopping, Woke
+from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning, Taken
+from odradek.core.events import Event, Offered, Received, SpaceMeasured, Started, Stopping, Woke
 from odradek.core.limits import Limits
 from odradek.core.security.throttling import MEASURE
-from odradek.core.types import MS, Instant, Now, made
+from odradek.core.types import MS, ConnId, Instant, Now, made
 from odradek.io import heap
 from odradek.io.clock import now as look
 from odradek.io.disk import Disk
@@ -38,6 +38,9 @@ through trio costs as much as a small request ..."""
 
 TURN_MS = 2
 """... but other tasks cannot run meanwhile, so it does this only for so long after they last could."""
+
+GATHERED_MAX = 64
+"""When this many frames are read, the node gets them before another connection is read."""
 
 SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
@@ -102,11 +105,16 @@ class Hub:
         self.timer = trio.CancelScope()
         self.armed: Instant | None = None
         self.cleaning: Cleaning | None = None
+        self.gathered: dict[ConnId, list[memoryview]] = {}
+        """Frames that were read in this round, and that the node has not seen yet."""
+        self.gathered_count = 0
+        self.taken: list[int] = []
         self.acts: dict[type, Callable[[Any], None]] = {
             **self.disk.acts,
             **self.net.acts,
             Clean: self._clean,
             StopCleaning: self._stop_cleaning,
+            Taken: self._taken,
             Note: self._note,
             Halt: self._halt,
         }
@@ -192,7 +200,10 @@ class Hub:
             if conn is not None:
                 self._socket(conn, mask, mono)
                 if self.request_time is not None:
+                    self._deliver()
                     self.request_time.served(conn.id, mono)
+                elif self.gathered_count >= GATHERED_MAX:
+                    self._deliver()
             elif fd == self.bell.fd:
                 self.bell.hear()
                 self.disk.collect()
@@ -203,6 +214,8 @@ class Hub:
                 self.net.accept(self.net.listeners.open[fd], mono)
             else:
                 self.net.ready(fd, mono)
+        if self.gathered:
+            self._deliver()
         self._settle(mono)
         if self.request_time is not None and (spent := self.request_time.round_ended(mono)):
             for event in spent:
@@ -217,16 +230,14 @@ class Hub:
             self._feed(SpaceMeasured(found.f_frsize * found.f_blocks, found.f_frsize * found.f_bavail))
 
     def _socket(self, conn: Connection, mask: int, mono: Instant) -> None:
-        if mask & READ and conn.interest & READ:
-            step, acts, now, conn_id = self.node.step, self.acts, self.now, conn.id
-            outbox, full = conn.outbox, conn.full
-            for frame in self.net.receive(conn, mono):
-                if conn.paused or conn.closing or outbox.size > full:
-                    conn.backlog.append(frame)
-                    continue
-                for effect in step(made(Received, (conn_id, frame)), now):
-                    acts[type(effect)](effect)
+        """Read from a connection that is ready.  Its frames wait in `gathered`."""
+        if mask & conn.interest & READ:
+            frames = self.net.receive(conn, mono)
+            if frames:
+                self.gathered[conn.id] = frames
+                self.gathered_count += len(frames)
             if conn.inbox.gone:
+                self._deliver()
                 self.net.drop(conn, conn.inbox.gone)
                 return
         elif mask & BROKEN:
@@ -234,6 +245,28 @@ class Hub:
             return
         if mask & WRITE:
             self.net.touched[conn] = None
+
+    def _deliver(self) -> None:
+        """Offer the gathered frames to the node, and feed those that it does not take one by one."""
+        gathered, self.gathered = self.gathered, {}
+        count, self.gathered_count = self.gathered_count, 0
+        if count > 1:
+            self.taken = []
+            self._feed(made(Offered, (gathered,)))
+            if sum(self.taken) == count:
+                return
+            for frames, taken in zip(gathered.values(), self.taken, strict=False):
+                del frames[:taken]
+        for conn_id, frames in gathered.items():
+            conn = self.net.by_id[conn_id]
+            for frame in frames:
+                if conn.paused or conn.closing or conn.outbox.size > conn.full:
+                    conn.backlog.append(frame)
+                else:
+                    self._feed(made(Received, (conn_id, frame)))
+
+    def _taken(self, effect: Taken) -> None:
+        self.taken = effect.counts
 
     def _settle(self, mono: Instant) -> None:
         """Feed completions and send responses until there are no more."""
@@ -268,6 +301,7 @@ class Hub:
             self._feed(Received(conn.id, conn.backlog.popleft()))
         if conn in self.net.unread and not conn.backlog:
             self._socket(conn, READ, self.now.mono)
+            self._deliver()
         self.net.touched[conn] = None
 
     def _deadline(self) -> Instant | None:

@@ -97,6 +97,8 @@ class Log:
         "recent_batches",
         "segments",
         "size",
+        "staged",
+        "staged_crc",
         "start",
         "traffic",
         "windows",
@@ -146,6 +148,9 @@ class Log:
         self.active: Segment | None = None
         self.asked = Mark(0, start, 0, 0)
         """Where the active segment ends when every append is complete."""
+        self.staged: list[memoryview] = []
+        """The batches for the next `Append`, and the CRC of the last.  Empty between two steps."""
+        self.staged_crc = 0
         self.cutting = 0
         """Number of truncations that wait for the journal; appends are refused meanwhile."""
         self.lagging = False
@@ -197,6 +202,15 @@ class Log:
         directory has failed, is full or does not serve yet, or the log is quarantined or being truncated; with
         RECORD_LIST_TOO_LARGE for a batch larger than a segment; and as `producers.check` does.
         """
+        first = self.stage(buffer, header, epoch, now, out)
+        if isinstance(first, Duplicate):
+            return first
+        self.write_staged(out)
+        return made(AppendInfo, (first, self.end - 1, now.wall if self.config.log_append_time else NO_TIMESTAMP))
+
+    def stage(self, buffer: memoryview, header: Header, epoch: int, now: Now, out: Out) -> Offset | Duplicate:
+        """As `append`, but returns the base offset, and more batches can join the same `Append`.  Call `write_staged`
+        after the last, before any other use of the log."""
         ledger = self.ledger
         config = self.config
         if (
@@ -212,10 +226,8 @@ class Log:
             raise Refused(
                 ErrorCode.RECORD_LIST_TOO_LARGE, f"the batch has {size} bytes, segment.bytes is {config.segment_bytes}"
             )
-        append_time = NO_TIMESTAMP
         if config.log_append_time:
-            append_time = now.wall
-            stamp(buffer, append_time)
+            stamp(buffer, now.wall)
             header = parse(buffer)
         # Header fields by index, which is faster: every small request runs through here.
         first, end = self.end, self.end + header[6] + 1
@@ -228,13 +240,12 @@ class Log:
 
         segment = self.active
         if segment is None or self.must_roll(segment, header, size, now):
+            self.write_staged(out)
             segment = self.begin_segment(now, out)
-        epochs = self.epochs
-        if epoch != epochs.latest:
-            assert epoch > epochs.latest, (epoch, epochs.latest)
-            epochs.assign(epoch, first)
+        if epoch != self.epochs.latest:
+            assert epoch > self.epochs.latest, (epoch, self.epochs.latest)
+            self.epochs.assign(epoch, first)
         place(buffer, first, epoch)
-        position = segment.size
         segment.add(end, size, header[8], first, config.index_interval_bytes, self.recent_batches)
         self.end = end
         self.size += size
@@ -246,12 +257,21 @@ class Log:
             self.producers.replay(parse(buffer), self.written, self.committed, buffer)
         if config.durability is SYNC:
             kept = buffer if size <= ledger.limits.journal_range_bytes_max else b""
-            segment.held.append((position, position + size, kept))
+            segment.held.append((segment.size - size, segment.size, kept))
+        self.staged.append(buffer)
+        self.staged_crc = header[4]
+        return first
 
-        self.asked = mark = made(Mark, (position + size, end, position, header[4]))
+    def write_staged(self, out: Out) -> None:
+        """Ask for one `Append` of the staged batches, if there are any."""
+        batches, segment = self.staged, self.active
+        if not batches:
+            return
+        assert segment is not None
+        self.staged = []
+        self.asked = mark = made(Mark, (segment.size, self.end, segment.size - len(batches[-1]), self.staged_crc))
         token = made(Appended, (self.name, self.generation, segment.base, mark))
-        out.effects.append(made(Append, (segment.file, (buffer,), token, True)))
-        return made(AppendInfo, (first, end - 1, append_time))
+        out.effects.append(made(Append, (segment.file, tuple(batches), token, True)))
 
     def refusal(self) -> Refused:
         """The error for an append that the log cannot take now."""

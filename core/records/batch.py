@@ -32,6 +32,8 @@ _ATTRIBUTES: Final = Struct(">h")
 _PLACE: Final = Struct(">qiibIhi")
 """The header up to and including the last offset delta."""
 
+header_fields: Final = _HEADER.unpack_from
+
 HEADER_BYTES: Final = _HEADER.size
 """Bytes before the records: 61."""
 
@@ -236,7 +238,7 @@ def check_all(buffer: Buffer) -> list[EpochRun]:
 
 def parse(buffer: Buffer, at: int = 0) -> Header:
     """Read the header at `at`.  The caller ensures that 61 bytes are there; their values are not checked."""
-    return made(Header, _HEADER.unpack_from(buffer, at))
+    return made(Header, header_fields(buffer, at))
 
 
 def pack(header: Header) -> bytes:

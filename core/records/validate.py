@@ -14,10 +14,12 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 import attrs
+from crc32c import crc32c
 
 from odradek.core.errors import ErrorCode, InvalidRecords, RecordError, Refused
 from odradek.core.records import compress
 from odradek.core.records.batch import (
+    ATTRIBUTES_AT,
     CODEC_NAMES,
     COMPRESSION_MASK,
     CONTROL_BIT,
@@ -32,7 +34,7 @@ from odradek.core.records.batch import (
     TRANSACTIONAL_BIT,
     ZSTD,
     Header,
-    crc_of,
+    header_fields,
     parse,
     stamp,
 )
@@ -129,7 +131,7 @@ def check(records: Buffer, rules: Rules, now_ms: WallMs) -> tuple[Header, ...]:
     batch with two faults gets the error that Kafka gives: shape, size, CRC, then meaning.
     """
     header = check_header(records, rules)
-    if _walk_needed(header, rules, now_ms):
+    if walk_needed(header, rules, now_ms):
         _examine(_unpacked(records, header, rules), header, rules, now_ms)
     elif rules.chain:
         _check_chain(records, header)
@@ -141,10 +143,14 @@ def accept(records: Buffer, rules: Rules, now_ms: WallMs) -> Accepted:
 
     A writable buffer is changed in place; a read-only one is copied if it must change.
     """
-    header = check_header(records, rules)
+    return accept_body(records, check_header(records, rules), rules, now_ms)
+
+
+def accept_body(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> Accepted:
+    """The part of `accept` after `check_header`.  It does nothing without `walk_needed` or `rules.chain`."""
     max_timestamp = header.max_timestamp
     body: Buffer | None = None
-    if _walk_needed(header, rules, now_ms):
+    if walk_needed(header, rules, now_ms):
         body = _unpacked(records, header, rules)
         walked = _examine(body, header, rules, now_ms)
         if rules.timestamp_type == CREATE_TIME:
@@ -172,12 +178,13 @@ def check_header(records: Buffer, rules: Rules) -> Header:
     given = len(records)
     if given < HEADER_BYTES:
         _refuse_short(records)
-    header = parse(records)
-    base_offset, length, _, magic, crc, attributes, delta, base_time, max_time, producer_id, _, _, count = header
+    fields = header_fields(records)  # A plain tuple is unpacked faster than a named one.
+    base_offset, length, _, magic, crc, attributes, delta, base_time, max_time, producer_id, _, _, count = fields
+    header = made(Header, fields)
     size = length + LENGTH_OVERHEAD
     if magic != MAGIC or size != given or length < LENGTH_MIN or base_offset != 0 or size > rules.max_message_bytes:
         _refuse_shape(header, given, rules)
-    if crc_of(records, 0, size) != crc:
+    if crc32c(records[ATTRIBUTES_AT:]) != crc:
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the CRC of the batch is not {crc:#010x}, send it again")
     if count <= 0 or delta != count - 1:
         raise Refused(ErrorCode.INVALID_RECORD, f"{count} records with a last offset delta of {delta}")
@@ -289,7 +296,7 @@ def _check_producer(header: Header) -> None:
         )
 
 
-def _walk_needed(header: Header, rules: Rules, now_ms: WallMs) -> bool:
+def walk_needed(header: Header, rules: Rules, now_ms: WallMs) -> bool:
     """Whether a rule needs single records, or the header suggests that one of them breaks a rule."""
     if rules.walk or rules.keys_required:
         return True

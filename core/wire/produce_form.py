@@ -33,12 +33,25 @@ _RESULT: Final = Struct(">ihqqq")
 class ProduceForm:
     """For requests with one partition, and their successful responses."""
 
-    __slots__ = ("_after", "_api", "_before", "_fixed", "_flexible", "_pack", "_records_at", "_size", "_unpack")
+    __slots__ = (
+        "_after",
+        "_api",
+        "_before",
+        "_fixed",
+        "_flexible",
+        "_pack",
+        "_records_at",
+        "_size",
+        "_unpack",
+        "name",
+        "topic_id",
+    )
 
     def __init__(self, request: ProduceRequest, version: int, client_id: str | None) -> None:
         assert version >= FORM_SINCE
         assert request.transactional_id is None
-        name, topic_id = request.topic_data[0].name, request.topic_data[0].topic_id
+        self.name = name = request.topic_data[0].name
+        self.topic_id = topic_id = bytes(request.topic_data[0].topic_id)
         topic = TopicProduceData(name=name, topic_id=topic_id, partition_data=(PartitionProduceData(records=b""),))
         empty = ProduceRequest(acks=request.acks, timeout_ms=request.timeout_ms, topic_data=(topic,))
         asked = payload(encode_request(PRODUCE, version, 0, client_id, empty))

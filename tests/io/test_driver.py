@@ -63,6 +63,23 @@ def test_answers_of_one_connection_leave_in_order(serve):
     assert [client.answer() for _ in range(500)] == [b"echo    %d" % n for n in range(500)]
 
 
+def test_offered_frames_that_the_node_does_not_take_follow_one_by_one(serve):
+    class Choosy(ToyNode):
+        def step(self, event, now):
+            effects = super().step(event, now)
+            if isinstance(event, ev.Offered):
+                ((conn, frames),) = event.frames.items()
+                return [*self.command(conn, frames[0], now), do.Taken([1])]
+            return effects
+
+    hub = serve(Choosy())
+    client, frames = hub.client(), [b"echo    %d" % n for n in range(3)]
+    client.send(*frames)
+
+    assert [client.answer() for _ in frames] == frames
+    assert kinds(hub)[-3:] == [ev.Offered, ev.Received, ev.Received]
+
+
 def test_an_append_is_answered_and_read_back(serve):
     client = serve().client()
 

@@ -1,0 +1,121 @@
+"""Produce requests of one step that wait together: they share one timeout, and one place in their leader's queue.
+
+Knows: the response of each request if all goes well.  Does not know: frames, batches, errors: for any other outcome a
+request is handed to the general way (`produce`).
+Invariant: the batches of a run are in one `Append`, so a full disk refuses all of them or none.  No request is answered
+with success before the last record of the run is as safe as their common `acks` demands.
+"""
+
+from typing import Final
+
+from odradek.core.broker import Broker
+from odradek.core.connections.session import Call
+from odradek.core.errors import ErrorCode
+from odradek.core.log.producers import Duplicate
+from odradek.core.machine import Out
+from odradek.core.replica.leader import Leader, Wait
+from odradek.core.requests.produce import ProduceCall
+from odradek.core.types import MS, Now, Offset, made
+from odradek.core.wire.produce import PartitionProduceResponse, TopicProduceResponse
+from odradek.core.wire.produce_form import ProduceForm
+
+RUN_BYTES_MAX: Final = 256 << 10
+"""Less than a follower fetches at once, so that the first request seldom waits for another fetch because of the
+last."""
+
+
+class ProduceRun:
+    """It is a `Waiter`, its own timer, and the `Parked` of its calls.  A call that is no longer parked has lost its
+    connection."""
+
+    __slots__ = ("abandoned", "acks", "broker", "calls", "leader", "size", "staged", "start", "timeout_ms", "upto")
+
+    def __init__(self, broker: Broker, leader: Leader, call: Call, form: ProduceForm, got: Offset | Duplicate) -> None:
+        """`got` is the result of `Log.stage`.  A batch that was sent again waits alone, for its first attempt."""
+        log = leader.log
+        self.broker = broker
+        self.leader = leader
+        self.acks: int = call.body.acks
+        self.timeout_ms: int = call.body.timeout_ms
+        self.start = log.start
+        self.size = call.size
+        self.abandoned = 0
+        self.staged: list[memoryview] | None
+        """The log's list of staged batches, while more calls may join."""
+        if isinstance(got, int):
+            first, self.upto, self.staged = got, log.end, log.staged
+        else:
+            first, self.upto, self.staged = got.first, got.last + 1, None
+        self.calls = [(call, form, first)]
+        broker.parked[call] = self
+
+    def joined(self, call: Call, form: ProduceForm, got: Offset | Duplicate) -> bool:
+        """Add the call whose batch was staged last.  Returns False if it needs another run."""
+        log, body, size = self.leader.log, call.body, self.size + call.size
+        if log.staged is not self.staged or size > RUN_BYTES_MAX or not isinstance(got, int):
+            return False
+        if body.acks != self.acks or body.timeout_ms != self.timeout_ms:
+            return False
+
+        self.size = size
+        self.upto = log.end
+        self.calls.append((call, form, got))
+        self.broker.parked[call] = self
+        return True
+
+    def begin(self, now: Now, out: Out) -> None:
+        """This is the last run of its partition in this step: write the batches of all, and wait."""
+        self.leader.log.write_staged(out)
+        self.wait(now, out)
+
+    def wait(self, now: Now, out: Out) -> None:
+        """No more calls will join."""
+        self.staged = None
+        if self.acks == -1:
+            self.broker.timers.set(self, now.mono + self.timeout_ms * MS if self.timeout_ms > 0 else now.mono)
+        self.leader.wait(self.acks, made(Wait, (self.upto, self, 0)), out)
+
+    def reached(self, index: int, out: Out) -> None:
+        """The records are as safe as the clients asked."""
+        parked, partition, start = self.broker.parked, self.leader.partition[1], self.start
+        for call, form, first in self._end():
+            if call.amends:
+                self._general(call, form, first).reached(0, out)
+            else:
+                del parked[call]
+                session = call.session
+                session.waited = True
+                session.finish(call, (form.success(call.correlation_id, partition, first, start),), out)
+
+    def lost(self, index: int, code: ErrorCode, out: Out) -> None:
+        """The records may not be kept."""
+        for call, form, first in self._end():
+            self._general(call, form, first).lost(0, code, out)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """The clients' timeout has passed."""
+        for call, form, first in self._end():
+            self._general(call, form, first).expire(now, out)
+
+    def abandon(self, out: Out) -> None:
+        """The connection of one call closed.  Its records stay."""
+        self.abandoned += 1
+        if self.abandoned == len(self.calls):
+            self._end()
+
+    def _end(self) -> list[tuple[Call, ProduceForm, Offset]]:
+        """Stop waiting.  Returns the calls that need an answer."""
+        calls, self.calls = self.calls, []
+        self.broker.timers.cancel(self)
+        return [one for one in calls if one[0] in self.broker.parked] if self.abandoned else calls
+
+    def _general(self, call: Call, form: ProduceForm, first: Offset) -> ProduceCall:
+        """Hand a call over to the general way."""
+        partition = self.leader.partition.partition
+        result = PartitionProduceResponse(index=partition, base_offset=first, log_start_offset=self.start)
+        topic = TopicProduceResponse(name=form.name, topic_id=form.topic_id, partition_responses=(result,))
+        pending = ProduceCall(self.broker, call, self.acks)
+        pending.topics.append(topic)
+        pending.await_one(result)
+        pending.open = False
+        return pending
