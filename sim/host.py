@@ -70,6 +70,8 @@ class Host:
         self.spindle = Spindle(world, plan.name, self.disk, disk_options, self.post)
         self.worker: SimulatedWorker | None = None
         """Without one, nothing is compacted."""
+        self.gather_ns = 0
+        """If set, an idle process reads a frame this late, and offers the node all frames that have come by then."""
         self.node: Node | None = None
         self.lives = 0
         self.sockets: dict[ConnId, Socket] = {}
@@ -206,7 +208,10 @@ class Host:
     def post(self, event: ev.Event | Socket) -> None:
         """Let the node take this event as soon as it can."""
         if not self.inbox:
-            self.world.soon(self._turn)
+            if self.gather_ns and type(event) is Socket:
+                self.world.after(self.gather_ns, self.name, self._turn)
+            else:
+                self.world.soon(self._turn)
         self.inbox.append(event)
 
     def _drain(self, life: int | None = None) -> None:
@@ -217,6 +222,8 @@ class Host:
         while inbox:
             event = inbox.popleft()
             if type(event) is Socket:
+                if self.gather_ns and event.backlog:
+                    self._offer(node)
                 if event.backlog and not event.paused and not event.closing and event.id in self.sockets:
                     frame, self.sent = event.take()
                     self._step(node, made(ev.Received, (event.id, memoryview(frame))))
@@ -242,7 +249,18 @@ class Host:
             self.armed = due
             self.world.at(due, self.name, self._turn)
 
-    def _step(self, node: Node, event: ev.Event) -> None:
+    def _offer(self, node: Node) -> None:
+        """Offer the frames that wait, if there are several."""
+        ready = [one for one in self.sockets.values() if one.backlog and not one.paused and not one.closing]
+        if sum(len(one.backlog) for one in ready) < 2:
+            return
+        for effect in self._step(node, ev.Offered({one.id: [*map(memoryview, one.backlog)] for one in ready})):
+            if type(effect) is ef.Taken:
+                for socket, count in zip(ready, effect.counts, strict=True):
+                    for _ in range(count):
+                        socket.take()
+
+    def _step(self, node: Node, event: ev.Event) -> list[ef.Effect]:
         if self.spindle.stuck:
             self.spindle.told(event)
         self.world.taken = (self.name, event)
@@ -254,6 +272,7 @@ class Host:
             if self.node is node:  # Effects after a Halt are not performed.
                 self._perform(effect)
         self.watcher.stepped(self, event, effects)
+        return effects
 
     def _wake(self) -> None:
         self.awake += 1

@@ -80,7 +80,7 @@ def asked(effects: list[ef.Effect], logs: Container[str] | None = None) -> dict[
     found: dict[str, list[Piece]] = {}
     for effect in effects:
         if type(effect) is ef.Append and type(effect.then) is Appended and (logs is None or effect.then.name in logs):
-            chunk = effect.chunks[0]
+            chunk = b"".join(effect.chunks)
             start = effect.then.mark.position - len(chunk)
             pieces = found.setdefault(effect.then.name, [])
             for at, header in scan(chunk):

@@ -88,9 +88,7 @@ class Tree:
 
 
 def appended(effects: list[ef.Effect], name: str, epoch: int) -> Iterator[bytes]:
-    """The batches that the leader of this epoch appends to a log, each in an effect of its own."""
+    """The batches that the leader of this epoch appends to a log, each in a chunk of its own."""
     for effect in effects:
         if type(effect) is ef.Append and type(effect.then) is Appended and effect.then.name == name:
-            data = bytes(effect.chunks[0])
-            if parse(data).leader_epoch == epoch:
-                yield data
+            yield from (bytes(chunk) for chunk in effect.chunks if parse(chunk).leader_epoch == epoch)
