@@ -48,9 +48,19 @@ def shown(step: Step, dialogue: Dialogue) -> str:
     if step.event is None:
         return head + f"{'-':<10} {step.said}"
     kind = type(step.event).__name__.lower()
-    of = about(step.who, step.event, dialogue)
+    of = _taken(step, dialogue) if isinstance(step.event, ev.Offered) else about(step.who, step.event, dialogue)
     effects = "; ".join([effect(step.who, one, dialogue) for one in step.effects])
     return head + f"{kind:<10} {of:<60} {effects or '-'}"
+
+
+def _taken(step: Step, dialogue: Dialogue) -> str:
+    """The offered frames that the node took.  The others come again, in steps of their own."""
+    counts = next((one.counts for one in step.effects if isinstance(one, ef.Taken)), [])
+    return "; ".join(
+        about(step.who, ev.Received(conn, frame), dialogue)
+        for (conn, frames), count in zip(step.event.frames.items(), counts, strict=False)
+        for frame in frames[:count]
+    )
 
 
 def about(who: str, event: Any, dialogue: Dialogue) -> str:

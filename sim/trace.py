@@ -9,7 +9,7 @@ from pathlib import Path
 
 import attrs
 
-from odradek.core.events import Received
+from odradek.core.events import Offered, Received
 from odradek.core.types import MS
 from odradek.sim.canon import spelled
 from odradek.sim.checkers.refinement.paper import Paper
@@ -53,6 +53,8 @@ def line(step: Step) -> str:
         row["effects"] = [spelled(effect) for effect in step.effects]
         if isinstance(step.event, Received):
             row["frame"] = bytes(step.event.frame).hex()
+        elif isinstance(step.event, Offered):
+            row["frames"] = {conn: [frame.hex() for frame in frames] for conn, frames in step.event.frames.items()}
     return json.dumps(row)
 
 

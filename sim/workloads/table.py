@@ -12,7 +12,7 @@ import attrs
 
 from odradek.sim.chance import stream
 from odradek.sim.plan import Plan
-from odradek.sim.workloads import access, compaction, logins, scrub, transactions
+from odradek.sim.workloads import access, compaction, crowd, logins, scrub, transactions
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -30,6 +30,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "access": Workload(access.extend, access.attach),
     "logins": Workload(logins.extend, logins.attach),
     "compaction": Workload(compaction.extend, compaction.attach),
+    "crowd": Workload(crowd.extend, crowd.attach),
     "scrub": Workload(scrub.extend, scrub.attach),
     "transactions": Workload(transactions.extend, transactions.attach),
 }

@@ -1,0 +1,62 @@
+"""The workload `crowd`: more producers write to one topic, and nodes get the frames that wait together (`Offered`), as
+from a busy driver.
+
+Knows: how to make requests meet in one step.  Does not know: what they share there; the usual checkers judge that.
+Invariant: no batch stays staged after a step.
+"""
+
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+import attrs
+
+from odradek.core import effects as ef
+from odradek.core import events as ev
+from odradek.core.log.tokens import Appended
+from odradek.core.types import MS
+from odradek.sim.chance import between, chosen
+from odradek.sim.host import Host
+from odradek.sim.plan import Plan
+from odradek.sim.world import Violation
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+SHARED: Final = "appends of several requests"
+MET: Final = "offers taken from several connections"
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """A copy of each producer, which writes only to the first topic and fills its pipeline."""
+    producers = [one for one in plan.clients if one.kind in ("plain", "idempotent")]
+    more = []
+    for number, one in enumerate(producers):
+        options = {**one.options, "topics": producers[0].options["topics"][:1], "in_flight": 5}
+        more.append(attrs.evolve(one, name=f"crowd{number}", gap_ms=between(rng, 50, 250), options=options))
+    return attrs.evolve(plan, clients=(*plan.clients, *more))
+
+
+def attach(run: "Run") -> None:
+    """Let every process gather frames."""
+    run.watch.others.append(Offers())
+
+
+class Offers:
+    """A `Watcher`."""
+
+    def began(self, host: Host) -> None:
+        host.gather_ns = chosen(host.world.stream("gather", host.name, str(host.lives)), (1, 3, 10)) * MS
+
+    def dies(self, host: Host, power: bool) -> None:
+        pass
+
+    def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        assert host.node is not None
+        for log in host.node.store.logs.values():
+            if log.staged:
+                raise Violation("StagedIsWritten", f"{host.name} left {len(log.staged)} batches of {log.name} staged")
+        for effect in effects:
+            if type(effect) is ef.Append and type(effect.then) is Appended and len(effect.chunks) > 1:
+                host.world.count(SHARED)
+            elif type(effect) is ef.Taken and sum(map(bool, effect.counts)) > 1:
+                host.world.count(MET)

@@ -1,0 +1,46 @@
+"""Offered frames in the simulator: requests share appends under all faults, and mistakes in that are caught."""
+
+from io import StringIO
+
+import pytest
+
+from odradek.core.requests.produce_run import ProduceRun
+from odradek.sim.draw import draw_plan
+from odradek.sim.explain import explained
+from odradek.sim.run import OK, perform
+from odradek.sim.workloads.crowd import MET, SHARED
+
+
+def plan(nodes, *more):
+    return draw_plan("5", safety_ms=20_000, within=True, nodes=nodes, workloads=("crowd", *more))
+
+
+@pytest.mark.parametrize(("nodes", "more"), [(1, ("compaction", "access")), (3, ())])
+def test_requests_that_share_their_work_break_no_rule(nodes, more):
+    outcome = perform(plan(nodes, *more))
+
+    assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
+    assert outcome.tallies[SHARED] > 0
+    assert outcome.tallies[MET] > 0
+
+
+def test_an_explanation_names_the_requests_that_were_taken():
+    text = StringIO()
+
+    assert explained(plan(1), " offered ", 0, text, "") == OK
+    assert any(line.count("Produce") > 1 for line in text.getvalue().splitlines())
+
+
+@pytest.mark.interpreted
+def test_batches_that_stay_staged_are_caught(monkeypatch):
+    monkeypatch.setattr(ProduceRun, "begin", ProduceRun.wait)
+
+    assert perform(plan(1)).code != OK
+
+
+@pytest.mark.interpreted
+def test_a_request_that_gets_the_offset_of_its_neighbour_is_caught(monkeypatch):
+    joined = ProduceRun.joined
+    monkeypatch.setattr(ProduceRun, "joined", lambda run, call, form, got: joined(run, call, form, run.calls[0][2]))
+
+    assert perform(plan(1)).code != OK
