@@ -49,6 +49,7 @@ from tests.bench import (
 MEASURES = (
     "produce",
     "consume",
+    "native",
     "raw",
     "small",
     "access",
@@ -177,7 +178,8 @@ def run(made: plan.Plan, wanted: list[str], tally: table.Tally) -> list[str]:
     both = "produce" in wanted, "consume" in wanted
     measures: dict[str, Callable[[], None]] = {
         "throughput": lambda: throughput.measure(made, tally, *both),
-        "raw": lambda: throughput.raw(made, tally),
+        "native": lambda: throughput.lean(made, tally, "native"),
+        "raw": lambda: throughput.lean(made, tally, "raw"),
         "small": lambda: small.measure(made, tally),
         "access": lambda: access.measure(made, tally),
         "wide": lambda: wide.measure(made, tally),

@@ -11,7 +11,7 @@ from tests.bench import gauge, sides, small, throughput, wire
 from tests.bench.plan import Plan, progress
 from tests.bench.table import Tally
 
-MEASURES = ("produce", "consume", "raw", "small", "latency", "cores")
+MEASURES = ("produce", "consume", "native", "raw", "small", "latency", "cores")
 """Those that need no restart of the broker."""
 
 
@@ -45,7 +45,7 @@ def warm(plan: Plan, seconds: float) -> None:
         progress("warming the other broker")
         small.measure(short, Tally())
         throughput.measure(short, Tally(), True, True)
-        throughput.raw(short, Tally())
+        throughput.lean(short, Tally(), "raw")
 
 
 def memory(other: sides.Broker) -> str:

@@ -5,10 +5,14 @@ Knows: a client module prints one line of JSON.  Invariant: a client that hangs 
 
 import argparse
 import json
+import os
 import subprocess
 import sys
+import time
+from collections.abc import Callable
 from itertools import pairwise
 
+from tests.bench import gauge
 from tests.bench.sides import CHECKOUT, Broker
 
 CLIENT_S_MAX = 180
@@ -22,6 +26,18 @@ def client_parser(description: str) -> argparse.ArgumentParser:
     parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
     parser.add_argument("--topic", required=True)
     return parser
+
+
+def timed(name: str, options: argparse.Namespace, size: int, move: Callable[[], object]) -> dict[str, float]:
+    """Move `size` bytes: the rate, the highest rate that the client's own work allows, and the broker's cost."""
+    cpu, own = gauge.broker_cpu_s(options.pid, options.routed), gauge.threads_s(os.getpid())
+    began = time.perf_counter()
+    move()
+    return {
+        f"{name}_mb_s": size / (time.perf_counter() - began) / gauge.MB,
+        f"{name}_most_mb_s": size / gauge.own_least_s(own) / gauge.MB,
+        f"{name}_cpu_s_gb": (gauge.broker_cpu_s(options.pid, options.routed) - cpu) / (max(size, 1) / 1e9),
+    }
 
 
 def run(module: str, broker: Broker, *words: object) -> dict[str, float]:

@@ -5,6 +5,7 @@ Invariant: the time is measured from the first records to the last, without the 
 """
 
 import json
+import os
 import time
 from typing import Any
 
@@ -38,18 +39,19 @@ def main() -> None:
     cpu = gauge.broker_cpu_s(options.pid, options.routed)
     consumer.assign([TopicPartition(options.topic, partition, 0) for partition in range(options.partitions)])
     first = read(consumer, AT_ONCE, 0, options.record_bytes)
-    began = time.perf_counter()
+    own, began = gauge.threads_s(os.getpid()), time.perf_counter()
     seen = first
     while seen < options.records:
         seen += read(consumer, min(AT_ONCE, options.records - seen), seen, options.record_bytes)
-    seconds = time.perf_counter() - began
+    seconds, least = time.perf_counter() - began, gauge.own_least_s(own)
     cpu = gauge.broker_cpu_s(options.pid, options.routed) - cpu
 
     if seen != options.records:
         raise SystemExit(f"{seen} records came, {options.records} were written")
     size = (seen - first) * options.record_bytes
     whole = seen * options.record_bytes
-    print(json.dumps({"mb_s": size / seconds / gauge.MB, "cpu_s_gb": cpu / (whole / 1e9), "records": seen}))
+    rates = {"mb_s": size / seconds / gauge.MB, "most_mb_s": size / least / gauge.MB}
+    print(json.dumps({**rates, "cpu_s_gb": cpu / (whole / 1e9), "records": seen}))
 
 
 def read(consumer: Consumer, most: int, seen: int, record_bytes: int) -> int:

@@ -39,14 +39,23 @@ def broker_cpu_s(pid: int, routed: bool) -> float:
 
 def cpu_fine_s(pid: int) -> float:
     """Seconds that the living threads ran, to the nanosecond; for a process at rest.  Falls back to ticks."""
-    total = 0
-    try:
-        for thread in os.listdir(f"/proc/{pid}/task"):
-            with open(f"/proc/{pid}/task/{thread}/schedstat", encoding="utf-8") as schedstat:
-                total += int(schedstat.read().split()[0])
-    except FileNotFoundError:
-        return cpu_s(pid)
-    return total / 1e9
+    return sum(threads_s(pid).values()) or cpu_s(pid)
+
+
+def threads_s(pid: int) -> dict[str, float]:
+    """Seconds that each living thread ran, by its id.  Empty if the kernel keeps no such statistics."""
+    found = {}
+    for thread in os.listdir(f"/proc/{pid}/task"):
+        with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{thread}/schedstat", encoding="utf-8") as schedstat:
+            found[thread] = int(schedstat.read().split()[0]) / 1e9
+    return found
+
+
+def own_least_s(before: dict[str, float]) -> float:
+    """How long the work of this process since `before` (`threads_s`) takes if it never waits: the time of its busiest
+    thread, or of all threads spread over all cores."""
+    spent = [seconds - before.get(thread, 0) for thread, seconds in threads_s(os.getpid()).items()]
+    return max([*spent, sum(spent) / len(os.sched_getaffinity(0))]) or math.nan
 
 
 def memory_mb(pid: int, field: str = "VmRSS") -> float:

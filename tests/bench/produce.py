@@ -5,6 +5,7 @@ Invariant: it counts only what was acknowledged, and checks the end offsets of t
 """
 
 import json
+import os
 import time
 from typing import Any
 
@@ -46,10 +47,10 @@ def main() -> None:
     producer.list_topics(options.topic, timeout=30)
 
     cpu = gauge.broker_cpu_s(options.pid, options.routed)
-    began = time.perf_counter()
+    own, began = gauge.threads_s(os.getpid()), time.perf_counter()
     send(producer, options.topic, bytes(range(256)) * (options.record_bytes // 256 + 1), options.record_bytes, records)
     left = producer.flush(FLUSH_S_MAX)
-    seconds = time.perf_counter() - began
+    seconds, least = time.perf_counter() - began, gauge.own_least_s(own)
     cpu = gauge.broker_cpu_s(options.pid, options.routed) - cpu
 
     if left or failures:
@@ -61,7 +62,8 @@ def main() -> None:
         if end != records:
             raise SystemExit(f"{records} records were acknowledged, the log holds {end}")
     size = records * options.record_bytes
-    print(json.dumps({"mb_s": size / seconds / gauge.MB, "cpu_s_gb": cpu / (size / 1e9), "records": records}))
+    rates = {"mb_s": size / seconds / gauge.MB, "most_mb_s": size / least / gauge.MB}
+    print(json.dumps({**rates, "cpu_s_gb": cpu / (size / 1e9), "records": records}))
 
 
 def send(producer: Producer, topic: str, source: bytes, record_bytes: int, records: int) -> None:

@@ -10,7 +10,7 @@ import struct
 import time
 
 from tests.bench import gauge, leaders, wire
-from tests.bench.clients import client_parser
+from tests.bench.clients import client_parser, timed
 
 RECORD_BYTES, BATCH_RECORDS = 1024, 960
 FETCH_BYTES = 1 << 20
@@ -52,14 +52,10 @@ def main() -> None:
 
     batches = options.megabytes * gauge.MB // (BATCH_RECORDS * RECORD_BYTES)
     size = batches * BATCH_RECORDS * RECORD_BYTES
-    figures = {}
     with wire.connect(leader) as sock:
-        for name, move, pause_s in (("produce", write, 0), ("consume", read, AGE_S)):
-            time.sleep(pause_s)
-            cpu, began = gauge.broker_cpu_s(options.pid, options.routed), time.perf_counter()
-            move(sock, options.topic, batches)
-            figures[f"{name}_mb_s"] = size / (time.perf_counter() - began) / gauge.MB
-            figures[f"{name}_cpu_s_gb"] = (gauge.broker_cpu_s(options.pid, options.routed) - cpu) / (size / 1e9)
+        figures = timed("produce", options, size, lambda: write(sock, options.topic, batches))
+        time.sleep(AGE_S)
+        figures |= timed("consume", options, size, lambda: read(sock, options.topic, batches))
     print(json.dumps(figures))
 
 

@@ -20,7 +20,7 @@ def test_both_sides_have_figures_and_only_the_topics_of_the_bench_are_deleted():
     with Broker() as other:
         admin = AdminClient({"bootstrap.servers": other.bootstrap_servers})
         admin.create_topics([NewTopic("bench", 1)])["bench"].result(60)
-        load = ("--only", "produce,raw", "--shapes", "large", "--partitions", 1, "--megabytes", 4)
+        load = ("--only", "produce,native,raw", "--shapes", "large", "--partitions", 1, "--megabytes", 4)
 
         done = bench("--against", other.bootstrap_servers, "--pid", other.pid, "--guarded", *load)
 

@@ -8,6 +8,10 @@ from tests.bench.plan import Plan, progress, unasked
 from tests.bench.table import Tally
 
 TOPIC = "bench"
+LEAN_CLIENTS = {"native": "native", "raw": "stream"}
+"""By measure, the modules of the clients that run no Python for a record."""
+
+SYNC, REPLICATED = sides.Side("odradek", "sync"), sides.Side("odradek", "replicated")
 
 
 def measure(plan: Plan, tally: Tally, produce: bool, consume: bool) -> None:
@@ -29,21 +33,29 @@ def one(plan: Plan, tally: Tally, cell: str, side: sides.Side, wanted: tuple[boo
         volume = ["--megabytes", plan.megabytes, "--shape", shape]
         made = clients.run("produce", broker, *common, *volume, *unasked(side))
         if produce:
-            tally.add(f"produce {cell}: MB/s", "MB/s", side, made["mb_s"])
-            tally.add(f"produce {cell}: broker CPU", "s/GB", side, made["cpu_s_gb"])
+            add(tally, f"produce {cell}", side, made)
         if consume and side.kind != "mock":
             read = clients.run("consume", broker, *common, "--records", int(made["records"]))
-            tally.add(f"consume {cell}: MB/s", "MB/s", side, read["mb_s"])
-            tally.add(f"consume {cell}: broker CPU", "s/GB", side, read["cpu_s_gb"])
+            add(tally, f"consume {cell}", side, read)
 
 
-def raw(plan: Plan, tally: Tally) -> None:
-    """The same with a client that does no work for a record."""
+def lean(plan: Plan, tally: Tally, cell: str) -> None:
+    """The same for one partition, with one of `LEAN_CLIENTS`."""
     for trial in range(plan.trials):
+        rates = {}
         for side in plan.rotated(trial, ("odradek", "other")):
             with sides.running(side, plan.place, {TOPIC: 1}) as broker:
-                figures = clients.run("stream", broker, "--topic", TOPIC, "--megabytes", plan.megabytes)
+                figures = clients.run(LEAN_CLIENTS[cell], broker, "--topic", TOPIC, "--megabytes", plan.megabytes)
             for name in ("produce", "consume"):
-                tally.add(f"{name} raw: MB/s", "MB/s", side, figures[f"{name}_mb_s"])
-                tally.add(f"{name} raw: broker CPU", "s/GB", side, figures[f"{name}_cpu_s_gb"])
-        progress(f"raw: trial {trial + 1}/{plan.trials}")
+                add(tally, f"{name} {cell}", side, figures, f"{name}_")
+            rates[side] = figures["produce_mb_s"]
+        if SYNC in rates and REPLICATED in rates:
+            tally.add(f"produce {cell}: rate / that of replicated", "", SYNC, rates[SYNC] / rates[REPLICATED])
+        progress(f"{cell}: trial {trial + 1}/{plan.trials}")
+
+
+def add(tally: Tally, measure: str, side: sides.Side, figures: dict[str, float], prefix: str = "") -> None:
+    """The client's limit is the rate at which its own processor time leaves it no time to wait for a broker."""
+    tally.add(f"{measure}: MB/s", "MB/s", side, figures[f"{prefix}mb_s"])
+    tally.add(f"{measure}: client's limit", "MB/s", side, figures[f"{prefix}most_mb_s"])
+    tally.add(f"{measure}: broker CPU", "s/GB", side, figures[f"{prefix}cpu_s_gb"])
