@@ -389,7 +389,8 @@ class Disk:
             except OSError as error:
                 why = self._reason(error)
         if not why:
-            self.events += [made(Done, (then, None)) for _, then, _ in pending]
+            for _, then, _ in pending:
+                self.events.append(made(Done, (then, None)))
             return
         whole = 0
         for chunks, then, _ in pending:
@@ -492,6 +493,12 @@ def read_at(fd: int, at: int, size: int) -> bytes:
 
 def write_all(file: OpenFile, chunks: list[Buffer]) -> None:
     """Append the chunks.  `file.size` shows how much was written, also when this raises."""
+    if len(chunks) == 1:
+        wrote = os.writev(file.fd, chunks)
+        file.size += wrote
+        if wrote == len(chunks[0]):
+            return
+        chunks = [memoryview(chunks[0])[wrote:]]
     while chunks:
         group = chunks[:IOV_MAX]
         wrote = os.writev(file.fd, group)

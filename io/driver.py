@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from odradek.io.cleaning import Cleaning
 
 ROUNDS_PER_TURN = 8
-"""Rounds between two checkpoints, at which other tasks can run."""
+"""Rounds of a busy hub after which timers are checked, and other tasks can run if they have waited for `TURN_MS`."""
 
 LINGER_MS = 1
 """While requests follow one another within this time, the hub waits for the next one in its own poller.  A wake-up
@@ -175,16 +175,21 @@ class Hub:
                     linger_until = await self._sleep(due, mono)
                     rounds = 0
             if rounds >= self.rounds_per_turn:
-                await trio.lowlevel.checkpoint()
                 rounds = 0
+                if mono >= linger_until:
+                    await trio.lowlevel.checkpoint()
+                    linger_until = self._turn_end(time.monotonic_ns())
 
     async def _sleep(self, due: Instant | None, idle_since: Instant) -> Instant:
         """Let other tasks run until there is work.  Returns until when the hub may then wait without them."""
         self._arm(due)
         await trio.lowlevel.wait_readable(self.net.poller.fileno())
         mono = time.monotonic_ns()
-        is_busy = mono - idle_since < LINGER_MS * MS
-        return mono + TURN_MS * MS if is_busy and self.rounds_per_turn == ROUNDS_PER_TURN else 0
+        return self._turn_end(mono) if mono - idle_since < LINGER_MS * MS else 0
+
+    def _turn_end(self, began: Instant) -> Instant:
+        """Until when a busy hub may go on without other tasks."""
+        return began + TURN_MS * MS if self.rounds_per_turn == ROUNDS_PER_TURN else 0
 
     def _round(self, ready: list[tuple[int, int]], *events: Event) -> None:
         """One batch: the events, what follows from them, and the responses."""

@@ -264,7 +264,7 @@ class Network:
     def receive(self, conn: Connection, now: Instant) -> list[memoryview]:
         """The frames that one read completed."""
         inbox, receiver = conn.inbox, conn.receiver
-        if receiver.starved(inbox):
+        if receiver.partial_bytes and receiver.starved(inbox):
             self.starving[conn] = None
             self.touched[conn] = None
             return []

@@ -82,7 +82,7 @@ class Outbox:
         put = self.queue.append
         size = 0
         for chunk in chunks:
-            if not isinstance(chunk, FileSlice):
+            if type(chunk) is bytes or not isinstance(chunk, FileSlice):  # A failing `isinstance` is slow.
                 put(chunk)
                 size += len(chunk)
             elif chunk.size > 0:
