@@ -7,12 +7,13 @@ idle producers take 250 MB at most, and a snapshot does not have to pack them.
 
 import struct
 from collections.abc import Iterator, Mapping
-from itertools import chain, islice
+from functools import lru_cache
+from itertools import chain, islice, starmap
 from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
-from odradek.core.types import NO_OFFSET, Offset, WallMs
+from odradek.core.types import NO_OFFSET, Offset, WallMs, made
 
 AWAKE_MAX: Final = 16
 """Number of producers of a partition kept as objects; further ones only while they have an open transaction."""
@@ -179,10 +180,11 @@ def decode(snapshot: bytes) -> tuple[Offset, ProducerTable] | None:
 def _packed(producer_id: int, state: Producer) -> bytes:
     epoch, batches, timestamp, coordinator_epoch, txn_first = state
     head = _ENTRY.pack(producer_id, epoch, timestamp, coordinator_epoch, txn_first, len(batches))
-    return b"".join((head, *[_SEEN.pack(*seen) for seen in batches]))
+    return head + b"".join(starmap(_SEEN.pack, batches))
 
 
+@lru_cache(maxsize=1)  # An append looks its producer up twice: to check the batch, and to be able to undo it.
 def _unpacked(packed: bytes) -> Producer:
     _, epoch, timestamp, coordinator_epoch, txn_first, _ = _ENTRY.unpack_from(packed)
-    batches = tuple([Seen._make(seen) for seen in _SEEN.iter_unpack(memoryview(packed)[_ENTRY.size :])])
-    return Producer(epoch, batches, timestamp, coordinator_epoch, txn_first)
+    batches = tuple([made(Seen, seen) for seen in _SEEN.iter_unpack(packed[_ENTRY.size :])])
+    return made(Producer, (epoch, batches, timestamp, coordinator_epoch, txn_first))
