@@ -7,7 +7,7 @@ import pytest
 from cost import measured
 
 
-@pytest.mark.parametrize(("clients", "in_flight", "most"), [(64, 1, 43), (4, 16, 36), (1, 1, 74)])
+@pytest.mark.parametrize(("clients", "in_flight", "most"), [(64, 1, 28), (4, 16, 21), (1, 1, 74)])
 def test_a_small_produce_costs_no_more_calls_than_it_did(clients, in_flight, most):
     calls = measured(clients, in_flight).calls
 
