@@ -28,6 +28,7 @@ _HEADER: Final = Struct(">qiibIhiqqqhii")
 _OFFSET: Final = Struct(">q")
 _INT32: Final = Struct(">i")
 _CRC: Final = Struct(">I")
+_LENGTH_AND_CRC: Final = Struct(">8xi5xI")
 _ATTRIBUTES: Final = Struct(">h")
 _PLACE: Final = Struct(">qiibIhi")
 """The header up to and including the last offset delta."""
@@ -172,16 +173,18 @@ class Scan:
             if left > 0:
                 self.torn = f"{left} bytes are left, a header takes {HEADER_BYTES}"
             raise StopIteration
-        header = parse(self._buffer, at)
-        if header.length < LENGTH_MIN:
-            self.torn = f"length {header.length} is below {LENGTH_MIN}"
-        elif header.magic != MAGIC:
-            self.torn = f"magic {header.magic} is not {MAGIC}"
-        elif header.size > left:
-            self.torn = f"a batch of {header.size} bytes, {left} are left"
+        fields = _HEADER.unpack_from(self._buffer, at)
+        length, magic = fields[1], fields[3]
+        size = length + LENGTH_OVERHEAD
+        if length < LENGTH_MIN:
+            self.torn = f"length {length} is below {LENGTH_MIN}"
+        elif magic != MAGIC:
+            self.torn = f"magic {magic} is not {MAGIC}"
+        elif size > left:
+            self.torn = f"a batch of {size} bytes, {left} are left"
         else:
-            self.end = at + header.size
-            return Batch(at, header)
+            self.end = at + size
+            return made(Batch, (at, made(Header, fields)))
         raise StopIteration
 
 
@@ -256,11 +259,11 @@ def check_crc(buffer: Buffer, at: int = 0) -> bool:
     """Whether the batch at `at` is whole and has the right CRC."""
     if len(buffer) - at < HEADER_BYTES:
         return False
-    length = _INT32.unpack_from(buffer, at + 8)[0]
+    length, crc = _LENGTH_AND_CRC.unpack_from(buffer, at)
     end = at + LENGTH_OVERHEAD + length
     if length < LENGTH_MIN or end > len(buffer):
         return False
-    return bool(crc_of(buffer, at, end) == _CRC.unpack_from(buffer, at + CRC_AT)[0])
+    return bool(crc_of(buffer, at, end) == crc)
 
 
 def crc_of(buffer: Buffer, at: int, end: int) -> int:

@@ -7,7 +7,6 @@ Invariant: what `build` returns passes `batch.check_crc`, and `records` reads th
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final
 
 from odradek.core.records import compress
 from odradek.core.records.batch import (
@@ -15,8 +14,7 @@ from odradek.core.records.batch import (
     CONTROL_BIT,
     CREATE_TIME,
     DELETE_HORIZON_BIT,
-    HEADER_BYTES,
-    LENGTH_OVERHEAD,
+    LENGTH_MIN,
     LOG_APPEND_BIT,
     LOG_APPEND_TIME,
     MAGIC,
@@ -31,8 +29,6 @@ from odradek.core.records.varint import put_varint
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, NO_SEQUENCE, NO_TIMESTAMP, Buffer, Offset, WallMs
 
 __all__ = ["Record", "build", "recompress", "records"]
-
-_HEADER_SPACE: Final = bytes(HEADER_BYTES)
 
 
 def build(
@@ -84,22 +80,14 @@ def build(
         | (CONTROL_BIT if control else 0)
         | (DELETE_HORIZON_BIT if delete_horizon is not None else 0)
     )
+    packed = compress.pack(body, compression, level) if count else b""
+    first_time = NO_TIMESTAMP if base_timestamp is None else base_timestamp
+    last_time = append_timestamp if timestamp_type == LOG_APPEND_TIME else max_timestamp
     header = Header(
-        base_offset=base_offset,
-        length=0,
-        leader_epoch=leader_epoch,
-        magic=MAGIC,
-        crc=0,
-        attributes=attributes,
-        last_offset_delta=last_delta,
-        base_timestamp=NO_TIMESTAMP if base_timestamp is None else base_timestamp,
-        max_timestamp=append_timestamp if timestamp_type == LOG_APPEND_TIME else max_timestamp,
-        producer_id=producer_id,
-        producer_epoch=producer_epoch,
-        base_sequence=base_sequence,
-        count=count,
-    )
-    return _join(header, compress.pack(body, compression, level) if count else b"")
+        base_offset, LENGTH_MIN + len(packed), leader_epoch, MAGIC, 0, attributes, last_delta, first_time, last_time,
+        producer_id, producer_epoch, base_sequence, count,
+    )  # fmt: skip
+    return _join(header, packed)
 
 
 def recompress(
@@ -124,14 +112,14 @@ def recompress(
 
 def packed_again(header: Header, body: Buffer, target: int, level: int | None = None) -> bytearray:
     """A batch with the fields of `header`, and its unpacked records compressed by codec `target`."""
-    header = header._replace(attributes=header.attributes & ~COMPRESSION_MASK | target)
-    return _join(header, compress.pack(body, target, level) if header.count else b"")
+    packed = compress.pack(body, target, level) if header.count else b""
+    attributes = header.attributes & ~COMPRESSION_MASK | target
+    return _join(header._replace(length=LENGTH_MIN + len(packed), attributes=attributes), packed)
 
 
 def _join(header: Header, packed: Buffer) -> bytearray:
-    batch = bytearray(_HEADER_SPACE)
+    batch = bytearray(pack(header))
     batch += packed
-    batch[:HEADER_BYTES] = pack(header._replace(length=len(batch) - LENGTH_OVERHEAD))
     seal(batch)
     return batch
 

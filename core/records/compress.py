@@ -57,10 +57,10 @@ class _Output:
 
     __slots__ = ("buffer", "cap", "size")
 
-    def __init__(self, cap: int) -> None:
+    def __init__(self, cap: int, packed_bytes: int) -> None:
         assert cap > 0, cap
-        first = cap
-        while first > PIECE_BYTES:
+        first, likely = cap, min(PIECE_BYTES, 4096 + 32 * packed_bytes)
+        while first > likely:
             first = (first + 1) >> 1
         self.cap = cap
         self.buffer = bytearray(first)
@@ -149,7 +149,7 @@ def _unreadable(codec: int, why: object) -> Refused:
 def _gunzip(data: Buffer, cap: int) -> bytearray:
     """Consecutive members, as Java's GZIPInputStream reads them."""
     view = memoryview(data)
-    out = _Output(cap)
+    out = _Output(cap, len(data))
     at = 0
     for _ in range(GZIP_MEMBERS_MAX):
         member = zlib.decompressobj(31)
@@ -176,7 +176,7 @@ def _unlz4(data: Buffer, cap: int) -> bytearray:
     from lz4.frame import LZ4FrameDecompressor  # type: ignore[import-untyped]  # noqa: PLC0415 (lazy)
 
     view = memoryview(data)
-    out = _Output(cap)
+    out = _Output(cap, len(data))
     frame = LZ4FrameDecompressor()
     at = 0
     while not frame.eof:
@@ -215,7 +215,7 @@ def _unzstd(data: Buffer, cap: int, window_log_max: int) -> bytearray:
     """Consecutive frames."""
     from zstandard import ZstdDecompressor, ZstdError  # noqa: PLC0415 (lazy)
 
-    out = _Output(cap)
+    out = _Output(cap, len(data))
     reader = ZstdDecompressor(max_window_size=1 << window_log_max).stream_reader(data, read_across_frames=True)
     probe = bytearray(1)
     try:
@@ -241,7 +241,7 @@ def _unsnap(data: Buffer, cap: int) -> bytearray:
     from cramjam import DecompressionError, snappy  # noqa: PLC0415 (lazy)
 
     view = memoryview(data)
-    out = _Output(cap)
+    out = _Output(cap, len(data))
     try:
         if bytes(view[: len(XERIAL_MAGIC)]) != XERIAL_MAGIC:
             _unsnap_block(view, out, snappy.decompress_raw_into)

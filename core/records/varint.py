@@ -18,6 +18,9 @@ INT64_BYTES_MAX: Final = 10
 
 def put_varint(out: bytearray, value: int) -> None:
     """Append `value`, a number of at most 64 bits."""
+    if 0 <= value < 0x40:
+        out.append(value + value)
+        return
     assert -(1 << 63) <= value < 1 << 63, value
     rest = value << 1 if value >= 0 else (-value << 1) - 1
     while rest > 0x7F:
@@ -36,6 +39,9 @@ def get_varint(buffer: Buffer, at: int, bits: int = 32) -> tuple[int, int]:
     """The number at `at`, and the position after it.  `bits` is 32 or 64.  Refuses with INVALID_RECORD."""
     if at < len(buffer) and (raw := buffer[at]) < 0x80:
         return (raw >> 1) ^ -(raw & 1), at + 1
+    if at + 1 < len(buffer) and 0 < (second := buffer[at + 1]) < 0x80:
+        raw = buffer[at] & 0x7F | second << 7
+        return (raw >> 1) ^ -(raw & 1), at + 2
     raw = 0
     shift = 0
     for place in range(at, at + (INT32_BYTES_MAX if bits == 32 else INT64_BYTES_MAX)):
