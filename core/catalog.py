@@ -4,12 +4,13 @@ Knows: which logs must exist, with which settings, and the topic of each.  Does 
 Invariant: every topic of the image is in `broker.topics`, and every partition that has a replica here has its role.
 """
 
+from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
 from odradek.core.broker import Broker, Topic
 from odradek.core.cluster.neighbours import Neighbour
-from odradek.core.configs import BrokerConfig, TopicConfig, topic_config, with_dynamic
+from odradek.core.configs import TopicConfig, topic_config, with_dynamic
 from odradek.core.coordinator.groups.hosting import GroupCoordinator, topic_deleted
 from odradek.core.errors import ErrorCode
 from odradek.core.facts import ReplicaDamaged
@@ -42,20 +43,25 @@ REPLICATION: Final = "replica"
 LEADERSHIP: Final = "leadership"
 """The lane on which leaders ask whether they still lead."""
 
+CONFIGS_MAX: Final = 64
+"""How many different settings of topics are remembered."""
+
 
 class Catalog:
     """Keeps `broker.topics` and `broker.replicas` equal to the committed image."""
 
-    __slots__ = ("_broker", "_coordinator", "_image", "_known", "_member", "_plain", "_shared", "_static")
+    __slots__ = ("_broker", "_coordinator", "_dynamic", "_image", "_known", "_made", "_member", "_shared", "_static")
 
     def __init__(self, broker: Broker, image: Image, coordinator: GroupCoordinator) -> None:
         self._broker = broker
         self._image = image
         self._coordinator = coordinator
         self._static = broker.config
+        self._dynamic: object = None
+        """The settings of the image from which `broker.config` was made."""
         self._member = ReplicaContext(NodeId(broker.config.node_id), image.brokers, replica_config(broker.config))
-        self._plain: tuple[BrokerConfig, TopicConfig] | None = None
-        """The settings of a topic without overrides, and the broker settings from which they were made."""
+        self._made: dict[tuple[tuple[str, str], ...], TopicConfig] = {}
+        """The settings of topics by their overrides, under the broker's settings in force."""
         self._shared = LogConfig()
         self._known: dict[TopicId, str] = {}
         """Topics in the metadata log on this disk, kept until the logs of deleted ones are removed."""
@@ -70,7 +76,7 @@ class Catalog:
         broker = self._broker
         assert broker.store.directory is not None
         self.reconfigure_broker()
-        expected = broker.metadata.expected()
+        expected = broker.metadata.expected(elections=False)
         self._known = known_topics(broker.metadata)
         configs: dict[str, LogConfig] = {}
         found = []
@@ -80,7 +86,7 @@ class Catalog:
             if topic is None:
                 continue
             if topic not in configs:
-                settings = topic_config(expected.settings(TOPIC_RESOURCE, topic), broker.config)
+                settings = self._with(expected.settings(TOPIC_RESOURCE, topic))
                 configs[topic] = self._log_config(settings, topic)
             found.append((name, configs[topic]))
         return found
@@ -119,7 +125,7 @@ class Catalog:
             if isinstance(record, RemoveTopicRecord):
                 touched.pop(bytes(record.topic_id), None)
                 self._take_down(bytes(record.topic_id), now, out)
-            elif isinstance(record, TopicRecord | PartitionRecord | PartitionChangeRecord):
+            elif isinstance(record, (PartitionChangeRecord, PartitionRecord, TopicRecord)):
                 touched[bytes(record.topic_id)] = None
             elif isinstance(record, ConfigRecord):
                 configured[record.resource_type, record.resource_name] = None
@@ -230,9 +236,11 @@ class Catalog:
     def reconfigure_broker(self) -> None:
         """Take the broker's settings from the image."""
         own = str(self._static.node_id)
-        self._broker.config = with_dynamic(
-            self._static, self._image.settings(BROKER_RESOURCE, ""), self._image.settings(BROKER_RESOURCE, own)
-        )
+        dynamic = dict(self._image.settings(BROKER_RESOURCE, "")), dict(self._image.settings(BROKER_RESOURCE, own))
+        if dynamic != self._dynamic:
+            self._broker.config = with_dynamic(self._static, *dynamic)
+            self._dynamic = dynamic
+            self._made.clear()
         replicas, config = self._broker.replicas, self._broker.config
         replicas.leader_throttle.limit(config.leader_replication_throttled_rate)
         replicas.follower_throttle.limit(config.follower_replication_throttled_rate)
@@ -279,9 +287,12 @@ class Catalog:
 
     def config_of(self, name: str) -> TopicConfig:
         """The settings of a topic that are in force."""
-        own, config = self._image.settings(TOPIC_RESOURCE, name), self._broker.config
-        if own:
-            return topic_config(own, config)
-        if self._plain is None or self._plain[0] is not config:
-            self._plain = (config, topic_config(own, config))
-        return self._plain[1]
+        return self._with(self._image.settings(TOPIC_RESOURCE, name))
+
+    def _with(self, overrides: Mapping[str, str]) -> TopicConfig:
+        key = tuple(overrides.items())
+        if key not in self._made:
+            if len(self._made) >= CONFIGS_MAX:
+                self._made.clear()
+            self._made[key] = topic_config(overrides, self._broker.config)
+        return self._made[key]

@@ -206,7 +206,7 @@ def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) 
     a directory that it replaced, and is left out."""
     config = broker.config
     told = {one.name: one for one in config.advertised_listeners}
-    before = broker.metadata.expected().brokers.get(NodeId(config.node_id))
+    before = broker.metadata.expected(elections=False).brokers.get(NodeId(config.node_id))
     kept = before is not None and whole and before.log_dirs in ((), (directory_id,))
     return BrokerRegistrationRequest(
         broker_id=config.node_id,

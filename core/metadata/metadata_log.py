@@ -222,11 +222,13 @@ class MetadataLog:
         if len(self.raft.voters.ids) > 1 or not isinstance(self.raft.role, RaftLeader):
             self.raft.stop(now, out)
 
-    def expected(self) -> Image:
-        """The image as it will be if everything in the log is committed."""
+    def expected(self, elections: bool = True) -> Image:
+        """The image as it will be if everything in the log is committed.  Without `elections` the changes of partitions
+        are left out, which are most of a log."""
         image = self.image.copy()
         for record in self.tail:
-            image.apply(record)
+            if elections or type(record) is not r.PartitionChangeRecord:
+                image.apply(record)
         return image
 
     # Events of the node ------------------------------------------------------------------------------------------

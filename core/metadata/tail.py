@@ -10,14 +10,18 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator
-from typing import NamedTuple
+from functools import lru_cache
+from typing import Final, NamedTuple
 
+from odradek.core.quorum import level
 from odradek.core.quorum import records as r
 from odradek.core.quorum.records import Metadata
-from odradek.core.records.batch import scan
+from odradek.core.records.batch import parse, scan
 from odradek.core.records.read import records
-from odradek.core.types import Offset
+from odradek.core.types import Buffer, Offset
 from odradek.core.wire.primitives import WireError
+
+REMEMBERED_BYTES_MAX: Final = 1024
 
 
 class TailBatch(NamedTuple):
@@ -32,14 +36,25 @@ def read(batches: memoryview) -> list[TailBatch]:
     batches."""
     found = []
     for at, header in scan(batches):
-        said: tuple[Metadata, ...] = ()
-        if not header.is_control:
-            values = [record.value for record in records(batches[at : at + header.size])]
-            if None in values:
-                raise WireError(f"a metadata record at offset {header.base_offset} has no value")
-            said = tuple(r.decode(value) for value in values if value is not None)
-        found.append(TailBatch(header.next_offset, said))
+        batch = batches[at : at + header.size]
+        small = len(batch) <= REMEMBERED_BYTES_MAX
+        found.append(_remembered(bytes(batch), level.NEWEST) if small else _decoded(batch))
     return found
+
+
+def _decoded(batch: Buffer) -> TailBatch:
+    header = parse(batch)
+    values = [] if header.is_control else [record.value for record in records(batch)]
+    if None in values:
+        raise WireError(f"a metadata record at offset {header.base_offset} has no value")
+    return TailBatch(header.next_offset, tuple([r.decode(value) for value in values if value is not None]))
+
+
+@lru_cache(maxsize=512)
+def _remembered(batch: bytes, newest_level: int) -> TailBatch:
+    """Nodes in one process, as in the simulator, read the same batches at each start.  No record is ever changed.  The
+    level decides what is refused, and tests lower it."""
+    return _decoded(batch)
 
 
 class Tail:

@@ -6,6 +6,7 @@ Invariant: only `apply` changes the image, and `records()` applied to an empty i
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from operator import attrgetter
 from typing import Any, NamedTuple
 
 from odradek.core.quorum import records as r
@@ -190,7 +191,7 @@ class Image:
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, Image):
             return NotImplemented
-        return all(getattr(self, name) == getattr(other, name) for name in self.__slots__)
+        return bool(_content(self) == _content(other))
 
     __hash__ = None  # type: ignore[assignment]
 
@@ -387,22 +388,25 @@ class Image:
         )
 
 
+_content = attrgetter(*Image.__slots__)
+
+
 def changed(old: PartitionImage, record: r.PartitionChangeRecord) -> PartitionImage:
     """The partition after a record.  A record that names a leader is an election, even of the current leader (KIP-631):
     the leader epoch grows."""
     elected = record.leader != r.LEADER_UNCHANGED
     same_state = record.leader_recovery_state == r.RECOVERY_UNCHANGED
     return PartitionImage(
-        replicas=old.replicas if record.replicas is None else _nodes(record.replicas),
-        isr=old.isr if record.isr is None else _nodes(record.isr),
-        leader=NodeId(record.leader) if elected else old.leader,
-        leader_epoch=old.leader_epoch + 1 if elected else old.leader_epoch,
-        partition_epoch=old.partition_epoch + 1,
-        removing=old.removing if record.removing_replicas is None else _nodes(record.removing_replicas),
-        adding=old.adding if record.adding_replicas is None else _nodes(record.adding_replicas),
-        elr=old.elr if record.eligible_leader_replicas is None else _nodes(record.eligible_leader_replicas),
-        last_known_elr=old.last_known_elr if record.last_known_elr is None else _nodes(record.last_known_elr),
-        recovering=old.recovering if same_state else record.leader_recovery_state == r.RECOVERING,
+        old.replicas if record.replicas is None else _nodes(record.replicas),
+        old.isr if record.isr is None else _nodes(record.isr),
+        NodeId(record.leader) if elected else old.leader,
+        old.leader_epoch + 1 if elected else old.leader_epoch,
+        old.partition_epoch + 1,
+        old.removing if record.removing_replicas is None else _nodes(record.removing_replicas),
+        old.adding if record.adding_replicas is None else _nodes(record.adding_replicas),
+        old.elr if record.eligible_leader_replicas is None else _nodes(record.eligible_leader_replicas),
+        old.last_known_elr if record.last_known_elr is None else _nodes(record.last_known_elr),
+        old.recovering if same_state else record.leader_recovery_state == r.RECOVERING,
     )
 
 
