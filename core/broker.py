@@ -33,7 +33,7 @@ from odradek.core.security.authorizer import Authorizer
 from odradek.core.security.throttling import Throttler
 from odradek.core.timers import Timers
 from odradek.core.traffic import Traffic
-from odradek.core.types import ConnId, Instant, NodeId, Now, TopicId, TopicPartition
+from odradek.core.types import ConnId, Instant, NodeId, Now, TopicId, TopicPartition, made
 from odradek.core.wire.frames import encode_response
 
 if TYPE_CHECKING:
@@ -138,6 +138,16 @@ class Topic:
 class Broker:
     """The state of one node.  Created by `Node`, and passed to every request handler."""
 
+    # CPython reads attributes slowly where an object without slots has more than 30.
+    __slots__ = (
+        "__dict__", "__weakref__", "_readers", "_tickets", "accepted", "access", "advertised", "authenticator",
+        "authorizer", "backlog", "clocked", "closed", "cluster_id", "config", "controllers", "coordinator",
+        "coordinators", "copied", "deleted", "epoch", "fetch_sessions", "hosts", "identity", "limits", "links",
+        "log_level", "metadata", "parked", "producer_ids", "read_ahead", "ready", "replica_fetches", "replica_sessions",
+        "replicas", "rng", "served", "sessions", "space", "store", "throttler", "timers", "topics", "topics_by_id",
+        "uncreated", "uncreated_told",
+    )  # fmt: skip
+
     def __init__(self, config: BrokerConfig, limits: Limits, rng: Random, store: Store, cluster_id: str) -> None:
         self.config = config
         self.cluster_id = cluster_id
@@ -182,7 +192,7 @@ class Broker:
         """The committed ACLs and quotas: this object is a part of the metadata image."""
         self.authorizer = Authorizer(config, limits, self.access)
         self.throttler = Throttler(config, limits, self.access, self.timers, self.sessions)
-        self.clocked: list[Clocked] = [store, self.links]
+        self.clocked: list[Clocked] = [store.committer, self.links]
         """Machines that are so often busy that they have a deadline of their own."""
         self.topics: dict[str, Topic] = {}
         self.topics_by_id: dict[TopicId, Topic] = {}
@@ -351,7 +361,7 @@ class Broker:
         """A token for a `Read` whose bytes go to `reader`."""
         self._tickets += 1
         self._readers[self._tickets] = reader
-        return ReadFor(self._tickets)
+        return made(ReadFor, (self._tickets,))
 
     def forget_reads(self, tickets: Iterable[int]) -> None:
         """The readers no longer wait for these reads."""

@@ -6,7 +6,7 @@ Invariant: a machine only adds to an `Out`; it never reads one.
 from typing import Any, Protocol
 
 from odradek.core.effects import Effect, Note
-from odradek.core.types import Now
+from odradek.core.types import Now, made
 
 
 class Out:
@@ -28,7 +28,7 @@ class Out:
 
     def note(self, text: str, **fields: Any) -> None:
         """Record a noteworthy event: log line, metric and coverage mark in one."""
-        self.effects.append(Note(text, fields))
+        self.effects.append(made(Note, (text, fields)))
 
 
 class FileReader(Protocol):

@@ -167,6 +167,8 @@ class Links:
         self._client_id = client_id
         self._rng = rng
         self._timers = Timers()
+        self.deadline: Instant | None = None
+        """When `wake` must be called next; None for never.  It is read far more often than it changes."""
         self._conns = 0
         self._correlation_id = 0
         self._secured: Mapping[str, str] = {}
@@ -210,7 +212,7 @@ class Links:
 
         ask.link = link
         link.queued.append(ask)
-        self._timers.set(ask, now.mono + timeout_ms * MS)
+        self._wake_at(ask, now.mono + timeout_ms * MS)
 
         if link.stage is LinkStage.READY:
             self._send(link, now, out)
@@ -235,14 +237,14 @@ class Links:
     def _refuse(self, ask: LinkRequest, why: Unanswered, now: Now) -> None:
         """End the request without sending it, as soon as the node is woken."""
         ask.why = why
-        self._timers.set(ask, now.mono)
+        self._wake_at(ask, now.mono)
 
     def _dial(self, link: Link, out: Out) -> None:
         self._conns += 1
         link.conn = ConnId(-self._conns)
         link.stage = LinkStage.DIALLING
         self._by_conn[link.conn] = link
-        self._timers.cancel(link)
+        self._cancel(link)
         out.do(Dial(link.conn, link.address.host, link.address.port, link.listener))
 
     def _send(self, link: Link, now: Now, out: Out) -> None:
@@ -282,7 +284,7 @@ class Links:
         """Send the next request of a login.  No other is in flight."""
         ask = LinkRequest(login.attempt.request, login)
         ask.link = login.link
-        self._timers.set(ask, now.mono + self.limits.dial_ms_max * MS)
+        self._wake_at(ask, now.mono + self.limits.dial_ms_max * MS)
         self._transmit(login.link, deque((ask,)), now, out)
 
     def login_answered(self, login: LinkLogin, body: Any, now: Now, out: Out) -> None:
@@ -309,7 +311,7 @@ class Links:
         if link is not None:
             assert link.stage is LinkStage.DIALLING, link.stage
             link.stage = LinkStage.GREETING
-            self._timers.set(link, now.mono + self.limits.dial_ms_max * MS)
+            self._wake_at(link, now.mono + self.limits.dial_ms_max * MS)
             self._greet(link, APIS[API_VERSIONS].settled, out)
 
     def _greet(self, link: Link, version: int, out: Out) -> None:
@@ -352,7 +354,7 @@ class Links:
         link.stage = LinkStage.READY
         link.login_at = now.mono if link.listener in self._credentials else None
         link.used = now.mono
-        self._timers.set(link, now.mono + self.limits.link_idle_ms_max * MS)
+        self._wake_at(link, now.mono + self.limits.link_idle_ms_max * MS)
 
         self._send(link, now, out)
 
@@ -370,7 +372,7 @@ class Links:
 
         link.sent.popleft()
         link.used = now.mono
-        self._timers.cancel(ask)
+        self._cancel(ask)
 
         if type(ask.asker) is not LinkLogin:
             link.failures = 0
@@ -402,7 +404,7 @@ class Links:
         link.failures += 1
         link.retry = now.mono + self._pause(link.failures)
         link.used = now.mono
-        self._timers.set(link, now.mono + self.limits.link_idle_ms_max * MS)
+        self._wake_at(link, now.mono + self.limits.link_idle_ms_max * MS)
         sent, queued = link.sent, link.queued
         link.sent, link.queued = deque(), deque()
         self._leave(link)
@@ -424,20 +426,24 @@ class Links:
         return whole * 4 // 5 + self._rng.randrange(whole * 2 // 5 + 1)
 
     def _end(self, ask: LinkRequest, why: Unanswered, now: Now, out: Out) -> None:
-        self._timers.cancel(ask)
+        self._cancel(ask)
         ask.asker.unanswered(why, now, out)
 
     # Time --------------------------------------------------------------------------------------------------------
 
-    @property
-    def deadline(self) -> Instant | None:
-        """When `wake` must be called next; None for never."""
-        return self._timers.first
+    def _wake_at(self, key: Link | LinkRequest, when: Instant) -> None:
+        self._timers.set(key, when)
+        self.deadline = self._timers.first
+
+    def _cancel(self, key: Link | LinkRequest) -> None:
+        self._timers.cancel(key)
+        self.deadline = self._timers.first
 
     def wake(self, now: Now, out: Out) -> None:
         """End requests that are late or were refused, and close connections that are not used."""
         for _ in range(len(self._timers)):  # Requests that are sent meanwhile wait for the next wake-up.
             due = self._timers.pop_due(now.mono)
+            self.deadline = self._timers.first
             if due is None:
                 return
             if isinstance(due, LinkRequest):
@@ -472,7 +478,7 @@ class Links:
             link.used = now.mono
         until = link.used + self.limits.link_idle_ms_max * MS
         if until > now.mono:
-            self._timers.set(link, until)
+            self._wake_at(link, until)
             return
         if link.stage is LinkStage.READY:
             out.note("idle connection to another node closed", conn=link.conn)

@@ -25,7 +25,7 @@ class Doomed(NamedTuple):
 class Burials:
     """Every method except `withdraw` costs O(1) or O(log n) for each item it touches."""
 
-    __slots__ = ("_counts", "_frames", "_number", "_ready", "_untold")
+    __slots__ = ("_counts", "_frames", "_number", "_ready", "_untold", "deadline")
 
     def __init__(self) -> None:
         self._number = 0
@@ -37,6 +37,9 @@ class Burials:
         """Items whose frame is not synced yet, by its sequence."""
         self._ready: list[Doomed] = []
         """A heap of the items that the journal holds durably."""
+        self.deadline: Instant | None = None
+        """When `take` returns something next.  Items that the journal does not hold yet have no time: they wait for its
+        sync."""
 
     def __len__(self) -> int:
         return len(self._untold) + len(self._ready) + sum(len(found) for found in self._frames.values())
@@ -63,6 +66,7 @@ class Burials:
         for items in waiting:
             items[:] = [doomed for doomed in items if doomed.name != name]
         heapify(self._ready)
+        self._reordered()
         return sorted(found, key=lambda doomed: doomed.number)
 
     def told(self, sequence: int) -> None:
@@ -77,21 +81,22 @@ class Burials:
 
     def synced(self, sequence: int) -> None:
         """Every frame up to `sequence` is durable."""
+        if not self._frames:
+            return
         for known in [known for known in self._frames if known <= sequence]:
             for doomed in self._frames.pop(known):
                 heappush(self._ready, doomed)
+                self._reordered()
 
-    @property
-    def deadline(self) -> Instant | None:
-        """When `take` returns something next.  Items that the journal does not hold yet have no time: they wait for its
-        sync."""
-        return self._ready[0].due if self._ready else None
+    def _reordered(self) -> None:
+        self.deadline = self._ready[0].due if self._ready else None
 
     def take(self, now: Instant) -> list[Doomed]:
         """Take out the items that are due, in order."""
         found = []
         while self._ready and self._ready[0].due <= now:
             doomed = heappop(self._ready)
+            self._reordered()
             found.append(doomed)
             left = self._counts[doomed.name] - 1
             if left:

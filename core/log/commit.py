@@ -40,7 +40,7 @@ from odradek.core.log.rounds import (
 from odradek.core.log.segment import Mark, Segment
 from odradek.core.log.tokens import Appended, Dropped, Removed, Rolled
 from odradek.core.machine import Out
-from odradek.core.types import MS, FileName, Instant, Now, Offset
+from odradek.core.types import MS, FileName, Instant, Now, Offset, made
 
 INDEX_STORED_ENTRIES: Final = 64
 """A clean shutdown stores the index of an active segment if it has more entries than this; a smaller one is quickly
@@ -282,7 +282,7 @@ class Committer:
                 segment = covered.segment
                 self.since_checkpoint += covered.mark.position - segment.covered
                 if covered.direct:
-                    out.do(Sync(segment.file, FileSynced(current.number)))
+                    out.do(made(Sync, (segment.file, made(FileSynced, (current.number,)), False)))
                     current.waiting += 1
                 else:
                     current.entries.extend(_ranges(share.log.name, segment, covered.mark.position))
@@ -290,7 +290,7 @@ class Committer:
                 while segment.held and segment.held[0][1] <= covered.mark.position:
                     segment.held.pop(0)
                 self.batches -= len(segment.held)
-        if current.entries or any(share.log.name in recorder.uncut for share in shares):
+        if current.entries or (recorder.uncut and any(share.log.name in recorder.uncut for share in shares)):
             self._put_frame(current.entries, current.number, out)
             current.waiting += 2
         if current.waiting == 0:
@@ -313,8 +313,8 @@ class Committer:
                 # A journaled range proves all bytes before it durable.  So the segments after one that is synced
                 # directly are synced too.
                 direct = before = before or few or not whole or size > limits.journal_range_bytes_max
-                covered.append(Covered(segment, segment.written, direct))
-            shares.append(Share(log, log.generation, covered, log.written))
+                covered.append(made(Covered, (segment, segment.written, direct)))
+            shares.append(made(Share, (log, log.generation, covered, log.written)))
         return shares
 
     def _round_part(self, number: int, now: Now, out: Out) -> None:
@@ -395,11 +395,13 @@ class Committer:
         """When `wake` must be called next, None for never.  O(1)."""
         if self.refusal and not self.closing:
             return None
-        recorder = self.recorder
-        due = recorder.lazy_due
-        for other in (self.flushes.deadline, recorder.burials.deadline, self.fullness.retry_due):
-            if other is not None and (due is None or other < due):
-                due = other
+        due = self.recorder.lazy_due
+        if (other := self.flushes.deadline) is not None and (due is None or other < due):
+            due = other
+        if (other := self.recorder.burials.deadline) is not None and (due is None or other < due):
+            due = other
+        if (other := self.fullness.retry_due) is not None and (due is None or other < due):
+            due = other
         return due
 
     def wake(self, now: Now, out: Out) -> None:

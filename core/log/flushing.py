@@ -13,15 +13,12 @@ from odradek.core.types import Instant
 class FlushTimes:
     """`deadline` is O(1); everything else O(log n)."""
 
-    __slots__ = ("_heap", "by_name")
+    __slots__ = ("_heap", "by_name", "deadline")
 
     def __init__(self) -> None:
         self.by_name: dict[str, Instant] = {}
         self._heap: list[tuple[Instant, str]] = []
-
-    @property
-    def deadline(self) -> Instant | None:
-        return self._heap[0][0] if self._heap else None
+        self.deadline: Instant | None = None
 
     def ask(self, name: str, at: Instant) -> None:
         """Flush `name` at `at`, or earlier if that was asked for."""
@@ -29,6 +26,7 @@ class FlushTimes:
         if before is None or at < before:
             self.by_name[name] = at
             heappush(self._heap, (at, name))
+            self.deadline = self._heap[0][0]
 
     def forget(self, name: str) -> None:
         self.by_name.pop(name, None)
@@ -48,3 +46,4 @@ class FlushTimes:
     def _prune(self) -> None:
         while self._heap and self.by_name.get(self._heap[0][1]) != self._heap[0][0]:
             heappop(self._heap)
+        self.deadline = self._heap[0][0] if self._heap else None

@@ -16,7 +16,7 @@ from odradek.core.log.tokens import Appended, AppendInfo
 from odradek.core.machine import Out
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.records.thin import is_thinned
-from odradek.core.types import NO_TIMESTAMP, Now
+from odradek.core.types import NO_TIMESTAMP, Now, made
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log
@@ -34,7 +34,7 @@ def append(log: Log, buffer: memoryview, now: Now, out: Out) -> AppendInfo:
         stop = at + header.size
         _take(log, header, buffer[at:stop], now, out)
         at = stop
-    return AppendInfo(first, log.end - 1, NO_TIMESTAMP)
+    return made(AppendInfo, (first, log.end - 1, NO_TIMESTAMP))
 
 
 def _checked(log: Log, buffer: memoryview) -> list[Header]:
@@ -49,7 +49,7 @@ def _checked(log: Log, buffer: memoryview) -> list[Header]:
         header = parse(buffer, at)
         stop = at + header.size
         whole = header.length >= LENGTH_MIN and stop <= len(buffer) and header.last_offset_delta >= 0
-        if header.magic != MAGIC or not whole or not check_crc(buffer[at:stop]):
+        if header.magic != MAGIC or not whole or not check_crc(buffer, at):
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {header.base_offset} is damaged")
         if header.leader_epoch < epoch:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"epoch {header.leader_epoch} after epoch {epoch}")
@@ -84,6 +84,6 @@ def _take(log: Log, header: Header, batch: memoryview, now: Now, out: Out) -> No
         log.producers.replay(header, log.written, log.committed, batch)
     if log.config.durability is SYNC:
         segment.held.append((position, segment.size, batch))
-    log.asked = mark = Mark(segment.size, log.end, position, header.crc)
-    token = Appended(log.name, log.generation, segment.base, mark)
-    out.do(Append(segment.file, (batch,), token, cumulative=True))
+    log.asked = mark = made(Mark, (segment.size, log.end, position, header.crc))
+    token = made(Appended, (log.name, log.generation, segment.base, mark))
+    out.do(made(Append, (segment.file, (batch,), token, True)))

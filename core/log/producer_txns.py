@@ -111,6 +111,8 @@ class PartitionTxns:
 
     def stable(self, high: Offset) -> Offset:
         """The last stable offset under this high watermark."""
+        if not self.open and not self.ended:
+            return high
         stable = min(high, next(iter(self.open.values()))) if self.open else high
         for first, marker in reversed(self.ended):
             if marker < high:

@@ -12,7 +12,7 @@ from odradek.core.log.producer_budget import ProducerBudget
 from odradek.core.log.producer_table import AWAKE_MAX, Producer, ProducerTable, Seen
 from odradek.core.log.producer_txns import PartitionTxns, TxnMarker, read_marker
 from odradek.core.records.batch import CONTROL_BIT, SEQUENCES, TRANSACTIONAL_BIT, Header
-from odradek.core.types import NO_EPOCH, NO_OFFSET, Buffer, Offset, WallMs
+from odradek.core.types import NO_EPOCH, NO_OFFSET, Buffer, Offset, WallMs, made
 
 __all__ = ["Producer", "Producers", "Seen"]
 
@@ -89,7 +89,7 @@ def after(header: Header, last_offset: Offset, producer: Producer | None) -> Pro
     before = producer if producer is not None else _UNKNOWN
     first = header.base_sequence
     delta = header.last_offset_delta
-    seen = Seen(first, (first + delta) % SEQUENCES, last_offset, delta, header.max_timestamp)
+    seen = made(Seen, (first, (first + delta) % SEQUENCES, last_offset, delta, header.max_timestamp))
     kept = before.batches[1 - BATCHES_KEPT :] if before.epoch == epoch else ()
     txn_first = before.txn_first
     if header.attributes & TRANSACTIONAL_BIT:
@@ -97,7 +97,7 @@ def after(header: Header, last_offset: Offset, producer: Producer | None) -> Pro
             txn_first = last_offset - delta
         if first < 0:
             return Producer(epoch, (), header.max_timestamp, before.coordinator_epoch, txn_first)
-    return Producer(epoch, (*kept, seen), header.max_timestamp, before.coordinator_epoch, txn_first)
+    return made(Producer, (epoch, (*kept, seen), header.max_timestamp, before.coordinator_epoch, txn_first))
 
 
 def check_marker(marker: TxnMarker, producer: Producer | None) -> None:

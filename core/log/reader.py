@@ -64,12 +64,12 @@ def read(log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: b
         raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"offset {offset} is not in {log.start}..{log.end}")
     upto = min(upto, log.written)
     if offset >= upto:
-        return Slice((), 0, offset, offset)
+        return made(Slice, ((), 0, offset, offset))
     segment = log.active
     if segment is None or offset < segment.base:
         segment = log.segment_of(offset)
     if segment is None or segment.base >= upto:
-        return Slice((), 0, offset, offset)
+        return made(Slice, ((), 0, offset, offset))
 
     start = _locate(log, segment, offset)
     if isinstance(start, Probe):
@@ -87,7 +87,7 @@ def read(log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: b
             return _probe(log, segment, start, min(size, stop.position - start), upto)
         end, after = batch
         if after > upto or (end > cap and not at_least_one):
-            return Slice((), 0, offset, offset)
+            return made(Slice, ((), 0, offset, offset))
     return made(Slice, ((made(FileSlice, (segment.file, start, end - start)),), end - start, offset, after))
 
 
@@ -173,15 +173,15 @@ def _probe(log: Log, segment: Segment, at: int, size: int, goal: Offset) -> Prob
     too."""
     offset, position, time = segment.index.at_position(at)
     if position == at:
-        return Probe(segment.file, at, size, segment.base, log.generation, goal, offset, time, False)
+        return made(Probe, (segment.file, at, size, segment.base, log.generation, goal, offset, time, False))
     known = _floor(log, segment, at, log.end)
     assert known[0] == at, (known, at)
-    return Probe(segment.file, at, size, segment.base, log.generation, goal, known[1], None, False)
+    return made(Probe, (segment.file, at, size, segment.base, log.generation, goal, known[1], None, False))
 
 
 def index_probe(log: Log, segment: Segment) -> Probe:
     file = segment.index_file
-    return Probe(file, 0, INDEX_FILE_BYTES_MAX, segment.base, log.generation, -1, -1, None, True)
+    return made(Probe, (file, 0, INDEX_FILE_BYTES_MAX, segment.base, log.generation, -1, -1, None, True))
 
 
 def probed(log: Log, probe: Probe) -> Segment | None:

@@ -20,7 +20,7 @@ from odradek.core.log.rounds import FrameSynced, FrameWritten
 from odradek.core.log.segment import Segment
 from odradek.core.log.tokens import Removed
 from odradek.core.machine import Out
-from odradek.core.types import MS, FileName, Instant, Now, Offset
+from odradek.core.types import MS, FileName, Instant, Now, Offset, made
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log
@@ -235,14 +235,18 @@ class Recorder:
             self.starts[sequence], self._starts = self._starts, {}
         self.burials.told(sequence)
         packed = journal.frame(self.salt, sequence, said + entries)
-        out.do(Append(self.file, packed.chunks, FrameWritten(self.journal_id, self.size, sequence, round_number)))
-        out.do(Sync(self.file, FrameSynced(self.journal_id, sequence, round_number), behind=round_number == 0))
+        written = made(FrameWritten, (self.journal_id, self.size, sequence, round_number))
+        synced = made(FrameSynced, (self.journal_id, sequence, round_number))
+        out.do(made(Append, (self.file, packed.chunks, written, False)))
+        out.do(made(Sync, (self.file, synced, round_number == 0)))
         self.size += packed.size
         return sequence
 
     def _restated(self) -> list[JournalEntry]:
         """New descriptions of logs whose older ones are void after a truncation, or out of date after retention.  They
         include the producers whose records are no longer in the files."""
+        if not self._shortened and not self.uncut:
+            return []
         names = dict.fromkeys([*self._shortened, *(name for name, at in self.uncut.items() if at == 0)])
         self._shortened.clear()
         logs = [self.logs[name] for name in names if name in self.logs]
@@ -273,7 +277,7 @@ class Recorder:
             return None
         self.synced = token.sequence
         self.burials.synced(token.sequence)
-        names = [name for name, at in self.uncut.items() if 0 < at <= token.sequence]
+        names = [name for name, at in self.uncut.items() if 0 < at <= token.sequence] if self.uncut else []
         for name in names:
             del self.uncut[name]
         return names
@@ -281,7 +285,7 @@ class Recorder:
     def kept_starts(self) -> dict[str, Offset]:
         """The log starts that became durable since the last call."""
         found: dict[str, Offset] = {}
-        for sequence in [sequence for sequence in self.starts if sequence <= self.synced]:
+        for sequence in [sequence for sequence in self.starts if sequence <= self.synced] if self.starts else ():
             found |= self.starts.pop(sequence)
         return found
 

@@ -146,8 +146,9 @@ class RaftLeader:
         ends = [NO_OFFSET if position is None else position.end for position in self.of_voters(voters, me)]
         if voters.has(me):
             ends.append(durable)
-        ends.sort(reverse=True)
-        return ends[voters.majority - 1] if len(ends) >= voters.majority else NO_OFFSET
+        ends.sort()
+        majority = voters.majority
+        return ends[-majority] if len(ends) >= majority else NO_OFFSET
 
     def majority_heard(self, voters: VoterSet, me: ReplicaKey, now: Instant) -> Instant | None:
         """Since when no majority of the voters has fetched; None when this node alone is a majority."""
@@ -155,12 +156,13 @@ class RaftLeader:
             self.since if position is None or position.heard is None else max(self.since, position.heard)
             for position in self.of_voters(voters, me)
         ]
+        majority = voters.majority
         if voters.has(me):
-            if voters.majority == 1:
+            if majority == 1:
                 return None
             times.append(now)
-        times.sort(reverse=True)
-        return times[voters.majority - 1] if len(times) >= voters.majority else self.since
+        times.sort()
+        return times[-majority] if len(times) >= majority else self.since
 
     def successors(self, voters: VoterSet, me: ReplicaKey) -> tuple[ReplicaKey, ...]:
         """The other voters, the one with the longest log first."""

@@ -19,7 +19,7 @@ from odradek.core.raft.leader import ParkedFetch, RaftLeader
 from odradek.core.raft.ports import Leading, SendAnswer, SnapshotId
 from odradek.core.raft.voters import ReplicaKey
 from odradek.core.raft.voting import Due, foreign
-from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, Offset
+from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, Offset, made
 from odradek.core.wire import fetch as f
 from odradek.core.wire import snapshots as s
 from odradek.core.wire.schema import maker
@@ -71,6 +71,8 @@ def stale(alone: Instant, now: Now) -> bool:
 
 def advance(raft: Raft, leader: RaftLeader, out: Out) -> None:
     """Move the high watermark."""
+    if raft.high >= raft.log.end:
+        return
     end = leader.majority_end(raft.voters, raft.key, raft.log.durable)
     if of_own_epoch(leader, end):
         raft.commit(min(end, raft.log.end), out)
@@ -148,7 +150,7 @@ def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) 
         raft.ballot.say(SendAnswer(older.ticket, m.fetch_response(raft.standing, nothing)), out)
     size = max(0, min(request.max_bytes, part.partition_max_bytes, raft.config.fetch_bytes_max))
     expires = now.mono + request.max_wait_ms * MS
-    parked = ParkedFetch(ticket, part, size, part.high_watermark, expires)
+    parked = made(ParkedFetch, (ticket, part, size, part.high_watermark, expires))
     if answer is not None:
         raft.ballot.say(SendAnswer(ticket, m.fetch_response(raft.standing, answer)), out)
     elif not _serve(raft, parked, now, out):

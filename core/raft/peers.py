@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from odradek.core.raft.ports import Token
-from odradek.core.types import Instant, NodeId
+from odradek.core.types import Instant, NodeId, made
 
 PATIENCE: Final = 50
 """Requests in a row without an answer before pauses grow.  They take about a second, in which nodes that start together
@@ -50,8 +50,8 @@ class Peers:
     def asked(self, to: NodeId, expires: Instant) -> Token:
         """A request is sent."""
         self.number += 1
-        token = Token(to, self.number)
-        self.waiting[to] = RequestInFlight(token, expires)
+        token = made(Token, (to, self.number))
+        self.waiting[to] = made(RequestInFlight, (token, expires))
         self.retry.pop(to, None)
         return token
 

@@ -47,7 +47,7 @@ from odradek.core.raft.roles import (
     Unattached,
 )
 from odradek.core.raft.voters import NO_NODE, Endpoints, ReplicaKey, Voter, VoterSet
-from odradek.core.types import MS, Instant, NodeId, Now, Offset
+from odradek.core.types import MS, Instant, NodeId, Now, Offset, made
 from odradek.core.wire import fetch as f
 from odradek.core.wire import quorum as q
 from odradek.core.wire import snapshots as s
@@ -129,7 +129,7 @@ class Raft:
 
     @property
     def voters(self) -> VoterSet:
-        return self.history.current
+        return self.history.entries[-1][1]
 
     @property
     def is_voter(self) -> bool:
@@ -453,7 +453,7 @@ class Raft:
     def ask(self, to: NodeId, endpoints: Endpoints, body: Any, now: Now, out: Out) -> Token:
         """Send a request to a peer without a request in flight."""
         token = self.peers.asked(to, now.mono + self.config.request_timeout_ms * MS)
-        self.ballot.say(SendRequest(to, endpoints, body, token), out)
+        self.ballot.say(made(SendRequest, (to, endpoints, body, token)), out)
         return token
 
     def back_off(self, token: Token, now: Now) -> None:

@@ -14,7 +14,7 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.subscription import BEGIN, PartitionRequest, Subscription
 from odradek.core.timers import Timers
-from odradek.core.types import MS, Instant, Now, TopicPartition
+from odradek.core.types import MS, Instant, Now, TopicPartition, made
 from odradek.core.wire.fetch import FetchResponse, PartitionData
 
 SESSION_LOST = (
@@ -53,11 +53,14 @@ class Fetcher:
         "_heard",
         "_held_until",
         "_member",
+        "_pause_ends",
+        "_pauses",
         "_rests_until",
         "_settling",
         "_subscription",
+        "_wakes_at",
+        "deadline",
         "followers",
-        "timers",
     )
 
     def __init__(self, member: ReplicaContext, asking: NodeLink) -> None:
@@ -74,8 +77,14 @@ class Fetcher:
         """The end of that wait."""
         self._rests_until: Instant = 0
         self._errors = 0
-        self.timers = Timers()
-        """When `wake` must be called.  Keys: partitions that pause after an error, and this fetcher itself."""
+        self._pauses = Timers()
+        """The partitions that pause after an error ..."""
+        self._pause_ends: Instant | None = None
+        """... and when the first of them goes on."""
+        self._wakes_at: Instant | None = None
+        """When the next fetch no longer waits."""
+        self.deadline: Instant | None = None
+        """When `wake` must be called next; None for never."""
         self._heard = 0
         """How many fetches have ended, answered or not, in the order in which they were sent."""
 
@@ -90,7 +99,8 @@ class Fetcher:
         """Stop following a partition: answers for it are ignored from now on."""
         self.followers.pop(partition, None)
         self._settling.pop(partition, None)
-        self.timers.cancel(partition)
+        self._pauses.cancel(partition)
+        self._pauses_changed()
         self._changed[partition] = None
 
     def moved(self, follower: Follower, now: Now, out: Out) -> None:
@@ -111,6 +121,7 @@ class Fetcher:
             or (self._settling and self._held_until > now.mono)
         ):
             return
+        self._wakes_at, self.deadline = None, self._pause_ends
         for partition in self._changed:
             follower = self.followers.get(partition)
             position = None if follower is None else follower.position(now.mono)
@@ -157,10 +168,10 @@ class Fetcher:
         for topic in body.responses:
             topic_id = bytes(topic.topic_id)
             for data in topic.partitions:
-                self._take(TopicPartition(topic_id, data.partition_index), data, now, out)
+                self._take(made(TopicPartition, (topic_id, data.partition_index)), data, now, out)
         if self._settling:
             self._held_until = now.mono + self._member.config.fetch_wait_ms * MS
-            self.timers.set(self, self._held_until)
+            self._wake_at(self._held_until)
         self.go_on(now, out)
 
     def _take(self, partition: TopicPartition, data: PartitionData, now: Now, out: Out) -> None:
@@ -176,7 +187,8 @@ class Fetcher:
             return
         self._changed[partition] = None
         if follower.rests_until > now.mono:
-            self.timers.set(partition, follower.rests_until)
+            self._pauses.set(partition, follower.rests_until)
+            self._pauses_changed()
         elif data.records and position is None:  # With two fetches in flight, the second may bring the same again.
             self._settling[partition] = None
 
@@ -203,11 +215,21 @@ class Fetcher:
     def _rest(self, now: Now) -> None:
         self._rests_until = now.mono + self._member.config.rest(self._errors)
         self._errors += 1
-        self.timers.set(self, self._rests_until)
+        self._wake_at(self._rests_until)
+
+    def _wake_at(self, when: Instant | None) -> None:
+        self._wakes_at, other = when, self._pause_ends
+        self.deadline = other if when is None or (other is not None and other < when) else when
+
+    def _pauses_changed(self) -> None:
+        self._pause_ends = self._pauses.first
+        self._wake_at(self._wakes_at)
 
     def wake(self, now: Now, out: Out) -> None:
         """The pause of a partition or of the fetcher has ended."""
-        while (due := self.timers.pop_due(now.mono)) is not None:
-            if isinstance(due, TopicPartition):
-                self._changed[due] = None
+        while isinstance(due := self._pauses.pop_due(now.mono), TopicPartition):
+            self._changed[due] = None
+        if self._wakes_at is not None and self._wakes_at <= now.mono:
+            self._wakes_at = None
+        self._pauses_changed()
         self.go_on(now, out)

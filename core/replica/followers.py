@@ -88,7 +88,7 @@ class Followers:
     def bound(self, high: Offset) -> Offset:
         """`high`, or the smallest end of the followers that it waits for."""
         for one in self.waited:
-            high = min(high, one.end)
+            high = one.end if one.end < high else high
         return high
 
     def low(self, low: Offset, short: bool) -> Offset:

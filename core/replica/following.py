@@ -57,12 +57,10 @@ class Following:
             self._fetchers[leader].go_on(now, out)
         self._restless.clear()
 
-    @property
-    def deadline(self) -> Instant | None:
-        """When `wake` must be called next; None for never."""
-        due = None
+    def earliest(self, due: Instant | None) -> Instant | None:
+        """The earlier of `due` and the time at which `wake` must be called next; None for never."""
         for fetcher in self._fetchers.values():
-            other = fetcher.timers.first
+            other = fetcher.deadline
             if other is not None and (due is None or other < due):
                 due = other
         return due
@@ -70,6 +68,6 @@ class Following:
     def wake(self, now: Now, out: Out) -> None:
         """Let every fetcher do what is due."""
         for fetcher in self._fetchers.values():
-            deadline = fetcher.timers.first
+            deadline = fetcher.deadline
             if deadline is not None and deadline <= now.mono:
                 fetcher.wake(now, out)

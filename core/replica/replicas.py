@@ -184,11 +184,8 @@ class Replicas:
     @property
     def deadline(self) -> Instant | None:
         """When `wake` must be called next; None for never."""
-        due = self.following.deadline
-        for other in (self._review_at, self.leadership.deadline):
-            if other is not None and (due is None or other < due):
-                due = other
-        return due
+        due, other = self._review_at, self.leadership.deadline
+        return self.following.earliest(other if due is None or (other is not None and other < due) else due)
 
     def wake(self, now: Now, out: Out) -> None:
         """Continue to fetch, and check which followers lag."""

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from odradek.core.replica.config import ReplicaConfig
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.member import ReplicaContext
-from odradek.core.types import TopicPartition
+from odradek.core.types import TopicPartition, made
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState
 from odradek.core.wire.schema import maker
 
@@ -54,7 +54,7 @@ class Subscription:
         partition = follower.partition
         known = self.told.get(partition)
         if known is None or known.follower is not follower or known.position != position:
-            self.told[partition] = PartitionRequest(follower, position, self.sent + 1)
+            self.told[partition] = made(PartitionRequest, (follower, position, self.sent + 1))
             self._fresh[partition] = None
             self._dropped.pop(partition, None)
 

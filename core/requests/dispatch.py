@@ -165,15 +165,15 @@ def _guarded(
 def for_clients(config: BrokerConfig) -> Handlers:
     """What a node serves to clients, with its own counters."""
     return {
-        (key, version): ServedApi(key, version, handler, BESIDE.get(key, IN_TURN))
-        for (key, version), handler in _guarded(FOR_CLIENTS, config, False).items()
+        api: ServedApi(api[0], api[1], handler, BESIDE.get(api[0], IN_TURN))
+        for api, handler in _guarded(FOR_CLIENTS, config, False).items()
     }
 
 
 def for_nodes(config: BrokerConfig) -> Handlers:
     """What a node serves on the listeners of the controllers."""
     handlers = _guarded(FOR_NODES, config, True)
-    return {(key, version): ServedApi(key, version, handler, None) for (key, version), handler in handlers.items()}
+    return {api: ServedApi(api[0], api[1], handler, None) for api, handler in handlers.items()}
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:

@@ -441,23 +441,28 @@ class FetchCall:
         wanted = self.wanted_at(partition)
         if self.probes:
             return
-        if replica is not None and replica.failure is None and wanted is not None:
-            budget = max(0, wanted.partition.partition_max_bytes)
-            isolated = self.body.isolation_level == READ_COMMITTED
-            end = replica.log.stable(replica.high) if isolated else self.eyes.end(replica)
-            try:
-                found = replica.log.read(wanted.partition.fetch_offset, budget, end, True)
-            except Refused:
-                found = None
-            if isinstance(found, Slice):
-                self.available[partition] = found.size
-                is_owed = replica.high > wanted.partition.high_watermark or self._is_cut(wanted, replica.log.start)
-                if sum(self.available.values()) < self.body.min_bytes and not is_owed:
-                    return
+        if replica is not None and replica.failure is None and wanted is not None and self._waits_on(replica, wanted):
+            return
         self.unlisten()
         results = self.collect(out)
         if not self.probes:
             self.answer(results, out)
+
+    def _waits_on(self, replica: Replica, wanted: Wanted) -> bool:
+        """Count what a partition has to read now.  Returns whether the fetch still has too little."""
+        log, asked = replica.log, wanted.partition
+        end = log.stable(replica.high) if self.body.isolation_level == READ_COMMITTED else self.eyes.end(replica)
+        if self.body.min_bytes <= 1 and asked.fetch_offset < log.written <= end:
+            return False
+        try:
+            found = log.read(asked.fetch_offset, max(0, asked.partition_max_bytes), end, True)
+        except Refused:
+            return False
+        if not isinstance(found, Slice):
+            return False
+        self.available[replica.partition] = found.size
+        is_owed = replica.high > asked.high_watermark or self._is_cut(wanted, log.start)
+        return sum(self.available.values()) < self.body.min_bytes and not is_owed
 
     def expire(self, now: Now, out: Out) -> None:
         """`max_wait_ms` has passed: answer with what there is, as soon as no read is in progress."""

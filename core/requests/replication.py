@@ -19,7 +19,7 @@ from odradek.core.replica.followers import Followers
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import wide_fetch
 from odradek.core.requests.fetch import NO_RECORDS, FetchCall, Replica
-from odradek.core.types import Instant, NodeId, Now, Offset, TopicPartition
+from odradek.core.types import Instant, NodeId, Now, Offset, TopicPartition, made
 from odradek.core.wire.fetch import (
     FetchableTopicResponse,
     FetchPartition,
@@ -121,10 +121,11 @@ def _serve(broker: Broker, call: Call, eyes: ReplicaView, now: Now, out: Out) ->
     except Refused as refused:
         broker.reply(call, FetchResponse(error_code=refused.code, session_id=0), out)
         return
-    for waiting in list(session.waiting):
+    for waiting in list(session.waiting) if session.waiting else ():
         waiting.give_way(out)
     _tell_anew(session, call.body)
-    _hear(broker, session, eyes, now, out)
+    if session.loud:
+        _hear(broker, session, eyes, now, out)
     FetchCall(broker, call, session, incremental, eyes).begin(now, out)
 
 
@@ -133,7 +134,7 @@ def _count(broker: Broker, call: Call) -> None:
     counts = broker.replica_fetches
     counts[call.version] = counts.get(call.version, 0) + 1
     if call.session.timed is not None and call.session.timed.call is call:
-        call.session.timed = TimedCall(call, BY_REPLICAS)
+        call.session.timed = made(TimedCall, (call, BY_REPLICAS))
 
 
 def _tell_anew(session: FetchSession, body: FetchRequest) -> None:

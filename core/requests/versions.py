@@ -56,7 +56,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         return
     if call.version >= 3:
         call.session.software = (body.client_software_name, body.client_software_version)
-    served = tuple(dict.fromkeys(key for key, _ in call.session.handlers))
+    served = tuple(dict(call.session.handlers.keys()))
     agreed = levels(broker.metadata.image)
     raft = broker.metadata.raft
     if raft is not None and raft.history.level:

@@ -64,7 +64,7 @@ class Pair:
 
     def pass_time(self, ms: int) -> None:
         self.world.pass_time(ms)
-        deadline = self.fetcher.timers.first
+        deadline = self.fetcher.deadline
         if deadline is not None and deadline <= self.world.now.mono:
             self.fetcher.wake(self.world.now, Out())
 

@@ -1,6 +1,5 @@
 """A fetcher for each leader."""
 
-
 from replica_bench import CONFIG, HERE, SECOND, THIRD, Ways
 
 from odradek.core.machine import Out
@@ -22,11 +21,11 @@ def test_a_partition_is_fetched_from_the_leader_it_has_now() -> None:
 
 def test_it_wants_to_be_woken_for_whichever_fetcher_is_first() -> None:
     ways = Ways()
-    assert ways.following.deadline is None
+    assert ways.following.earliest(None) is None
     ways.following.follow(ways.follower(1), SECOND)
     ways.following.settle(ways.world.now, Out())
     ways.askers[SECOND].unanswered("closed", ways.world.now, Out())
-    deadline = ways.following.deadline
+    deadline = ways.following.earliest(None)
     assert deadline is not None
     ways.world.pass_time(20)
     assert deadline == ways.world.now.mono
