@@ -42,6 +42,11 @@ def applied_to(node: Expr, function: str, place: str) -> bool:
     return any(applied_to(part.expr, function, place) for part in tla.parts(node))
 
 
+def length_of(simple: str) -> str:
+    """The text of Len."""
+    return f"(len({simple}) if type({simple}) is tuple else C_std_Len({simple}))"
+
+
 def is_small(node: Expr) -> bool:
     """Whether an expression is a few comparisons, fields and sums: nothing that loops, remembers or defines."""
     nodes = [node]
@@ -87,7 +92,7 @@ class Calls:
             return resumable(f"tuple([{one}", [clause], tail, "concat", self.program.namespace)
         args = ", ".join([self.any_argument(arg, cx) for arg in node.args])
         if entry.value is library.length and SIMPLE.fullmatch(args):
-            return f"(len({args}) if type({args}) is tuple else {py}({args}))"
+            return length_of(args)
         return f"{py}({args})"
 
     def any_argument(self, arg: Expr, cx: Context) -> str:

@@ -6,11 +6,12 @@ Invariant: `value` gives Python text that evaluates to a TLA+ value, `test` text
 evaluate parts in the order TLA+ tools do, and no part that TLA+ would leave alone.
 """
 
+import re
 from collections.abc import Callable
 from typing import Final
 
 from odradek.specs.tla import syntax as tla
-from odradek.specs.tla.calls import SIMPLE, Calls
+from odradek.specs.tla.calls import SIMPLE, Calls, length_of
 from odradek.specs.tla.context import Context, Growing, Lazy, LazyOperator, Local, LocalOperator, Partly, Replaced
 from odradek.specs.tla.facts import ACTION, CONSTANT, is_range, names_used, surely
 from odradek.specs.tla.resume import OVER_SEQUENCE, resumable
@@ -39,6 +40,7 @@ DEFINED_IN: Final = {
     "circ": ("Sequences",),
     "negative": ("Integers",),
 }
+DOMAIN: Final = re.compile(rf"domain\(({SIMPLE.pattern})\)")
 NEGATED: Final = {"True": "False", "False": "True"}
 SETTLED: Final = frozenset(NEGATED)
 """Conditions whose truth is known while compiling."""
@@ -232,6 +234,8 @@ class Expressions(Calls):
         if isinstance(node, tla.SetLiteral) and self.hoisted(node, cx) is None:
             return "{" + ", ".join([self.value(item, cx) for item in node.items]) + "}"
         py = self.value(node, cx)
+        if (of := DOMAIN.fullmatch(py)) is not None:
+            return f"({of[1]} if {of[1]}.__class__ is Fn else {py})"
         if self.facts.is_set(node, cx):
             return py
         return self.sure(py)
@@ -374,6 +378,7 @@ class Expressions(Calls):
         if not one.params:
             condition = bool(self.facts.condition(one.body, cx))
             expr = (self.test if condition else self.value)(one.body, cx)
+            sure = sure or expr.isidentifier()
             text = expr if sure else f"later(lambda: {expr})"
             return (py, text), cx.bind({one.name: Lazy(py, one.body, cx, condition, level, sure)})
         condition = bool(self.facts.condition(one.body, cx, hidden | {one.name})) and not recursive
@@ -442,6 +447,8 @@ class Expressions(Calls):
         if arg.isdecimal() and int(arg):
             inside = f"{function}.__class__ is tuple and {arg} <= len({function})"
             return f"({function}[{int(arg) - 1}] if {inside} else apply({function}, {arg}))"
+        if arg == length_of(function):
+            return f"({function}[-1] if type({function}) is tuple and {function} else apply({function}, {arg}))"
         if not SIMPLE.fullmatch(arg):
             return f"apply({function}, {arg})"
         inside = f"{function}.__class__ is tuple and {arg}.__class__ is int and 0 < {arg} <= len({function})"

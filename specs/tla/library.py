@@ -53,6 +53,8 @@ def quotient(a: Value, b: Value) -> int:
 
 
 def remainder(a: Value, b: Value) -> int:
+    if type(a) is int and type(b) is int and b > 0:
+        return a % b
     if number(b) <= 0:
         raise EvalError(f"{show(a)} % {show(b)}: the second argument must be positive")
     return number(a) % number(b)
@@ -89,7 +91,7 @@ def neighbours(q: Value, skip: int = 0) -> Iterator[tuple[int, tuple[Value, Valu
 
 
 def append(q: Value, last: Value) -> Value:
-    return (*sequence(q), last)
+    return sequence(q) + (last,)  # noqa: RUF005 - one copy, not two
 
 
 def joined(a: Value, b: Value) -> Value:
