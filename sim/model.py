@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, Protocol
 
 import attrs
 
+from odradek.core.types import made
 from odradek.sim.world import Violation, World
 
 Place = tuple[str, int]
@@ -26,22 +27,27 @@ class Payload(NamedTuple):
     @property
     def bytes(self) -> bytes:
         """The value on the wire: the text, and padding that follows from it."""
-        text = self.text.encode()
-        pad = (text + b".") * (self.size // (len(text) + 1) + 1)
-        return text + b"|" + pad[: self.size]
+        return _padded(self.text.encode(), self.size)
+
+
+def _padded(text: bytes, size: int) -> bytes:
+    return text + b"|" + ((text + b".") * (size // (len(text) + 1) + 1))[:size]
+
+
+def text_of(value: bytes | None) -> str | None:
+    """The text of the payload that a value holds; None when no payload of ours looks like that."""
+    text, _, pad = (value or b"").partition(b"|")
+    try:
+        return text.decode() if _padded(text, len(pad)) == value else None
+    except UnicodeDecodeError:
+        return None
 
 
 @lru_cache(maxsize=4096)
 def read_payload(value: bytes | None) -> Payload | None:
-    """The payload a value holds; None when no payload of ours looks like that."""
-    if value is None:
-        return None
-    text, bar, pad = value.partition(b"|")
-    try:
-        payload = Payload(text.decode(), len(pad))
-    except UnicodeDecodeError:
-        return None
-    return payload if bar and payload.bytes == value else None
+    """The same with its size."""
+    text = text_of(value)
+    return None if value is None or text is None else Payload(text, len(value.partition(b"|")[2]))
 
 
 class Known(NamedTuple):
@@ -153,7 +159,7 @@ class Model:
     def moment(self, place: Place) -> Moment:
         """The state to remember when a request for a partition is sent."""
         kept = self.places[place]
-        return Moment(kept.forgiven, kept.cuts)
+        return made(Moment, (kept.forgiven, kept.cuts))
 
     def ack(self, place: Place, base: int, texts: list[str], *, since: Moment, committed: bool, once: bool) -> None:
         """A client was told where its records are.  `committed`: under acks=all; `once`: by an idempotent producer;
@@ -185,6 +191,8 @@ class Model:
         self.world.count("records read")
 
     def _agree(self, kept: Kept, place: Place, offset: int, text: str, how: str) -> None:
+        if text == kept.acked.get(offset, text) == kept.seen.get(offset, text) == kept.written.get(offset, text):
+            return
         for known in (kept.acked.get(offset), kept.seen.get(offset), kept.written.get(offset)):
             # Beyond the budget a rotten tail may be cut off, and its offsets used again.
             if known is not None and known != text and not self.beyond:

@@ -10,7 +10,9 @@ from odradek.core.records.batch import check_crc
 from odradek.core.records.build import Record, records
 
 
-@lru_cache(maxsize=2048)
-def unpacked(batch: bytes) -> tuple[Record, ...] | None:
+def unpack(batch: bytes) -> tuple[Record, ...] | None:
     """None if the CRC is wrong.  Raises Refused for a malformed batch."""
     return tuple(records(batch)) if check_crc(batch) else None
+
+
+unpacked = lru_cache(maxsize=2048)(unpack)

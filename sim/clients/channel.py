@@ -5,7 +5,7 @@ Invariant: a response belongs to the oldest pending request of its connection, a
 """
 
 from collections import deque
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Any, Final, NamedTuple, Protocol
 
 from odradek.core.types import made
@@ -59,13 +59,13 @@ class Channel:
     def ask(self, place: int, body: Any, version: int | None, answered: bool) -> None:
         """Send a request, in its highest version unless another is named."""
         assert self.conn is not None
-        api = NAMES[type(body).__name__.removesuffix("Request")]
-        version = api.highest if version is None else version
+        key, highest = _api_of(type(body).__name__)
+        version = highest if version is None else version
         self.correlation += 1
         if answered:
-            self.questions.append(made(Question, (api.key, version, self.correlation, place)))
-        chunks = encode_request(api.key, version, self.correlation, self.asker.name, body)
-        self.throw(b"".join(chunks))  # type: ignore[arg-type]
+            self.questions.append(made(Question, (key, version, self.correlation, place)))
+        chunks = encode_request(key, version, self.correlation, self.asker.name, body)
+        self.conn.send(True, b"".join(chunks))  # type: ignore[arg-type]
 
     def throw(self, data: bytes) -> None:
         """Send bytes as they are."""
@@ -80,6 +80,10 @@ class Channel:
 
     def arrived(self, conn: Conn, data: bytes) -> None:
         buffer = self.buffer
+        if not buffer and len(data) >= 8 and frame_size(data)[0] == len(data) - 4 and conn is self.conn:
+            if not self.deaf:
+                self._answered(data[4:])
+            return
         buffer += data
         while len(buffer) >= 4 and conn is self.conn:
             (size,) = frame_size(buffer)
@@ -112,6 +116,13 @@ class Channel:
         if conn is self.conn:
             self.conn = None
             self.asker.broke(self)
+
+
+@cache
+def _api_of(request: str) -> tuple[int, int]:
+    """The key and the highest version, by the name of a request's class."""
+    api = NAMES[request.removesuffix("Request")]
+    return api.key, api.highest
 
 
 @lru_cache(maxsize=128)

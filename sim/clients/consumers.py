@@ -8,11 +8,12 @@ from collections.abc import Generator
 from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
+from odradek.core.types import made
 from odradek.sim.chance import between
 from odradek.sim.clients import words
 from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
 from odradek.sim.clients.words import Stand, Wants
-from odradek.sim.model import Model, Place, read_payload
+from odradek.sim.model import Model, Place
 from odradek.sim.world import Violation
 
 SESSION_GONE = (
@@ -116,7 +117,7 @@ class Consuming:
     def _known(self, place: Place, node: str) -> "Before":
         kept = self.model.places[place]
         start = kept.start_asked if self.model.in_sync(place, node) else 0
-        return Before(kept.high, start, self.model.leads.get((place, node), -1))
+        return made(Before, (kept.high, start, self.model.leads.get((place, node), -1)))
 
     def _question(self, node: str, session: Session, wants: Wants) -> tuple[Any, dict[Place, Stand]]:
         """The next request of a session, and what the node knows once it has taken it."""
@@ -128,7 +129,7 @@ class Consuming:
             lead = guide.leads.get(place)
             if lead is not None and lead.node == node:
                 epochs = (lead.epoch, self.last_epochs.get(place, -1)) if self.careful else (-1, -1)
-                now[place] = Stand(at, *epochs)
+                now[place] = made(Stand, (at, *epochs))
         news = [(place, stand) for place, stand in now.items() if session.told.get(place) != stand]
         given_up = [place for place in session.told if place not in now]
         ids = guide.ids if self.by_id else words.NO_IDS
@@ -201,40 +202,39 @@ class Consuming:
             self.last_epochs.pop(place, None)
             return
         model.highs(place, part.high_watermark, self.before[place].high, listed=False)
-        self._records(place, part, came)
+        if part.records:
+            self._records(place, part, came)
 
     def _records(self, place: Place, part: Any, came: dict[Place, list[tuple[int, str]]]) -> None:
         model = self.model
         try:
-            found = words.fetched(part.records, self.positions[place])
+            found = words.texts(part.records, self.positions[place])
         except words.Torn as torn:
             self.client.world.count("damage seen by a client")
             if not model.beyond:
                 raise Violation("NeverWrongData", f"{self.client.name} read from {place}: {torn}") from None
             return
-        for record, epoch in found:
-            at = self.positions[place]
-            if record.offset != at and not model.beyond:
-                raise Violation("NoHole", f"{place}: {self.client.name} was given {record.offset} where {at} is next")
-            if record.offset < at:
+        at, start, read = self.positions[place], self.before[place].start, self.read[place]
+        for offset, time_ms, epoch, text in found:
+            if offset != at and not model.beyond:
+                raise Violation("NoHole", f"{place}: {self.client.name} was given {offset} where {at} is next")
+            if offset < at:
                 continue  # The disk wrote this batch over another one.  Clients skip offsets that they have read.
-            if record.offset >= part.high_watermark:
-                if record.offset != at and model.beyond:
+            if offset >= part.high_watermark:
+                if offset != at and model.beyond:
                     self.client.world.count("damage seen by a client")  # No checksum covers a batch's base offset.
                     return
-                raise Violation("ConsistentRead", f"{place}: {record.offset} read, the high is {part.high_watermark}")
-            if record.offset < self.before[place].start and not model.beyond:
-                raise Violation(
-                    "DeletedStaysDeleted", f"{place} at {record.offset}: deleted up to {self.before[place]}"
-                )
-            payload = read_payload(record.value)
-            if payload is None or record.headers != ((b"n", payload.text.encode()),):
-                raise Violation("NeverWrongData", f"{place} at {record.offset}: {record.value!r:.80} was never sent")
-            model.read(place, record.offset, payload.text, record.timestamp)
-            self.read[place][record.offset] = payload.text
-            self.positions[place] = record.offset + 1
+                raise Violation("ConsistentRead", f"{place}: {offset} read, the high is {part.high_watermark}")
+            if offset < start and not model.beyond:
+                raise Violation("DeletedStaysDeleted", f"{place} at {offset}: deleted up to {self.before[place]}")
+            if text is None:
+                value = next(one.value for one, _ in words.fetched(part.records, offset) if one.offset == offset)
+                raise Violation("NeverWrongData", f"{place} at {offset}: {value!r:.80} was never sent")
+            model.read(place, offset, text, time_ms)
+            read[offset] = text
+            self.positions[place] = at = offset + 1
             self.last_epochs[place] = epoch
-            came.setdefault(place, []).append((record.offset, payload.text))
+            came.setdefault(place, []).append((offset, text))
 
     def _done(self, came: dict[Place, list[tuple[int, str]]]) -> None:
         value = {

@@ -9,7 +9,7 @@ from collections.abc import Callable, Generator
 from typing import Any
 
 from odradek.core.errors import ErrorCode
-from odradek.core.types import MS, Instant
+from odradek.core.types import MS, Instant, made
 from odradek.sim.chance import between, chosen
 from odradek.sim.clients import words
 from odradek.sim.clients.client import Ask, Client, Program, Sleep, Wish
@@ -32,7 +32,7 @@ REFUSED_FOR_SURE = frozenset(
 class Outgoing:
     """One batch and its outcome."""
 
-    __slots__ = ("base", "data", "payloads", "place", "producer", "sequence")
+    __slots__ = ("base", "data", "payloads", "place", "producer", "sequence", "texts")
 
     def __init__(
         self, place: Place, payloads: list[Payload], data: bytes, sequence: int, producer: tuple[int, int] = (-1, -1)
@@ -44,10 +44,7 @@ class Outgoing:
         self.producer = producer
         """Its id and epoch."""
         self.base = -1
-
-    @property
-    def texts(self) -> list[str]:
-        return [payload.text for payload in self.payloads]
+        self.texts = [payload.text for payload in payloads]
 
 
 class Producing:
@@ -80,11 +77,12 @@ class Producing:
         """Its records."""
         rng = self.client.rng
         count = between(rng, 1, self.records_max)
-        payloads, times = [], {}
+        payloads, times, time_ms = [], {}, self.time_ms
         for _ in range(count):
             self.made += 1
-            payloads.append(Payload(f"{self.client.name}-{self.made}", between(rng, 0, self.pad_max)))
-            times[payloads[-1].text] = self.time_ms - (between(rng, 0, self.spread_ms) if self.spread_ms else 0)
+            text = f"{self.client.name}-{self.made}"
+            payloads.append(made(Payload, (text, between(rng, 0, self.pad_max))))
+            times[text] = time_ms - (between(rng, 0, self.spread_ms) if self.spread_ms else 0)
         if len(set(times.values())) > 1:
             self.client.world.count("batches whose records differ in time")
         self.model.send(place, times)
@@ -109,7 +107,11 @@ class Producing:
         return None if self.by_id else words.BY_NAME
 
     def invoke(self, batches: list[Outgoing]) -> None:
-        value = [["send", self._key(one), text] for one in batches if self._judged(one) for text in one.texts]
+        value = []
+        for one in batches:
+            if self._judged(one):
+                key = self._key(one)
+                value += [["send", key, text] for text in one.texts]
         if value:
             self.client.history.add("invoke", self.process, "send", value)
 
@@ -118,9 +120,10 @@ class Producing:
         value: list[Any] = []
         for one in batches:
             if self._judged(one):
+                key = self._key(one)
                 for place, text in enumerate(one.texts):
                     offset = one.base + place if one.base >= 0 else None
-                    value.append(["send", self._key(one), [offset, text]])
+                    value.append(["send", key, [offset, text]])
         if value:
             self.client.history.add(kind, self.process, "send", value)
         if kind == "info":

@@ -4,14 +4,15 @@ Knows: the structure of messages.  Does not know: which responses are correct.
 Invariant: a returned batch was complete, had a correct CRC, and all its records were decoded.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import lru_cache
 from struct import Struct
 from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import Refused
-from odradek.core.records.batch import scan
+from odradek.core.records.batch import Header, parse, scan
 from odradek.core.records.build import Record, build
-from odradek.core.types import Buffer
+from odradek.core.types import Buffer, made
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -24,8 +25,8 @@ from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, Fo
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.core.wire.schema import maker
-from odradek.sim.model import Payload, Place
-from odradek.sim.unpacked import unpacked
+from odradek.sim.model import Payload, Place, text_of
+from odradek.sim.unpacked import unpack, unpacked
 
 LATEST, EARLIEST = -1, -2
 BY_NAME = 12
@@ -44,11 +45,11 @@ _fetch = maker(FetchRequest)
 
 def batch(payloads: Sequence[Payload], times: Sequence[int], key: bytes, **more: Any) -> bytes:
     """One record batch; `times` are those of its records, in ms."""
-    made = [
-        Record(n, time_ms, key, payload.bytes, ((b"n", payload.text.encode()),))
+    records = [
+        made(Record, (n, time_ms, key, payload.bytes, ((b"n", payload.text.encode()),)))
         for n, (payload, time_ms) in enumerate(zip(payloads, times, strict=True))
     ]
-    return bytes(build(made, **more))
+    return bytes(build(records, **more))
 
 
 def produce(place: Place, data: bytes, acks: int, topic_id: bytes = NO_ID, timeout_ms: int = 5000) -> ProduceRequest:
@@ -97,20 +98,19 @@ def fetch(
             partition_max_bytes=wants.part_bytes,
         )
         by_topic.setdefault(topic, []).append(part)
+    topics, forgotten = [], []
+    for topic, parts in by_topic.items():
+        topics.append(_fetch_topic(topic=topic, topic_id=ids.get(topic, NO_ID), partitions=tuple(parts)))
+    for topic, index in given_up:
+        forgotten.append(ForgottenTopic(topic=topic, topic_id=ids.get(topic, NO_ID), partitions=(index,)))
     return _fetch(
         max_wait_ms=wants.max_wait_ms,
         min_bytes=wants.min_bytes,
         max_bytes=1 << 20,
         session_id=session[0],
         session_epoch=session[1],
-        topics=tuple(
-            _fetch_topic(topic=topic, topic_id=ids.get(topic, NO_ID), partitions=tuple(parts))
-            for topic, parts in by_topic.items()
-        ),
-        forgotten_topics_data=tuple(
-            ForgottenTopic(topic=topic, topic_id=ids.get(topic, NO_ID), partitions=(index,))
-            for topic, index in given_up
-        ),
+        topics=tuple(topics),
+        forgotten_topics_data=tuple(forgotten),
     )
 
 
@@ -126,14 +126,43 @@ def fetched(data: Buffer | None, offset: int) -> list[tuple[Record, int]]:
     data = bytes(data)
     found: list[tuple[Record, int]] = []
     for at, header in scan(data):
-        try:
-            held = unpacked(data[at : at + header.size])
-        except Refused as refused:
-            raise Torn(f"batch at offset {header.base_offset}: {refused}") from None
-        if held is None:
-            raise Torn(f"CRC of the batch at offset {header.base_offset}")
+        held = _held(data[at : at + header.size], header, unpacked)
         found += [(record, header.leader_epoch) for record in held if record.offset >= offset]
     return found
+
+
+Text = tuple[int, int, int, str | None]
+"""A record's offset, time and leader epoch, and the text of its payload; None if `batch` makes no such record."""
+
+
+def texts(data: Buffer, offset: int) -> list[Text]:
+    """As `fetched`, for the records of `batch`."""
+    data = bytes(data)
+    found: list[Text] = []
+    for at, header in scan(data):
+        found += _texts(data[at : at + header.size])
+    return [one for one in found if one[0] >= offset]
+
+
+@lru_cache(maxsize=2048)
+def _texts(whole: bytes) -> tuple[Text, ...]:
+    """Many consumers read one batch.  It is found by all of its bytes."""
+    header, found = parse(whole), []
+    for offset, time_ms, _, value, headers in _held(whole, header, unpack):
+        text = text_of(value)
+        sent = text is not None and headers == ((b"n", text.encode()),)
+        found.append((offset, time_ms, header.leader_epoch, text if sent else None))
+    return tuple(found)
+
+
+def _held(whole: bytes, header: Header, read: Callable[[bytes], tuple[Record, ...] | None]) -> tuple[Record, ...]:
+    try:
+        held = read(whole)
+    except Refused as refused:
+        raise Torn(f"batch at offset {header.base_offset}: {refused}") from None
+    if held is None:
+        raise Torn(f"CRC of the batch at offset {header.base_offset}")
+    return held
 
 
 def list_offsets(places: Iterable[Place], timestamp: int) -> ListOffsetsRequest:
