@@ -7,6 +7,8 @@ draw.
 
 from collections.abc import Sequence
 from hashlib import blake2b
+from math import floor
+from math import pow as power
 from random import Random
 from typing import TypeVar
 
@@ -21,14 +23,15 @@ def stream(seed: str, *names: str) -> Random:
 
 def between(rng: Random, low: int, high: int) -> int:
     """An integer from `low` to `high`, both included: always one draw."""
-    return low + int(rng.random() * (high - low + 1))
+    return low + floor(rng.random() * (high - low + 1))
 
 
 def chosen(rng: Random, things: Sequence[T]) -> T:
     """One of `things`: always one draw."""
-    return things[int(rng.random() * len(things))]
+    return things[floor(rng.random() * len(things))]
 
 
-def skewed(rng: Random, low: int, high: int) -> int:
-    """An integer from `low` to `high`, small ones far more often: what latencies look like.  Always one draw."""
-    return low + int((high - low) * rng.random() ** 4)
+def skewed(rng: Random, low: int, high: int, count: int = 1) -> int:
+    """An integer from `low` to `high`, small ones far more often: what latencies look like.  With `count`, the
+    largest of so many.  Always one draw."""
+    return low + floor(power(rng.random(), 4 / count) * (high - low))

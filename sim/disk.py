@@ -324,6 +324,9 @@ def _apply(file: File, change: Change) -> None:
 
 
 def _put(platter: bytearray, at: int, data: bytes) -> None:
+    if len(platter) == at:
+        platter += data
+        return
     if len(platter) < at and data:
         platter.extend(bytes(at - len(platter)))
     platter[at : at + len(data)] = data

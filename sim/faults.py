@@ -158,6 +158,7 @@ class Faults:
             self.world.count("halts after a fault")
             self.refusals[host.name] = 0 if host.served else self.refusals.get(host.name, 0) + 1
             if self.plan.beyond and self.refusals[host.name] >= REFUSALS_MAX:
+                self.world.interrupt()
                 self.world.count("nodes that refused to serve beyond the budget")
                 return
         self.world.after(between(self.rng, 50, 2000) * MS, "fault", lambda: self.up(host))

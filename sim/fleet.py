@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from odradek.sim.box import box, commit
 from odradek.sim.checkers.reached import unreached
+from odradek.sim.checkers.refinement.backlog import BrokenEarlier
 from odradek.sim.checkers.refinement.coverage import shares
 from odradek.sim.draw import draw_plan, shape
 from odradek.sim.marks import marks
@@ -34,12 +35,13 @@ class One(NamedTuple):
 
 
 def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> One:
-    """Run a seed; its history is dropped, because it is large.  A seed that fails runs again, for its digest."""
+    """Run a seed; its history is dropped, because it is large.  A seed that fails runs again, for step and digest."""
     began = time.process_time_ns()
     plan = draw_plan(seed, safety_ms, nodes=nodes, workloads=workloads)
-    outcome = perform(plan, hashed=False)
+    outcome = perform(plan, hashed=False, exact=False)
     if outcome.code != OK:
-        outcome.digest = perform(plan).digest
+        again = perform(plan)
+        outcome = again if again.code != OK or outcome.rule == BrokenEarlier.__name__ else outcome
     outcome.history.clear()
     gc.collect(1)  # The whole run is garbage now.
     return One(seed, outcome, plan.beyond, time.process_time_ns() - began)

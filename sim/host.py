@@ -7,7 +7,6 @@ Invariant: a node gets input only through `step`; events for a dead process neve
 
 from collections import deque
 from collections.abc import Callable
-from functools import partial
 from typing import Any, Protocol, get_args
 
 import attrs
@@ -35,7 +34,7 @@ FETCH_WAIT_MS_MAX = 2_000
 """No client of the simulator lets a fetch wait longer."""
 READS_MAX = 4
 """The usual maximum of reads that one fetch waits for."""
-AMONG_NODES = (Stage.JOINING, Stage.SERVING, Stage.STOPPING)
+AMONG_NODES = (Stage.SERVING, Stage.JOINING, Stage.STOPPING)
 """The stages in which a node takes part in the quorum."""
 DISK_EFFECTS = frozenset(get_args(DiskEffect))
 WOKE = ev.Woke()
@@ -57,6 +56,14 @@ class Watcher(Protocol):
 class Host:
     """A machine of the plan.  `node` is None while no process runs."""
 
+    # CPython reads attributes slowly where an object without slots has more than 30.
+    __slots__ = (
+        "_deadline", "_due", "_rate", "armed", "awake", "boot_at", "boot_mono", "boots", "capacity", "disk",
+        "gather_ns", "halted", "identity", "inbox", "lives", "mono", "name", "net", "node", "notes", "on_halt",
+        "paused_until", "plan", "ports", "rng", "sent", "skew_ms", "sockets", "spindle", "stood", "watcher", "worker",
+        "world",
+    )  # fmt: skip
+
     def __init__(self, world: World, net: Net, plan: NodePlan, disk_options: Options, watcher: Watcher) -> None:
         self.world = world
         self.net = net
@@ -67,7 +74,7 @@ class Host:
         self.identity = Identity("simulated-cluster-id", world.stream("directory", plan.name).randbytes(16))
         self.disk = Disk(world.stream("disk", plan.name), int(disk_options["sector"]))
         self.capacity = self.disk.capacity
-        self.spindle = Spindle(world, plan.name, self.disk, disk_options, self.post)
+        self.spindle = Spindle(world, plan.name, self.disk, disk_options, self.deliver)
         self.worker: SimulatedWorker | None = None
         """Without one, nothing is compacted."""
         self.gather_ns = 0
@@ -81,8 +88,6 @@ class Host:
         """Where the process listens, and whether to clients."""
         self.inbox: deque[ev.Event | Socket] = deque()
         """A socket in it means that its next frame may be read, unless the node has paused it."""
-        self._turn = partial(self._drain, 0)
-        """The action that gives this process, and no later one, what waits for it."""
         self.paused_until: Instant = 0
         self.stood: Instant = 0
         """The longest pause of this process."""
@@ -109,7 +114,11 @@ class Host:
     @property
     def now(self) -> Now:
         """This machine's time: the monotonic clock runs at its own rate, the wall clock is wrong by its skew."""
-        mono = self.boot_mono + (self.world.now - self.boot_at) * self._rate // MILLION
+        return self._clocks()
+
+    def _clocks(self) -> Now:
+        passed = self.world.now - self.boot_at
+        mono = self.boot_mono + (passed if self._rate == MILLION else passed * self._rate // MILLION)
         return Now(mono, EPOCH_WALL_MS + self.skew_ms + mono // MS)
 
     def _true(self, mono: Instant) -> Instant:
@@ -144,7 +153,6 @@ class Host:
         self.halted = None
         self.armed = None
         self._deadline = None
-        self._turn = partial(self._drain, self.lives)
         self.awake = 0
         self.stood = 0
         self.world.step(self.name, f"starts, life {self.lives}")
@@ -209,16 +217,26 @@ class Host:
         """Let the node take this event as soon as it can."""
         if not self.inbox:
             if self.gather_ns and type(event) is Socket:
-                self.world.after(self.gather_ns, self.name, self._turn)
+                self.world.after(self.gather_ns, self.name, self._drain)
             else:
-                self.world.soon(self._turn)
+                self.world.soon(self._drain)
         self.inbox.append(event)
 
-    def _drain(self, life: int | None = None) -> None:
-        """Give the node what waits for it; with `life`, only if that process still runs."""
+    def deliver(self, event: ev.Event | Socket) -> None:
+        """`post` at the end of an action: if the node's turn would be the next action, it begins at once."""
+        if self.inbox or self.gather_ns or not self.world.is_last():
+            self.post(event)
+        else:
+            self.inbox.append(event)
+            self._drain()
+
+    def _drain(self) -> None:
+        """Give the node what waits for it.  If nothing does, a timer rang."""
         node, inbox, now = self.node, self.inbox, self.world.now
-        if node is None or now < self.paused_until or (life != self.lives and life is not None):
+        if node is None or now < self.paused_until:
             return
+        if not inbox and self._deadline is not None and self._due <= now:
+            self._wake()
         while inbox:
             event = inbox.popleft()
             if type(event) is Socket:
@@ -247,14 +265,16 @@ class Host:
             due = now + 1
         if self.armed is None or not now < self.armed <= due:  # A timer that rings too early does no harm.
             self.armed = due
-            self.world.at(due, self.name, self._turn)
+            self.world.at(due, self.name, self._drain)
 
     def _offer(self, node: Node) -> None:
         """Offer the frames that wait, if there are several."""
         ready = [one for one in self.sockets.values() if one.backlog and not one.paused and not one.closing]
         if sum(len(one.backlog) for one in ready) < 2:
             return
-        for effect in self._step(node, ev.Offered({one.id: [*map(memoryview, one.backlog)] for one in ready})):
+        for effect in self._step(
+            node, ev.Offered({one.id: [memoryview(frame) for frame in one.backlog] for one in ready})
+        ):
             if type(effect) is ef.Taken:
                 for socket, count in zip(ready, effect.counts, strict=True):
                     for _ in range(count):
@@ -263,15 +283,18 @@ class Host:
     def _step(self, node: Node, event: ev.Event) -> list[ef.Effect]:
         if self.spindle.stuck:
             self.spindle.told(event)
-        self.world.taken = (self.name, event)
-        now = self.now
+        now = self._clocks()
         self.mono = now.mono
-        effects = node.step(event, now)
-        self.world.stepped(self.name, event, effects)
-        for effect in effects:
-            if self.node is node:  # Effects after a Halt are not performed.
-                self._perform(effect)
-        self.watcher.stepped(self, event, effects)
+        try:
+            effects = node.step(event, now)
+            self.world.stepped(self.name, event, effects)
+            for effect in effects:
+                if self.node is node:  # Effects after a Halt are not performed.
+                    self._perform(effect)
+            self.watcher.stepped(self, event, effects)
+        except Exception:
+            self.world.taken = (self.name, event)
+            raise
         return effects
 
     def _wake(self) -> None:
@@ -279,7 +302,6 @@ class Host:
         if self.awake > SPIN_MAX:
             raise Violation("DeadlineMoves", f"{self.name} was woken {self.awake} times and is due again at once")
         self.inbox.append(WOKE)
-        self.world.after(1, self.name, self._drain)
 
     # Effects -----------------------------------------------------------------------------------------------------
 

@@ -15,7 +15,6 @@ What happens to the bytes in flight when an endpoint goes away:
 
 from collections import deque
 from collections.abc import Callable
-from functools import partial
 from typing import Any, Final, Protocol
 
 from odradek.core.types import MS, Instant
@@ -28,6 +27,8 @@ OPEN = (0, "")
 PATIENCE_MS = 3000
 END: Final = b""
 """The last piece of a direction, as a socket reads it."""
+PACKETS: Final = 6
+"""Where bytes are cut: in how many packets those behind the cut travel."""
 UNREAD: Final = 0.3
 """How often a process that dies has not read all that came: its machine resets the connection."""
 
@@ -55,12 +56,12 @@ class Listener(Protocol):
 class Pipe:
     """One direction: the time before which nothing more arrives, and what is on its way."""
 
-    __slots__ = ("ended", "land", "last", "owed", "queue", "sent", "stuck", "to", "way")
+    __slots__ = ("conn", "ended", "last", "owed", "queue", "sent", "stuck", "to", "to_server", "way")
 
-    def __init__(self, way: tuple[str, str], land: Callable[[], None]) -> None:
-        self.way = way
-        self.land = land
-        """The action that delivers one piece."""
+    def __init__(self, conn: "Conn", to_server: bool) -> None:
+        self.conn = conn
+        self.to_server = to_server
+        self.way = (conn.client, conn.server) if to_server else (conn.server, conn.client)
         self.last: Instant = 0
         self.queue: deque[bytes] = deque()
         """On its way, in order."""
@@ -80,6 +81,23 @@ class Pipe:
         self.owed += 1
         self.stuck = self.stuck or now
 
+    def land(self) -> None:
+        """Deliver the oldest piece in flight, whichever piece this timer was set for: the order is kept."""
+        if not self.queue:
+            return
+        conn = self.conn
+        if conn.net.troubled and conn.net.blocked(self.way):
+            self.hold(conn.net.world.now)
+            return
+        self.stuck = 0
+        piece = self.queue.popleft()
+        if not piece:
+            conn.over(self.to_server)
+        elif self.to is not None:
+            self.to.arrived(conn, piece)
+        else:
+            conn.refuse(self.to_server)
+
 
 class Conn:
     """One connection from `client` to a port of `server`, by the names of the two ends.  An end is named by whether it
@@ -94,59 +112,39 @@ class Conn:
         self.server = server
         self.port = port
         self.rng = net.world.stream("link", client, server, str(net.dialled[client, server]))
-        self.pipes = {
-            True: Pipe((client, server), partial(self._land, True)),
-            False: Pipe((server, client), partial(self._land, False)),
-        }
+        self.pipes = {True: Pipe(self, True), False: Pipe(self, False)}
         """By the end that reads."""
 
     def send(self, to_server: bool, data: bytes) -> None:
         """Give bytes to the network."""
-        if data and self.pipes[not to_server].to is not None:
-            self._fly(to_server, data, self.net.cuts)
+        if not data or self.pipes[not to_server].to is None:
+            return
+        if self.net.cuts and len(data) > 1:
+            size = between(self.rng, 1, len(data) - 1)
+            size = size if self.rng.random() < 0.5 or size < 7 else 7
+            self._fly(to_server, data[:size])
+            self._fly(to_server, data[size:], PACKETS)
+        else:
+            self._fly(to_server, data)
 
-    def _fly(self, to_server: bool, data: bytes, cuts: bool = False) -> None:
-        """Queue bytes behind the earlier ones, with `cuts` in arbitrary pieces; nothing follows the close."""
-        net, pipe, rng = self.net, self.pipes[to_server], self.rng
-        world, fault, (low, high) = net.world, net.blocked(pipe.way), net.delay_us
-        while True:
-            size = len(data)
-            if cuts:
-                size = between(rng, 1, size)
-                size = size if rng.random() < 0.5 or size < 7 else 7
-            piece, data = data[:size], data[size:]
-            due = world.now + skewed(rng, low, high) * US
-            if not pipe.ended:
-                pipe.ended = not piece
-                pipe.queue.append(piece)
-                if fault:
-                    pipe.hold(world.now)
-                    world.felt(fault)
-                else:
-                    pipe.last = due if due > pipe.last else pipe.last
-                    world.at(pipe.last, "net", pipe.land)
-            if not data:
-                return
+    def _fly(self, to_server: bool, piece: bytes, packets: int = 1) -> None:
+        """Queue one piece behind the earlier ones; nothing follows the close.  It arrives with its slowest packet."""
+        net, pipe = self.net, self.pipes[to_server]
+        world, (low, high) = net.world, net.delay_us
+        due = world.now + skewed(self.rng, low, high, packets) * US
+        if pipe.ended:
+            return
+        pipe.ended = not piece
+        pipe.queue.append(piece)
+        if net.troubled and (fault := net.blocked(pipe.way)):
+            pipe.hold(world.now)
+            world.felt(fault)
+        else:
+            pipe.last = due if due > pipe.last else pipe.last
+            world.at(pipe.last, "net", pipe.land)
 
     def _delay(self) -> Instant:
         return skewed(self.rng, *self.net.delay_us) * US
-
-    def _land(self, to_server: bool) -> None:
-        """Deliver the oldest piece in flight, whichever piece this timer was set for: the order is kept."""
-        pipe = self.pipes[to_server]
-        if not pipe.queue:
-            return
-        if self.net.blocked(pipe.way):
-            pipe.hold(self.net.world.now)
-            return
-        pipe.stuck = 0
-        piece = pipe.queue.popleft()
-        if not piece:
-            self._over(to_server)
-        elif pipe.to is not None:
-            pipe.to.arrived(self, piece)
-        else:
-            self._refuse(to_server)
 
     def release(self) -> None:
         """A clog has ended: held pieces arrive with the next retransmission.  TCP doubles the time between
@@ -167,7 +165,7 @@ class Conn:
         """One end closes in order: what it sent before still arrives, then the other learns of the end."""
         if self.pipes[by_server].to is not None:
             self._fly(not by_server, END)
-            self._over(by_server)
+            self.over(by_server)
 
     def died(self, server: bool, power: bool) -> None:
         """The process of one end is gone, or its whole machine; it learns of nothing."""
@@ -196,14 +194,14 @@ class Conn:
             pipe.queue.pop()
             pipe.ended = False
 
-    def _refuse(self, to_server: bool) -> None:
+    def refuse(self, to_server: bool) -> None:
         """Bytes reached a machine that has no reader for them: it resets the connection, and retransmits nothing."""
         back = self.pipes[not to_server]
         if back.to is not None and (back.stuck or not back.ended):
             self._keep(not to_server, 1)
             self._fly(not to_server, END)
 
-    def _over(self, server: bool) -> None:
+    def over(self, server: bool) -> None:
         """One end knows that it is over."""
         end, self.pipes[server].to = self.pipes[server].to, None
         self._forget()
@@ -211,12 +209,12 @@ class Conn:
             end.broke(self)
 
     def _forget(self) -> None:
-        if all(pipe.to is None for pipe in self.pipes.values()):
+        if self.pipes[True].to is None and self.pipes[False].to is None:
             self.net.conns.pop(self.number, None)
 
 
 class Net:
-    """All connections.  `options`: delay_us_min, delay_us_max, cuts (whether bytes arrive in arbitrary pieces)."""
+    """All connections.  `options`: delay_us_min, delay_us_max, cuts (whether each send is cut at any place)."""
 
     def __init__(self, world: World, options: dict[str, Any]) -> None:
         self.world = world
@@ -230,6 +228,8 @@ class Net:
         """Machines without power."""
         self._blocks: dict[tuple[str, str], tuple[Instant, str]] = {}
         """By path: until when it is blocked, and by which fault."""
+        self.troubled = False
+        """Whether any path may be blocked."""
         self._refusing: dict[str, Instant] = {}
         self._numbers = 0
 
@@ -285,12 +285,14 @@ class Net:
         """Block one path for a while; "*" is any end."""
         until = self.world.now + ms * MS
         self._blocks[way] = max((until, fault), self._blocks.get(way, OPEN))
+        self.troubled = True
         self.world.at(until, "net", self.unclog)
 
     def unclog(self) -> None:
         """Release the bytes that are no longer blocked."""
         now = self.world.now
         self._blocks = {way: held for way, held in self._blocks.items() if held[0] > now}
+        self.troubled = bool(self._blocks or self.dark)
         for conn in list(self.conns.values()):
             conn.release()
 
@@ -309,6 +311,7 @@ class Net:
         """The process behind an end is gone, or with it the machine, until it is `back`."""
         if power:
             self.dark[name] = None
+            self.troubled = True
         for conn in list(self.conns.values()):
             for server, end in ((True, conn.server), (False, conn.client)):
                 if end == name:

@@ -7,17 +7,17 @@ Invariant: the outcome is a function of the plan, except for the time that the t
 import time
 import traceback
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import partial
 from operator import attrgetter
 from typing import Protocol
 
 import attrs
 
-from odradek.core.types import MS
+from odradek.core.types import MS, Instant
 from odradek.sim.canon import spelled
-from odradek.sim.checkers.agreement import Agreement
-from odradek.sim.checkers.in_sync import InSync
-from odradek.sim.checkers.quorum import Quorum
+from odradek.sim.checkers.cluster import ClusterChecks
+from odradek.sim.checkers.refinement.backlog import batched
 from odradek.sim.checkers.refinement.changing import Changing
 from odradek.sim.checkers.refinement.controllers import Decided
 from odradek.sim.checkers.refinement.decisions import Decisions
@@ -26,8 +26,6 @@ from odradek.sim.checkers.refinement.replication import Replication
 from odradek.sim.checkers.refinement.tied import Tied
 from odradek.sim.checkers.refinement.voters import Voters
 from odradek.sim.checkers.settled import unsettled
-from odradek.sim.checkers.standstill import Standstill
-from odradek.sim.checkers.superset import Superset
 from odradek.sim.checkers.waits import Waits
 from odradek.sim.checkers.watch import Watch
 from odradek.sim.clients.admins import admin, setup
@@ -62,6 +60,8 @@ SETTLING_MS = 60_000
 STALLED_MS = 20_000
 """Beyond the fault budget a partition may never serve again.  After the faults, clients then back off, and a phase ends
 after a period of this length in which no client completed an operation."""
+LOOK_MS = 500
+"""How often a phase looks for completed operations."""
 
 is_done = attrgetter("done")
 
@@ -123,7 +123,7 @@ class Run:
             tied = self.model.witness = self.owners.witness = Tied(world, plan.beyond, self.told)
             self.ties.append(tied)
         elif plan.tied:
-            replication = Replication(world, self.model.places, len(plan.nodes))
+            replication = Replication(world, self.model.places, len(plan.nodes), self.watch.marks)
             self.faults.lossy.append(replication.power_cut)
             self.ties += [replication, Voters(world)]
             if not plan.voters:  # Otherwise `Changing` has them.
@@ -136,15 +136,12 @@ class Run:
             self.faults.wiped.append(changing.wiped)
         self.watch.others += self.ties
         if not alone:
-            agreement = Agreement(world, self.watch.marks)
-            agreement.led = self.model.led
-            superset, quorum = Superset(self.watch.marks), Quorum(world)
-            self.watch.others += [agreement, superset, quorum, Standstill()]
-            self.faults.lossy.append(agreement.power_cut)
-            self.faults.wiped += [self.watch.wiped, superset.wiped, quorum.wiped, self._untied]
-            in_sync = InSync()
-            self.watch.others.append(in_sync)
-            self.model.in_sync = in_sync.has
+            cluster = ClusterChecks(world, self.watch.marks)
+            cluster.agreement.led = self.model.led
+            self.watch.others.append(cluster)
+            self.faults.lossy.append(cluster.agreement.power_cut)
+            self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped, self._untied]
+            self.model.in_sync = cluster.in_sync.has
         self._expectations()
         self.waits = Waits(world, list(self.model.places), plan.next_ack_ms, lambda: not self._unsettled())
         if plan.next_ack_ms:
@@ -170,6 +167,8 @@ class Run:
         """Most specifications do not model the loss of synced data, so they are not checked from here on."""
         over = [tie for tie in self.ties if tie not in self.lasting]
         self.watch.others = [other for other in self.watch.others if other not in over]
+        for marks in self.watch.marks.values():
+            marks.changes.tied = lambda log: False
 
     def _client(self, plan: ClientPlan) -> Client:
         client = Client(self.world, self.net, plan, tuple(self.hosts), self.history)
@@ -236,9 +235,8 @@ class Run:
         self._create_topics()
         for client in self.clients:
             client.begin(self.program(client))
-        if not self.plan.beyond:  # Otherwise the run may be given up after any action.
-            self.world.run_before(self.plan.safety_ms * MS, HAPPENINGS_MAX)
-        self._until(lambda: self.world.now >= self.plan.safety_ms * MS, self.plan.safety_ms + 1, "", OK)
+        over = self.plan.safety_ms * MS
+        self._until(lambda: self.world.now >= over, self.plan.safety_ms + 1, "", OK, poll_from=over)
         self.faults.heal()
         for client in self.clients:
             client.backs_off = self.plan.beyond
@@ -247,15 +245,21 @@ class Run:
             client.finish()
         self._until(lambda: all(map(is_done, movers)), SETTLING_MS, "ending all reassignments", STUCK)
         if self.plan.dead:
-            self._until(lambda: not self._unsettled(), SETTLING_MS, "settling", STUCK)
+            self._until(lambda: not self._unsettled(), SETTLING_MS, "settling", STUCK, poll_from=0)
             self.faults.bury()
         for client in self.clients:
             client.finish()
         self._until(lambda: all(map(is_done, self.clients)), self.plan.liveness_ms, "finishing", STUCK)
-        self._until(lambda: not self._unsettled(), SETTLING_MS, "settling", STUCK)
+        self._until(lambda: not self._unsettled(), SETTLING_MS, "settling", STUCK, poll_from=0)
         for name, program in self.finals.items():
             self._read(name, program)
         self._judge()
+
+    def close(self) -> None:
+        """Drop what the checkers remember.  It is most of a run's memory, and the collector of cycles would take ten
+        times as long to free it."""
+        for part in (*self.ties, *self.watch.others, self.watch, self.model):
+            vars(part).clear()
 
     def _create_topics(self) -> None:
         """Faults may prevent this for as long as they last."""
@@ -273,17 +277,19 @@ class Run:
         reader.begin(program(reader))
         self._until(lambda: reader.done, FINAL_MS, "the final reading", STUCK)
 
-    def _until(self, reached: Callable[[], bool], ms: int, what: str, late: int) -> None:
-        """Let the world run until a condition holds, at most `ms` simulated milliseconds."""
+    def _until(
+        self, reached: Callable[[], bool], ms: int, what: str, late: int, poll_from: Instant | None = None
+    ) -> None:
+        """Let the world run until a condition holds, at most `ms` simulated milliseconds.  The condition is tested
+        when a client has finished, and from `poll_from` on after every action."""
         world = self.world
-        latest = limit = world.now + ms * MS
-        if self.plan.beyond and self.faults.over:
-            limit = min(latest, world.now + STALLED_MS * MS)
-        operations = world.tallies.get("client operations")
+        latest = world.now + ms * MS
+        patience = STALLED_MS * MS if self.plan.beyond and self.faults.over else ms * MS
+        active, operations = world.now, world.tallies.get("client operations")
         while not reached():
-            due = world.next
-            if due is not None and due > limit and world.tallies.get("client operations") != operations:
-                limit, operations = min(latest, limit + STALLED_MS * MS), world.tallies["client operations"]
+            if world.tallies.get("client operations") != operations:
+                active, operations = world.now, world.tallies["client operations"]
+            due, limit = world.next, min(latest, active + patience)
             if due is None or due > limit or self.faults.given_up:
                 if late == OK:
                     return
@@ -295,7 +301,11 @@ class Run:
                 raise Stuck(f"{what} took longer than {ms / 1000:g} s: {self._unfinished()}")
             if world.happenings > HAPPENINGS_MAX:
                 raise Stuck(f"{world.happenings} actions without finishing: {self._unfinished()}")
-            world.pop()
+            if poll_from is not None and due >= poll_from:
+                world.pop()
+            else:
+                end = min(limit + 1, due + LOOK_MS * MS)
+                world.run_before(end if poll_from is None else min(end, poll_from), HAPPENINGS_MAX + 1)
 
     def _unsettled(self) -> str:
         """Why the cluster has not settled."""
@@ -348,14 +358,18 @@ def _plain_plan(name: str, start_ms: int) -> ClientPlan:
     return ClientPlan(name=name, kind="", start_ms=start_ms, ops=1, gap_ms=50, options={})
 
 
-def perform(plan: Plan, listener: Callable[[Step], None] | None = None, hashed: bool = True) -> Outcome:
+def perform(
+    plan: Plan, listener: Callable[[Step], None] | None = None, hashed: bool = True, exact: bool = True
+) -> Outcome:
     """Run a plan to its end, or to the first rule that does not hold, or until the listener raises `Enough`.
-    Without `hashed` it takes the same steps in less time, and the outcome has no digest."""
+    Without `hashed` it takes the same steps in less time, and the outcome has no digest.  Without `exact` it takes
+    still less, but a failure may be reported late and without its cause (see `backlog`)."""
     began, began_cpu = time.perf_counter_ns(), time.process_time_ns()
     code, rule, what, trail, run = OK, "", "", "", None
     try:
-        run = Run(plan, listener, hashed)
-        run.all()
+        with nullcontext() if exact else batched():
+            run = Run(plan, listener, hashed)
+            run.all()
     except Violation as violation:
         code, rule, what = WRONG, violation.rule, violation.what
     except Enough:
@@ -366,9 +380,8 @@ def perform(plan: Plan, listener: Callable[[Step], None] | None = None, hashed: 
         last = traceback.extract_tb(error.__traceback__)[-1]
         code, rule = CRASH, type(error).__name__
         who, event = run.world.taken if run is not None else ("", None)
-        what = (
-            f"{error} at {last.filename.rpartition('/')[2]}:{last.lineno} in {last.name}, {who} took {spelled(event)}"
-        )
+        what = f"{error} at {last.filename.rpartition('/')[2]}:{last.lineno} in {last.name}"
+        what += f", {who} took {spelled(event)}" if who else ""
         trail = traceback.format_exc()
     assert run is not None, what
     world = run.world
@@ -379,6 +392,8 @@ def perform(plan: Plan, listener: Callable[[Step], None] | None = None, hashed: 
         for text, count in host.notes.items():
             notes[text] = notes.get(text, 0) + count
     running = (time.process_time_ns() - began_cpu) / (time.perf_counter_ns() - began)
+    tied_ns = round(running * sum([tie.spent_ns for tie in run.ties]))
+    run.close()
     return Outcome(
         code=code,
         rule=rule,
@@ -392,7 +407,7 @@ def perform(plan: Plan, listener: Callable[[Step], None] | None = None, hashed: 
         history=run.history.entries,
         where=world.clock,
         trail=trail,
-        tied_ns=round(running * sum([tie.spent_ns for tie in run.ties])),
+        tied_ns=tied_ns,
     )
 
 

@@ -27,6 +27,9 @@ class Owner(Protocol):
     def post(self, socket: "Socket", /) -> None:
         """One more frame is in its backlog."""
 
+    def deliver(self, socket: "Socket", /) -> None:
+        """The same, and the machine may read it before this returns."""
+
     def size_refused(self, socket: "Socket") -> None:
         """A frame was announced that is too long."""
 
@@ -78,6 +81,10 @@ class Socket:
         if self.closing:
             return
         buffer = self.buffer
+        if not buffer and len(data) >= 4 and frame_size(data)[0] == len(data) - 4 <= self.frame_bytes_max:
+            self.backlog.append(bytearray(data[4:]))
+            self.owner.deliver(self)
+            return
         buffer += data
         while len(buffer) >= 4:
             (size,) = frame_size(buffer)

@@ -8,7 +8,6 @@ file before it; completions of one kind keep their order.
 
 from collections import defaultdict, deque
 from collections.abc import Callable
-from functools import partial
 from random import Random
 from typing import Any
 
@@ -27,13 +26,21 @@ UNTOLD = 1 << 62
 class Job:
     """An effect that was asked for and is not complete."""
 
-    __slots__ = ("due", "effect", "number", "upto")
+    __slots__ = ("due", "effect", "lane", "life", "number", "spindle", "upto")
 
-    def __init__(self, number: int, effect: DiskEffect, due: Instant) -> None:
-        self.number = number
+    def __init__(self, spindle: "Spindle", lane: "Lane", effect: DiskEffect, due: Instant) -> None:
+        self.spindle = spindle
+        self.life = spindle.life
+        self.number = spindle.numbers
+        self.lane = lane
         self.effect = effect
         self.due = due
         self.upto: Job | None = None
+
+    def end(self) -> None:
+        """Its time has come.  Nothing happens if its process has died."""
+        if self.life == self.spindle.life:
+            self.spindle.complete(self)
 
 
 class Lane:
@@ -90,9 +97,10 @@ class Spindle:
 
     def ask(self, effect: DiskEffect) -> None:
         """Take up an effect; its completion comes later."""
-        lane = self.lanes["" if isinstance(effect, List) else effect.file]
+        lane = self.lanes[getattr(effect, "file", "")]
+        now = self.world.now
         self.numbers += 1
-        job = Job(self.numbers, effect, self.world.now + self._latency(effect))
+        job = Job(self, lane, effect, now + self._latency(effect))
         if type(effect) is Sync:
             job.due = max(job.due, lane.last_sync, lane.moving[-1].due if lane.moving else 0)
             lane.last_sync = job.due
@@ -108,8 +116,8 @@ class Spindle:
                 job.due = lane.last_move
             lane.last_move = job.due
             lane.moving.append(job)
-        self.slowest = max(self.slowest, job.due - self.world.now)
-        self.world.at(job.due, self.name, partial(self._complete, self.life, lane, job))
+        self.slowest = job.due - now if job.due - now > self.slowest else self.slowest
+        self.world.at(job.due, self.name, job.end)
         if self.on_pending is not None and isinstance(effect, Append):
             watcher, self.on_pending = self.on_pending, None
             watcher()
@@ -133,9 +141,9 @@ class Spindle:
 
     # Completing --------------------------------------------------------------------------------------------------
 
-    def _complete(self, life: int, lane: Lane, job: Job) -> None:
-        if life != self.life:
-            return
+    def complete(self, job: Job) -> None:
+        """Perform an effect, and tell the node."""
+        lane = job.lane
         if type(job.effect) is Sync:
             first = lane.syncing.popleft()
             assert first is job, "syncs of one file complete in order"
@@ -144,7 +152,8 @@ class Spindle:
         first = lane.moving.popleft()
         assert first is job, "effects of one file complete in order"
         event = self._performed(job)
-        self._cover(lane, job)
+        if lane.syncing:
+            self._cover(lane, job)
         after = lane.moving[0] if lane.moving and isinstance(event, Done) else None
         if after is not None and after.due == job.due and _cumulative(job) and _cumulative(after):
             self.world.count("append done with the next")
@@ -177,9 +186,9 @@ class Spindle:
             return Failed(effect.then, "EIO")
         if type(effect) is Append:
             return self._appended(job.number, effect, effect.file, b"".join(effect.chunks))
+        if type(effect) is Read:
+            return self._read(effect, disk.read(effect.file, effect.at, effect.size))
         match effect:
-            case Read(file, at, size):
-                return self._read(effect, disk.read(file, at, size))
             case Truncate(file, size):
                 disk.truncate(file, size)
             case Replace(file, data):
@@ -201,17 +210,17 @@ class Spindle:
     def _appended(self, number: int, effect: Append, file: FileName, data: bytes) -> Event:
         if file in self.stuck and number <= self.stuck[file][1]:
             return Failed(effect.then, "ENOSPC")
-        if self._fires("write_eio"):
+        if self.armed and self._fires("write_eio"):
             # A short write, then the error.
             self.disk.append(file, data, between(self.rng, 0, len(data)))
             return self._fatal(effect.then, "EIO")
-        if self._fires("emfile"):
+        if self.armed and self._fires("emfile"):
             return self._fatal(effect.then, "EMFILE")
         if not self.disk.append(file, data):
             event = self._full(effect.then)
             self.stuck[file] = (event, UNTOLD)
             return event
-        if data and self._fires("misdirect"):
+        if self.armed and data and self._fires("misdirect"):
             self._misdirect(file, data)
         return made(Done, (effect.then, None))
 
@@ -231,7 +240,7 @@ class Spindle:
             file = self.disk.files[effect.file]
             old = bytes((file.platter or b"")[effect.at : effect.at + effect.size])
             data = old + bytes(len(data) - len(old)) if len(old) < len(data) else old
-        return Done(effect.then, data)
+        return made(Done, (effect.then, data))
 
     def _fatal(self, then: Any, why: str) -> Event:
         """After this nothing succeeds any more in this process (contract, clause 7)."""
@@ -254,6 +263,8 @@ class Spindle:
         if not self.armed.get(kind):
             return False
         self.armed[kind] -= 1
+        if not self.armed[kind]:
+            del self.armed[kind]
         self.world.felt(kind)
         return True
 

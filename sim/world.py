@@ -8,6 +8,7 @@ Invariant: actions run in the order of their times, and at equal times in the or
 from bisect import bisect_left
 from collections.abc import Callable
 from hashlib import blake2b
+from itertools import repeat
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -49,6 +50,7 @@ class World:
         self.now: Instant = 0
         self.steps = 0
         self.happenings = 0
+        self._interrupted = False
         self._acts: list[Callable[[], None]] = []
         """The next action is the last.  Most are due soon, so inserting moves little, and costs less than a heap."""
         self._times: list[int] = []
@@ -59,7 +61,7 @@ class World:
         """All counters, by name."""
         self._unfelt: dict[str, bool] = {}
         self.taken: tuple[str, Any] = ("", None)
-        """The node that took the last event, and the event."""
+        """The node in whose step an exception was raised, and the event."""
 
     def stream(self, *names: str) -> Random:
         """The random generator of one part of the world."""
@@ -68,9 +70,14 @@ class World:
     def at(self, time: Instant, what: str, act: Callable[[], None]) -> None:
         """Schedule an action at an instant; never before now."""
         key = -time if time > self.now else -self.now
-        place = bisect_left(self._times, key)
-        self._times.insert(place, key)
-        self._acts.insert(place, act)
+        times = self._times
+        if times and times[-1] >= key:
+            place = bisect_left(times, key)
+            times.insert(place, key)
+            self._acts.insert(place, act)
+        else:
+            times.append(key)
+            self._acts.append(act)
 
     def soon(self, act: Callable[[], None]) -> None:
         """Schedule an action for this instant."""
@@ -80,6 +87,10 @@ class World:
         else:
             self._times.append(key)
             self._acts.append(act)
+
+    def is_last(self) -> bool:
+        """Whether no other action is due at this instant."""
+        return not self._times or self._times[-1] != -self.now
 
     def after(self, ns: int, what: str, act: Callable[[], None]) -> None:
         """Schedule an action `ns` from now."""
@@ -97,14 +108,19 @@ class World:
         self._acts.pop()()
 
     def run_before(self, time: Instant, happenings_max: int) -> None:
-        """Run all actions that are due before an instant, until `happenings` reaches its bound."""
+        """Run all actions that are due before an instant, until one interrupts or `happenings` reaches its bound."""
         times, acts, key = self._times, self._acts, -time
-        while True:  # CPython 3.11 specializes a running function only in a loop without a condition.
-            if not times or times[-1] <= key or self.happenings >= happenings_max:
+        self._interrupted = False
+        for _ in repeat(None, happenings_max - self.happenings):
+            if not times or times[-1] <= key or self._interrupted:
                 return
             self.now = -times.pop()
             self.happenings += 1
             acts.pop()()
+
+    def interrupt(self) -> None:
+        """Let `run_before` return after this action: a phase of the run may be over."""
+        self._interrupted = True
 
     def count(self, what: str, by: int = 1) -> None:
         """Increase a counter."""

@@ -5,7 +5,9 @@ Invariant: below any replica's high watermark all replicas always hold the same 
 partition has one leader (OneLeaderPerEpoch), which has all committed records (CandidateCompleteness).  It only reads.
 """
 
+from bisect import bisect_right
 from collections.abc import Callable, Iterator
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from odradek.core import effects as ef
@@ -13,9 +15,11 @@ from odradek.core import events as ev
 from odradek.core.log.log import Log
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image
-from odradek.core.records.batch import ATTRIBUTES_AT, Header, check_crc, scan
+from odradek.core.records.batch import ATTRIBUTES_AT, DELETE_HORIZON_BIT, Header, check_crc, scan
 from odradek.core.records.thin import is_thinned
 from odradek.core.replica.leader import Leader
+from odradek.core.types import made
+from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.invariants import SYNC, Marks
 from odradek.sim.disk import Disk
 from odradek.sim.host import Host
@@ -24,6 +28,8 @@ from odradek.sim.world import Violation, World
 
 COMPARED_EVERY: Final = 20
 """Steps of a node between two checks of its logs.  Committed records stay, so a later check misses nothing."""
+
+POSITION: Final = itemgetter(1)
 
 
 class Committed(NamedTuple):
@@ -54,13 +60,26 @@ class Reading:
             if file is None or file.cache is None:
                 continue
             start = self.at if segment.base == self.segment else 0
+            if not file.scars:  # Other checkers, and earlier processes, have parsed most of it.
+                read = parsed_file(file)
+                first = bisect_right(read.places, start, key=POSITION)
+                if start == (read.places[first - 1][1] if first else 0):
+                    for index in range(first, len(read.places)):
+                        end, start = read.places[index]
+                        if end > upto:
+                            return
+                        self.segment, self.at, self.next = segment.base, start, end
+                        yield read.headers[index]
+            if start == len(file.cache):
+                continue
             data = file.cache[start:]
             for at, header in scan(data):
-                if header.next_offset > upto or not check_crc(data, at):
+                end = header.next_offset
+                if end > upto or not check_crc(data, at):
                     return
                 if file.scars and any(start + at <= place < start + at + ATTRIBUTES_AT for place in file.scars):
                     return  # A fault changed the offset or the epoch, which the CRC does not cover.
-                self.segment, self.at, self.next = segment.base, start + at + header.size, header.next_offset
+                self.segment, self.at, self.next = segment.base, start + at + header.size, end
                 yield header
 
 
@@ -81,7 +100,6 @@ class Agreement:
         """By log, the largest high watermark that was seen."""
         self.led: Callable[[Place, str, int], None] = lambda place, node, epoch: None
         """Called when a node begins to lead a partition in a new epoch."""
-        self.steps: dict[str, int] = {}
         self.roles: dict[str, tuple[int, int]] = {}
         """By node: how much metadata it had applied, and how many replicas it had, when its roles were last seen."""
         self.short: dict[str, list[tuple[Leader, int, int]]] = {}
@@ -109,9 +127,6 @@ class Agreement:
                     "NoLossBelowMinIsrFailures",
                     f"{leader.name} {leader.log.name}: {leader.high} with {leader.isr} in sync",
                 )
-        steps = self.steps[host.name] = self.steps.get(host.name, 0) + 1
-        if steps % COMPARED_EVERY == 0:
-            self._compare(host, host.node)
 
     def dies(self, host: Host, power: bool) -> None:
         """A process is about to die."""
@@ -119,7 +134,7 @@ class Agreement:
             if log_name not in self.loose:
                 self.highs[log_name] = max(self.highs.get(log_name, 0), high)
         if host.node is not None and not power:
-            self._compare(host, host.node)
+            self.compare(host, host.node)
 
     def power_cut(self, elsewhere: bool) -> None:
         """A node lost its page cache; `elsewhere`: the others have all that was committed."""
@@ -173,7 +188,8 @@ class Agreement:
         highs = [] if log_name in self.loose else [marks.highs.get(log_name, 0) for marks in self.marks.values()]
         return max(self.highs.get(log_name, 0), *highs, 0)
 
-    def _compare(self, host: Host, node: Node) -> None:
+    def compare(self, host: Host, node: Node) -> None:
+        """Compare what a node has committed since the last call with what the others have."""
         if not node.broker.ready:
             return
         for log_name, replica in node.broker.replicas.by_log.items():
@@ -196,18 +212,20 @@ class Agreement:
         if reading.next >= high:
             return
         known = self.committed.setdefault(log.name, {})
+        compared = 0
         for header in reading.fresh(log, host.disk, high):
             if header.base_offset < log.start:
                 continue  # Deleted records: if the leader deleted them, a follower may have other records there.
-            if is_thinned(header) or header.has_delete_horizon:
+            if is_thinned(header) or header.attributes & DELETE_HORIZON_BIT:
                 continue  # Each replica compacts by itself.
-            here = Committed(header.next_offset, header.leader_epoch, header.crc, host.name)
-            there = known.setdefault(header.base_offset, here)
-            if there[:3] != here[:3] and header.base_offset < self.doubted.get(log.name, 0):
-                known[header.base_offset] = here
-            elif there[:3] != here[:3]:
-                raise Violation("CommittedStable", f"{topic} {log.name} at {header.base_offset}: {there}, now {here}")
-            self.world.count("committed batches compared", there is not here)
+            here, there = (reading.next, header.leader_epoch, header.crc), known.get(header.base_offset)
+            compared += there is not None
+            if there is None or there[:3] != here:
+                new = known[header.base_offset] = made(Committed, (*here, host.name))
+                if there is not None and header.base_offset >= self.doubted.get(log.name, 0):
+                    where = f"{topic} {log.name} at {header.base_offset}"
+                    raise Violation("CommittedStable", f"{where}: {there}, now {new}")
+        self.world.count("committed batches compared", compared)
 
 
 def is_short(leader: Leader) -> bool:

@@ -29,6 +29,8 @@ class Parsed:
     def __init__(self) -> None:
         self.data = bytearray()
         self.headers: list[Header] = []
+        self.places: list[tuple[int, int]] = []
+        """The offset and the position after each."""
         self.end = 0
         self.damaged = False
 
@@ -41,8 +43,9 @@ class Parsed:
                 self.damaged = True
                 break
             self.headers.append(header)
-            self.end = max(self.end, header.next_offset)
-            size = at + header.size
+            end, size = header.next_offset, at + header.size
+            self.places.append((end, len(self.data) + size))
+            self.end = end if end > self.end else self.end
         self.data += rest[:size]
 
 
@@ -54,15 +57,20 @@ def parsed(log: Log, disk: Disk) -> list[Parsed]:
     found = []
     for segment in log.segments:
         file = disk.files.get(segment.file)
-        if file is None or not file.cache:
-            continue
-        one = _PARSED.get(file)
-        if one is None or not file.cache.startswith(one.data):
-            one = _PARSED[file] = Parsed()
-        if one.damaged or len(file.cache) > len(one.data):
-            one.extend(file.cache[len(one.data) :])
-        found.append(one)
+        if file is not None and file.cache:
+            found.append(parsed_file(file))
     return found
+
+
+def parsed_file(file: File) -> Parsed:
+    """A file that exists."""
+    assert file.cache is not None
+    one = _PARSED.get(file)
+    if one is None or not file.cache.startswith(one.data):
+        one = _PARSED[file] = Parsed()
+    if one.damaged or len(file.cache) > len(one.data):
+        one.extend(file.cache[len(one.data) :])
+    return one
 
 
 def headers(log: Log, disk: Disk, upto: int) -> list[Header]:

@@ -17,9 +17,6 @@ class InSync:
         self.names: dict[int, str] = {}
         self.members: dict[tuple[str, int], frozenset[str]] = {}
 
-    def began(self, host: Host) -> None:
-        """A process started."""
-
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """A node took a step, and may now have the newest metadata."""
         node = host.node
@@ -34,9 +31,6 @@ class InSync:
                 for name, topic in metadata.image.topics.items()
                 for index, partition in enumerate(topic.partitions)
             }
-
-    def dies(self, host: Host, power: bool) -> None:
-        """A process is about to die."""
 
     def has(self, place: tuple[str, int], name: str) -> bool:
         """Whether a node's replica of a partition is in sync."""

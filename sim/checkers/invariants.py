@@ -12,6 +12,8 @@ from odradek.core.log.log import Log
 from odradek.core.node import Node
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import Readable
+from odradek.sim.checkers.changes import Changes
+from odradek.sim.checkers.lag import Lags
 from odradek.sim.world import Violation
 
 SYNC = Durability.SYNC
@@ -36,15 +38,21 @@ class Marks:
         self.highs: dict[str, int] = {}
         self.moved: dict[str, None] = {}
         """Logs whose high watermark moved since this was last cleared."""
+        self.changes = Changes()
+        self.lags = Lags()
         self.served = False
         self.dead = False
         self.whole = 0
+        """The number of its steps."""
+        self.noted = 0
+        """The last of them with a note."""
 
 
 def check_step(node: Node, marks: Marks, effects: list[ef.Effect], beyond: bool = False, lossy: bool = False) -> None:
     """Check every log and leader of the node.  `beyond`: its disk may be corrupt.  `lossy`: if the topic's durability
     allows it, all in-sync replicas may have lost a record in power cuts; a follower that kept it then truncates it."""
-    check_replicas(node.broker.replicas.by_log.values(), marks, beyond, lossy)
+    if marks.changes.replicas:
+        check_replicas(marks.changes.replicas, marks, beyond, lossy)
     if marks.dead:
         check_dead(effects)
     if len(node.broker.parked) > node.limits.parked_requests:
@@ -52,8 +60,7 @@ def check_step(node: Node, marks: Marks, effects: list[ef.Effect], beyond: bool 
 
 
 def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, lossy: bool) -> None:
-    """Check the log and the watermarks of each replica.  This is the innermost loop of a run: it calls no function for
-    a replica that has not moved."""
+    """Check the log and the watermarks of each replica."""
     known = marks.logs
     for one in replicas:
         log = one.log

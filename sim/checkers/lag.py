@@ -9,7 +9,10 @@ from typing import Final
 
 from odradek.core.log.config import NEVER
 from odradek.core.log.log import Log
+from odradek.core.log.store import Store
 from odradek.core.types import MS, Instant
+from odradek.sim.checkers.changes import Changes
+from odradek.sim.host import Host
 from odradek.sim.world import Violation
 
 FLUSHES: Final = 3
@@ -24,6 +27,24 @@ class Lags:
     def __init__(self) -> None:
         self.written: dict[str, deque[tuple[int, Instant]]] = {}
         """By log, how far it was written, and since when; only what is not durable."""
+        self.due: Instant = 0
+        """Until this time, a log that does not change keeps its bound."""
+
+    def stepped(self, host: Host, store: Store, changes: Changes) -> None:
+        """Check the logs that may have changed, or all if a bound may have passed."""
+        full = store.committer.fullness.full
+        if host.mono > self.due or full:
+            logs, self.due = store.logs, 0 if full else NEVER * MS
+        else:
+            logs = {}
+            for log in changes.bare:
+                if log.config.flush_ms < NEVER:
+                    logs[log.name] = log
+            for replica in changes.replicas:
+                if replica.log.config.flush_ms < NEVER:
+                    logs[replica.log.name] = replica.log
+        if logs or full:
+            self.check(logs, host.mono, max(host.stood, host.spindle.slowest), full)
 
     def check(self, logs: dict[str, Log], now: Instant, slowest: Instant, full: bool) -> None:
         """`slowest`: the longest sync or pause of the process so far.  `full`: the disk may have no room even for a
@@ -43,8 +64,11 @@ class Lags:
                 marks.pop()  # It was cut.
             while marks and marks[0][0] <= log.durable:
                 marks.popleft()
+            if not marks:
+                continue
             bound = (log.config.flush_ms + SLACK_MS) * MS + FLUSHES * slowest
-            if marks and now - marks[0][1] > bound:
+            self.due = min(self.due, marks[0][1] + bound)
+            if now - marks[0][1] > bound:
                 raise Violation(
                     "IntervalKept",
                     f"{name} was written up to {marks[0][0]} {(now - marks[0][1]) // MS} ms ago and is durable up to"

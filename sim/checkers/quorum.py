@@ -70,9 +70,6 @@ class Quorum:
         self.seen.pop(host.name, None)
         self.passed.pop(host.name, None)
 
-    def dies(self, host: Host, power: bool) -> None:
-        """A process is about to die; the messages that it sent still count."""
-
     def wiped(self, host: Host) -> None:
         """A node lost its disk."""
         self.durable[host.name] = 0
@@ -86,7 +83,7 @@ class Quorum:
         metadata, ballot = node.broker.metadata, raft.ballot
         # All that the rules read, except those for votes that are not durable, for candidates and for stale leaders.
         view = (
-            raft.role, ballot.election, ballot.saved, ballot.number, raft.high, raft.history.current, raft.me.key,
+            raft.role, ballot.election, ballot.saved, ballot.number, raft.high, raft.history.entries[-1], raft.key,
             metadata.log.durable, metadata.log.end, metadata.applied, metadata.controller, self.newest,
         )  # fmt: skip
         if view == self.passed.get(host.name):

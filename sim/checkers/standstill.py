@@ -11,11 +11,11 @@ Invariant: it only reads.  A single step can break these rules of progress, so t
 """
 
 from odradek.core import effects as ef
-from odradek.core import events as ev
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
+from odradek.sim.checkers.changes import Replica
 from odradek.sim.host import Host
 from odradek.sim.world import Violation
 
@@ -41,24 +41,18 @@ class Standstill:
         """A process started."""
         self.left = {key: left for key, left in self.left.items() if key[0] != host.name}
 
-    def dies(self, host: Host, power: bool) -> None:
-        """A process is about to die."""
-
-    def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
-        node = host.node
-        if node is None or not node.broker.ready:
-            return
+    def check(self, name: str, node: Node, changed: list[Replica], effects: list[ef.Effect]) -> None:
+        """A node that serves took a step, which changed these replicas."""
         metadata = node.broker.metadata
         if metadata.applied > self.applied:
             self.applied, self.image = metadata.applied, metadata.image
         for effect in effects:
             if type(effect) is ef.Note and effect.text == "log of a replica cut":
-                self._cut(host.name, node, effect.fields["log"], effect.fields["end"])
-        for replica in node.broker.replicas.by_partition.values():
+                self._cut(name, node, effect.fields["log"], effect.fields["end"])
+        for replica in changed:
             if isinstance(replica, Follower):
                 if replica.fenced:
-                    self._fenced(host.name, replica)
+                    self._fenced(name, replica)
             elif replica.high < replica.log.end and replica.followers is not None and replica.failure is None:
                 check_resolved(node, replica)
 

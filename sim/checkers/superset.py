@@ -25,15 +25,10 @@ class Superset:
         self.marks = marks
         self.names: dict[int, str] = {}
         self.logs: dict[str, dict[str, Log]] = {}
+        """By node.  Until a process is ready, its logs are as the previous one left them."""
         self.image: Image | None = None
         self.applied = 0
         self.highs: dict[str, int] = {}
-
-    def began(self, host: Host) -> None:
-        """A process started.  Until it is ready, its logs are as the previous one left them."""
-
-    def dies(self, host: Host, power: bool) -> None:
-        """A process is about to die."""
 
     def wiped(self, host: Host) -> None:
         """A node lost its disk.  It stays in the ISR without records until the controller learns of that."""

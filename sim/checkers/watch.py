@@ -9,12 +9,12 @@ from collections.abc import Callable
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.life import Stage
+from odradek.core.log.tokens import Appended
 from odradek.sim.checkers.invariants import Marks, check_step
-from odradek.sim.checkers.lag import Lags
 from odradek.sim.checkers.rebalances import Rebalances
 from odradek.sim.checkers.recovery import Recovery, check_derived
 from odradek.sim.checkers.replay import Replays
-from odradek.sim.host import Host, Watcher
+from odradek.sim.host import AMONG_NODES, Host, Watcher
 from odradek.sim.world import Violation, World
 
 GROUPS_EVERY = 23
@@ -35,7 +35,6 @@ class Watch:
         self.recoveries: dict[str, Recovery] = {}
         self.replays: dict[str, Replays] = {}
         self.rebalances = Rebalances()
-        self.lags: dict[str, Lags] = {}
         self.lossy = False
         """See `check_step`."""
         self.others: list[Watcher] = []
@@ -45,7 +44,6 @@ class Watch:
     def began(self, host: Host) -> None:
         self.marks[host.name] = Marks()
         self.rebalances.forget(host.name)
-        self.lags[host.name] = Lags()
         self.replays.setdefault(host.name, Replays())
         self.recoveries.setdefault(host.name, Recovery(self.beyond, self.alone))
         for other in self.others:
@@ -57,17 +55,22 @@ class Watch:
             return
         marks = self.marks[host.name]
         marks.whole += 1
+        appended = []
         for effect in effects:
             if type(effect) is ef.Note:
+                marks.noted = marks.whole
                 self._noted(host, effect)
+            elif type(effect) is ef.Append and type(effect.then) is Appended:
+                appended.append(effect.then.name)
+        if node.broker.ready or node.life.stage in AMONG_NODES:
+            marks.changes.look(node, appended)
         if node.broker.ready:
             if not marks.served and node.stage is Stage.SERVING:
                 marks.served = True
                 self.recoveries[host.name].serves(node, host.disk)
                 self.world.count("recoveries checked")
             check_step(node, marks, effects, self.beyond, self.lossy)
-            slowest = host.stood if host.stood > host.spindle.slowest else host.spindle.slowest
-            self.lags[host.name].check(node.store.logs, host.mono, slowest, node.store.committer.fullness.full)
+            marks.lags.stepped(host, node.store, marks.changes)
             if marks.whole % REPLAY_EVERY == 0 and not self.beyond:
                 self.world.count("machines replayed", self.replays[host.name].check(node, host.disk))
                 for leader in node.broker.replicas.by_log.values():

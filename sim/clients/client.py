@@ -6,10 +6,11 @@ unknown.
 """
 
 from collections.abc import Callable, Generator
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
-from odradek.core.types import MS
+from odradek.core.types import MS, Instant, made
 from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.sim.chance import between
 from odradek.sim.clients.channel import Channel
@@ -83,6 +84,11 @@ class Client:
         self.missing = 0
         self.turn = 0
         """Increases with each operation; events of an older one are stale."""
+        self._asked_in = -1
+        """The last turn that waited for responses ..."""
+        self._expires: Instant = 0
+        """... and until when."""
+        self._armed: Instant = 0
         self.done = False
         self.doing = "waiting to begin"
         self.program: Program | None = None
@@ -107,24 +113,24 @@ class Client:
             wish = self.program.send(value)
         except StopIteration:
             self.done = True
+            self.world.interrupt()
             self.doing = "finished"
             for to in list(self.channels):
                 self._hang_up(to)
             return
-        match wish:
-            case Ask():
-                self._ask(wish)
-            case Sleep():
-                self._later(wish.ms, lambda: None)
-            case Connect(to):
-                self._connect(to)
-            case Throw(to, data, ms):
-                self.channels[to].throw(data)
-                self._later(ms, lambda: to in self.channels)
+        if isinstance(wish, Ask):
+            self._ask(wish)
+        elif isinstance(wish, Sleep):
+            self._later(wish.ms, lambda: None)
+        elif isinstance(wish, Connect):
+            self._connect(wish.to)
+        else:
+            self.channels[wish.to].throw(wish.data)
+            self._later(wish.ms, partial(self.channels.__contains__, wish.to))
 
     def _later(self, ms: int, value: Callable[[], Any]) -> None:
         turn = self.turn
-        self.world.after(ms * MS, self.name, lambda: self._go_on(value()) if turn == self.turn else None)
+        self.world.at(self.world.now + ms * MS, self.name, lambda: self._go_on(value()) if turn == self.turn else None)
 
     # Connections -------------------------------------------------------------------------------------------------
 
@@ -159,16 +165,25 @@ class Client:
         if not self.missing:
             self._later(1, lambda: self.answers)
             return
-        turn = self.turn
+        self._asked_in, self._expires = self.turn, self.world.now + wish.timeout_ms * MS
+        self._arm()
 
-        def late() -> None:
-            if turn == self.turn:
-                self.world.count("question timed out")
-                for to in [to for to, channel in self.channels.items() if channel.questions]:
-                    self._hang_up(to)
-                self._go_on(self.answers)
+    def _arm(self) -> None:
+        """Most requests are answered in time, so one timer serves many."""
+        if not self.world.now < self._armed <= self._expires:
+            self._armed = self._expires
+            self.world.at(self._expires, self.name, self._ring)
 
-        self.world.after(wish.timeout_ms * MS, self.name, late)
+    def _ring(self) -> None:
+        if self._asked_in != self.turn:
+            return
+        if self.world.now < self._expires:
+            self._arm()
+            return
+        self.world.count("question timed out")
+        for to in [to for to, channel in self.channels.items() if channel.questions]:
+            self._hang_up(to)
+        self._go_on(self.answers)
 
     def answered(self, place: int, body: Any) -> None:
         self.answers[place] = body
@@ -202,7 +217,10 @@ class Client:
     def gap(self) -> Sleep:
         """The time between two operations."""
         most = 20 if self.final else 2 * self.plan.gap_ms
-        return Sleep(between(self.rng, 1, max(1, most)))
+        return made(Sleep, (between(self.rng, 1, max(1, most)),))
+
+    def _is_ready(self, node: str) -> bool:
+        return node in self.channels and self.login is None
 
     def reached(self, node: str) -> Generator[Wish, Any, bool]:
         """Whether the client is connected to a node; tries once to connect if it is not."""
@@ -227,13 +245,13 @@ class Client:
         """The delay before a retry."""
         self.retries += self.backs_off
         factor = min(1 << max(0, self.retries - QUICK_RETRIES), BACKOFF_MAX)
-        return Sleep(between(self.rng, 20, ms_max) * factor)
+        return made(Sleep, (between(self.rng, 20, ms_max) * factor,))
 
     def leader(self, place: Place) -> Generator[Wish, Any, str]:
         """Wait until connected to the leader of a partition; returns it."""
         while True:
             lead = self.guide.leads.get(place)
-            if lead is not None and (yield from self.reached(lead.node)):
+            if lead is not None and (self._is_ready(lead.node) or (yield from self.reached(lead.node))):
                 return lead.node
             if lead is not None and len(self.nodes) > 1:
                 self.guide.forget(place)
@@ -253,7 +271,7 @@ class Client:
         """Wait until connected to the coordinator of a group, or (`key_type` 1) of a transactional id; returns it."""
         while True:
             node = self.coordinators.pop(group, None)
-            if node is not None and (yield from self.reached(node)):
+            if node is not None and (self._is_ready(node) or (yield from self.reached(node))):
                 self.coordinators[group] = node
                 return node
             if node is not None:
@@ -271,7 +289,7 @@ class Client:
         """Send one request to a connected node or, if none is named, to any node, connecting if necessary.  Returns
         None if no response came."""
         node = at or (yield from self.connected())
-        (answer,) = yield Ask(((node, body),), timeout_ms, version)
+        (answer,) = yield made(Ask, (((node, body),), timeout_ms, version, True))
         return answer
 
 

@@ -23,8 +23,8 @@ from odradek.core.replica.leader import Leader
 APART: Final = frozenset([ReadFor, FrameWritten])
 """Tokens of what changes no log."""
 
-READS: Final = frozenset([f"{key:04x}" for key in (1, 2, 3, 9, 10, 12, 15, 16, 18, 23, 32, 60, 75)])
-"""The first bytes of read-only requests: Fetch, ListOffsets, Metadata, OffsetFetch, Heartbeat, and the like."""
+READS: Final = frozenset([1, 2, 3, 9, 10, 12, 15, 16, 18, 23, 32, 60, 75])
+"""The keys of read-only requests: Fetch, ListOffsets, Metadata, OffsetFetch, Heartbeat, and the like."""
 
 SERVING: Final = Stage.SERVING
 
@@ -37,7 +37,7 @@ class Glance:
         self.start, self.generation, self.cutting = log.start, log.generation, log.cutting
         self.active, self.quarantined, self.rebuild = log.active, log.quarantined, log.rebuild
         self.latest = log.epochs.latest
-        self.producers = len(log.producers.table)
+        self.producers = count(log)
         self.high, self.epoch = (leader.high, leader.epoch) if leader is not None else (-1, -1)
         self.reached = reached(log) if log.durable < log.end or log.lagging else None
         """How far its files are, if it has something in memory that the disk lacks."""
@@ -78,7 +78,7 @@ class Glances:
             if type(event.then) in APART:
                 return ()
             found = self._done(event.then)
-        elif event.frame[:2].hex() in READS if type(event) is ev.Received else type(event) in (ev.Opened, ev.Closed):
+        elif is_read(event.frame) if type(event) is ev.Received else type(event) in (ev.Opened, ev.Closed):
             return ()
         else:
             found = self._of_all(node)
@@ -101,7 +101,11 @@ class Glances:
 
     def _of_all(self, node: Node) -> list[str]:
         leaders, raft = node.broker.replicas.by_log, node.broker.metadata.raft
-        whole = (node.life.stage, node.store.dead, raft.role if raft is not None else None)
+        whole = (
+            node.life.stage,
+            node.store.committer.refusal and node.store.dead,
+            raft.role if raft is not None else None,
+        )
         if whole != self.whole:
             self.whole = whole
             return list(self.logs)
@@ -114,10 +118,21 @@ class Glances:
                 or (leader is not None and (leader.high != shown.high or leader.epoch != shown.epoch))
                 or log.producers.verdicts
                 # There is a list of verdicts where a walk follows the producers.
-                or (log.producers.verdicts is not None and len(log.producers.table) != shown.producers)
+                or (log.producers.verdicts is not None and count(log) != shown.producers)
             ):
                 found.append(name)
         return found
+
+
+def is_read(frame: memoryview) -> bool:
+    """Whether a request changes no log."""
+    return len(frame) > 1 and frame[1] in READS and not frame[0]
+
+
+def count(log: Log) -> int:
+    """The number of its producers."""
+    table = log.producers.table
+    return len(table._awake) + len(table._asleep)
 
 
 def reached(log: Log) -> int:

@@ -30,7 +30,9 @@ from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended, Removed
 from odradek.core.node import Node
 from odradek.core.raft.leader import RaftLeader as QuorumLeader
-from odradek.core.records.batch import Header, check_crc, scan
+from odradek.core.records.batch import Header, scan
+from odradek.core.types import made
+from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.refinement.paper import Label
 from odradek.sim.checkers.refinement.stages import Piece, Places, Stages
 from odradek.sim.checkers.refinement.walk import Seen, Walk, whole
@@ -72,7 +74,7 @@ def piece(header: Header, segment: int, ends_at: int) -> Piece:
             "ok": TRUE,
         }
     )
-    return Piece(batch, header.base_offset, header.next_offset, segment, ends_at, header)
+    return made(Piece, (batch, header.base_offset, header.next_offset, segment, ends_at, header))
 
 
 def asked(effects: list[ef.Effect], logs: Container[str] | None = None) -> dict[str, list[Piece]]:
@@ -95,11 +97,15 @@ def held(log: Log, disk: Disk, floor: int, upto: int) -> list[Piece]:
     found: list[Piece] = []
     for segment in [one for one in log.segments if one.base >= floor]:
         file = disk.files.get(segment.file)
-        data = memoryview(bytes(file.cache or b"")) if file is not None else memoryview(b"")
-        for at, header in scan(data):
-            if header.next_offset > upto or not check_crc(data[at : at + header.size]):
+        if file is None or not file.cache:
+            continue
+        read = parsed_file(file)
+        for header, (end, position) in zip(read.headers, read.places, strict=True):
+            if end > upto:
                 return found
-            found.append(piece(header, segment.base, at + header.size))
+            found.append(piece(header, segment.base, position))
+        if read.damaged:
+            break
     return found
 
 
@@ -250,8 +256,11 @@ class LogWalk:
             self._shorten(walk, log, leader)
 
     def _marks(self, log: Log) -> Places:
-        floor = self.floor
-        return {one.base: (one.written.position, one.covered) for one in log.segments if one.base >= floor}
+        marks = {}
+        for one in log.segments:
+            if one.base >= self.floor:
+                marks[one.base] = one.written.position, one.covered
+        return marks
 
     def _in_segments(self, variable: str, value: Value) -> Value:
         """The files of a segment that the log has dropped cannot be seen."""
@@ -331,7 +340,7 @@ class LogWalk:
                 if walk["diskStart"] < log.start and not any(label[0] == "RecordStart" for label in labels):
                     labels.append(("RecordStart", (log.start,)))
                 labels.append(("RemoveFiles", (segment,)))
-        if node.store.dead and not walk["ioFailed"]:
+        if node.store.committer.refusal and node.store.dead and not walk["ioFailed"]:
             labels.append(("DiskError", ()))
         return labels
 

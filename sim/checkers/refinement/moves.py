@@ -12,6 +12,7 @@ from functools import lru_cache
 from operator import itemgetter
 from typing import Any, Final
 
+from odradek.core.types import made
 from odradek.sim.checkers.refinement.copies import alike
 from odradek.sim.checkers.refinement.replicas import NO_ONE, UNHEARD, Part
 from odradek.sim.checkers.refinement.walk import Walk
@@ -67,7 +68,7 @@ class Moves:
     def take(self, action: str, *witnesses: Any, others: Parts | None = None, **known: Value) -> State:
         """Take this action.  `others`: replicas with earlier states; `known`: variables with other values."""
         after = self.walk.after(self.here, OWN, action, witnesses, self._where(others, known))
-        self.part = Part._make(map(itemgetter(self.here - 1), self.layout.columns(after)))
+        self.part = made(Part, map(itemgetter(self.here - 1), self.layout.columns(after)))
         return after
 
     def _where(self, others: Parts | None = None, known: dict[str, Value] | None = None) -> State:

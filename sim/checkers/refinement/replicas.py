@@ -24,6 +24,7 @@ from odradek.core.log.log import Log
 from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
+from odradek.core.types import made
 from odradek.sim.checkers.refinement.copies import Batches, Copy, alike
 from odradek.sim.checkers.refinement.stages import Piece
 from odradek.sim.disk import Disk
@@ -97,7 +98,7 @@ class Shown:
             high = self.high - first if self.high > first else 0
             firm = self.firm - first if self.firm > first else 0
             log = tuple(self.batches[first : self.length])
-            part = Part(self.phase, self.seen, start, tuple(pos), self.pend, high, log, firm, self.epoch)
+            part = made(Part, (self.phase, self.seen, start, tuple(pos), self.pend, high, log, firm, self.epoch))
             self._part = first, part
         return self._part[1]
 
@@ -139,7 +140,7 @@ class Role:
         self._own: object = None
 
     def has_changed(self, replica: Replica) -> bool:
-        """Whether the replica differs from what it was at the last call.  This runs for all replicas in each step."""
+        """Whether the replica differs from what it was at the last call."""
         log = replica.log
         glance: tuple[object, ...] = (
             log, log.start, log.quarantined, log.end, log.generation, log.written, log.durable, log.steady,

@@ -18,6 +18,8 @@ from odradek.core.node import Node
 from odradek.core.quorum.image import Image, PartitionImage
 from odradek.core.replica.follower import Follower
 from odradek.core.types import TopicPartition
+from odradek.sim.checkers.changes import Changes
+from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.logs import asked
 from odradek.sim.checkers.refinement.partitions import Committed, PartitionWalk, Terms, control
@@ -34,8 +36,9 @@ from odradek.specs.tla.values import Value, function
 class Replication:
     """All partitions that clients of one run use, in a cluster within its fault budget."""
 
-    def __init__(self, world: World, places: Mapping[Place, Kept], nodes: int) -> None:
+    def __init__(self, world: World, places: Mapping[Place, Kept], nodes: int, marks: dict[str, Marks]) -> None:
         self.world = world
+        self.marks = marks
         self.places = places
         self.brokers = range(1, nodes + 1)
         self.walks: dict[str, PartitionWalk | None] = {}
@@ -45,8 +48,6 @@ class Replication:
         self.applied: dict[str, tuple[int, bool]] = {}
         """By machine: the end of its metadata, and whether its broker acts on it."""
         self.nodes: dict[str, int] = {}
-        self.replicas: dict[str, tuple[dict[str, Replica], dict[str, Replica]]] = {}
-        """By machine: all its replicas when they last came or went, and those that were followed then."""
         self.committed: dict[str, Committed] = {}
         """By log, what the newest image says."""
         self.decided = -1
@@ -70,54 +71,55 @@ class Replication:
     def began(self, host: Host) -> None:
         """A process started."""
         self.applied.pop(host.name, None)
+        self.marks[host.name].changes.tied = lambda name: name not in self.walks or self.walks[name] is not None
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """A node took a step.  Its controller may decide before its broker serves."""
         node = host.node
         if node is None or node.life.stage not in AMONG_NODES:
             return
+        self.written.stepped(host.name, node, self.world.steps)
+        metadata, changes = node.broker.metadata, self.marks[host.name].changes
+        if (
+            not changes.replicas
+            and not changes.news
+            and (metadata.controller is None or metadata.log.end == self.decided)
+        ):
+            return
         began = perf_counter_ns()
         self.sent = host.sent
         if host.sent is not None and type(event) is ev.Received and event.conn > 0:
             self.sent = self.written.of(host.sent, event.frame)
-        self.written.stepped(host.name, node, self.world.steps)
         changed: dict[str, None] = {}
-        metadata = node.broker.metadata
         if metadata.controller is not None and metadata.log.end != self.decided:
             self.decided = metadata.log.end
             self._foresee(metadata.controller.image)
-        if (metadata.applied, node.broker.ready) != self.applied.get(host.name):
+        if changes.news and (metadata.applied, node.broker.ready) != self.applied.get(host.name):
             self.applied[host.name] = metadata.applied, node.broker.ready
             changed = self._learn(metadata.image, metadata.applied)
             if node.broker.ready:
                 changed |= self._left(host, node)
         # A broker that stops serves no clients any more, but its replicas still fetch and are fetched from.
         if node.broker.ready or node.stage is Stage.STOPPING:
-            self._looked(host, node, effects, changed)
+            self._looked(host, node, changes, effects, changed)
         for name in changed:
             self._go(name)
         self.spent_ns += perf_counter_ns() - began
 
-    def _looked(self, host: Host, node: Node, effects: list[ef.Effect], changed: dict[str, None]) -> None:
+    def _looked(
+        self, host: Host, node: Node, changes: Changes, effects: list[ef.Effect], changed: dict[str, None]
+    ) -> None:
         """Map the replicas of a node that changed, and add their names to `changed`."""
-        here, replicas = node.broker.config.node_id, node.broker.replicas.by_log
-        known = self.replicas.get(host.name)
-        if known is None or known[0] != replicas:
-            self.nodes[host.name] = here
-            known = self.replicas[host.name] = dict(replicas), self._followed(node)
-        appended = asked(effects, known[1])
-        for name, replica in known[1].items():
-            walk = self.walks[name]
-            if walk is not None and (walk.roles[here].has_changed(replica) or name in appended):
-                self._look(walk, here, host, replica, appended.get(name, ()))
-                changed[name] = None
-
-    def _followed(self, node: Node) -> dict[str, Replica]:
-        replicas = node.broker.replicas.by_log
-        for name, replica in replicas.items():
+        here = self.nodes[host.name] = node.broker.config.node_id
+        for replica in changes.replicas:
+            name = replica.log.name
             if name not in self.walks:
                 self._met(name, replica, node)
-        return {name: replica for name, replica in replicas.items() if self.walks[name] is not None}
+            walk = self.walks[name]
+            if walk is not None and (walk.roles[here].has_changed(replica) or name in changes.appended):
+                new = asked(effects, (name,))[name] if name in changes.appended else ()
+                self._look(walk, here, host, replica, new)
+                changed[name] = None
 
     def _left(self, host: Host, node: Node) -> dict[str, None]:
         """Returns the replicas that were moved away from this node."""

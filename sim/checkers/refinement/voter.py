@@ -100,10 +100,19 @@ def remembered(role: Role) -> Any:
     if type(role) is RaftFollower:
         return (role.heard, role.told)
     if type(role) is RaftLeader:
-        return [(key.id, one.end) for key, one in role.positions.items()]
+        ends = []
+        for key, one in role.positions.items():
+            ends.append((key[0], one.end))
+        return ends
     if isinstance(role, (Prospective, Candidate)):
         return tuple([key.id for key in role.poll.granted])
     return None
+
+
+def glance(raft: Raft, log: Any) -> tuple[Any, ...]:
+    """Differs whenever a variable of the voter does.  It begins with the role, and what belongs to that."""
+    role, ballot = raft.role, raft.ballot
+    return role, remembered(role), ballot.number, ballot.saved, raft.high, log.end, log.generation, log.durable
 
 
 class Voter:
@@ -121,8 +130,8 @@ class Voter:
         self, raft: Raft, log: Any, disk: Disk, new: Sequence[Piece], committed: Batches, first: int
     ) -> Part | None:
         """Map a node after its step; None if nothing changed."""
-        role, ballot, own = raft.role, raft.ballot, remembered(raft.role)
-        shown = (role, own, ballot.number, ballot.saved, raft.high, log.end, log.generation, log.durable)
+        shown = glance(raft, log)
+        role, own, ballot = shown[0], shown[1], raft.ballot
         if not new and shown == self.shown:
             return None
         self.shown = shown

@@ -8,7 +8,7 @@ properties every action.
 After a crash a voter keeps its last state until the next process has read the files.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import lru_cache
 from pathlib import Path
 from time import perf_counter_ns
@@ -23,7 +23,8 @@ from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.copies import BATCHES_MAX, Batches, shared
 from odradek.sim.checkers.refinement.logs import asked
 from odradek.sim.checkers.refinement.past import Past
-from odradek.sim.checkers.refinement.voter import NO_ONE, Part, Voter
+from odradek.sim.checkers.refinement.stages import Piece
+from odradek.sim.checkers.refinement.voter import NO_ONE, Part, Voter, glance
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.host import AMONG_NODES, Host
 from odradek.sim.world import World
@@ -51,6 +52,8 @@ class Voters:
         self.voters: dict[int, Voter] = {}
         self.parts: dict[int, Part] = {}
         """What each showed last."""
+        self.views: dict[str, object] = {}
+        """By host, all that was read of it after its last step."""
         self.accounts: dict[int, Ballots] = {}
         self.past: Past[Part] = Past()
         self.nodes: dict[str, int] = {}
@@ -77,11 +80,21 @@ class Voters:
         raft = node.broker.metadata.raft if node is not None and node.life.stage in AMONG_NODES else None
         if node is None or raft is None or self.left:
             return
+        log = node.broker.metadata.log
+        view = (glance(raft, log), raft.history.entries[-1], raft.snapshots.latest, log.quarantined)
+        new: Sequence[Piece] = ()
+        for effect in effects:
+            if type(effect) is ef.Append:
+                new = asked(effects, (METADATA_LOG,)).get(METADATA_LOG, ())
+                break
+        if not new and view == self.views.get(host.name):
+            return
+        self.views[host.name] = view
         began = perf_counter_ns()
         if self.walk is None:
             self._begin(frozenset([voter.key.id for voter in raft.voters.voters]))
         here = self.nodes[host.name] = raft.me.key.id
-        voter, log = self.voters.get(here), node.broker.metadata.log
+        voter = self.voters.get(here)
         if voter is None or len(raft.history.current.voters) != len(self.voters):
             self._leave("its voters changed")
         elif raft.snapshots.latest is not None:
@@ -89,7 +102,6 @@ class Voters:
         elif log.quarantined:
             self._leave("its log is damaged")
         else:
-            new = asked(effects, (METADATA_LOG,)).get(METADATA_LOG, ())
             part = voter.look(raft, log, host.disk, new, self.committed, self.first)
             if part is not None:
                 self._explain(here, host, part, effects)

@@ -13,6 +13,7 @@ from itertools import compress
 from operator import is_not
 from typing import Any
 
+from odradek.sim.checkers.refinement.backlog import BACKLOG
 from odradek.sim.checkers.refinement.paper import Label, page_for
 from odradek.sim.world import Violation
 from odradek.specs.spec import Spec, State
@@ -46,7 +47,8 @@ class Walk:
         self.count = count
         self.steps, self.invariants = _judged_of(spec)
         self.judged: State | None = None
-        """The last state in which every invariant held."""
+        """The last state in which every invariant held, or that went into the backlog."""
+        self.backlog = BACKLOG.get()
 
     def __getitem__(self, variable: str) -> Value:
         return self.state[self.index[variable]]
@@ -170,7 +172,7 @@ class Walk:
             wanted = state[place]
             if wanted is value:
                 continue
-            visible = look(variable, wanted)
+            visible = wanted if look is whole else look(variable, wanted)
             if visible != value:
                 return f"{variable} is {show(value)}, the specification says {show(visible)}"
             if (last is None or wanted is not last[place]) and (visible is wanted or wanted == value):
@@ -185,16 +187,27 @@ class Walk:
         return Violation("StepAllowed", f"{self.name}: {action}({told}) is not allowed: {why}")
 
     def _judge(self) -> None:
+        if self.backlog is None:
+            self._holds(self.judged, self.state)
+        else:
+            self.backlog.add(self._holds, self.judged, self.state)
+        self.judged = self.state
+
+    def _holds(self, before: State | None, state: State) -> None:
         """An invariant is judged again when a variable that it reads has another value."""
-        state = self.state
-        name = self.invariants.broken(self.judged, state)
+        name = self.invariants.broken(before, state)
         if name is not None:
             raise Violation(name, f"{self.name}: {self.spec.holds(name, state)}")
-        self.judged = state
 
     def _judge_step(self, before: State, after: State, action: str) -> None:
+        if self.backlog is None:
+            self._allows(before, after, action)
+        elif self.steps.all:
+            self.backlog.add(self._allows, before, after, action)
+
+    def _allows(self, before: State, after: State, action: str) -> None:
         """An action property is checked only if a variable that it reads changed: each allows stuttering."""
-        name = self.steps.broken(before, after) if self.steps.all else None
+        name = self.steps.broken(before, after)
         if name is not None:
             raise Violation(name, f"{self.name}: {action}: {self.spec.allows(name, (), before, after)}")
 
@@ -203,24 +216,25 @@ class Rules:
     """The invariants of a module, or with `of_steps` its action properties, and the variables that each reads."""
 
     def __init__(self, spec: Spec, names: Iterable[str], of_steps: bool) -> None:
-        self.all = [(name, spec.check(name)) for name in names]
-        self._of_steps = of_steps
-        self._reads = {name: spec.reads(name) for name, _ in self.all}
-        self._remembered = lru_cache(maxsize=1024)(self._reading)
+        self.all = {name: spec.check(name) for name in names}
+        self.broken: Callable[[State | None, State], str | None] = self._compiled(
+            spec, "s, t" if of_steps else "t, None"
+        )
+        """The first that is false or has no value, of those that read a variable which is another object now."""
 
-    def broken(self, before: State | None, after: State) -> str | None:
-        """The first that is false or has no value, of those that read a variable which is another object in `after`."""
-        s, t = (before, after) if self._of_steps else (after, None)
-        for name, holds in self.all if before is None else self._remembered(bytes(map(is_not, before, after))):
-            try:
-                if not holds(s, t):
-                    return name
-            except PYTHON_ERRORS:
-                return name
-        return None
-
-    def _reading(self, moved: bytes) -> list[tuple[str, Callable[..., Any]]]:
-        return [rule for rule in self.all if any(moved[index] for index in self._reads[rule[0]])]
+    def _compiled(self, spec: Spec, states: str) -> Any:
+        """One function without a loop: choosing the rules would otherwise take longer than most of them do."""
+        places = range(len(spec.variables))
+        lines = ["def broken(s, t):"]
+        lines.append(f" {''.join(f's{at}, ' for at in places)}= s or {(None,) * len(places)}")
+        lines.append(f" {''.join(f't{at}, ' for at in places)}= t")
+        for name in self.all:
+            moved = " or ".join([f"s{at} is not t{at}" for at in spec.reads(name)]) or "s is None"
+            lines += [" try:", f"  if ({moved}) and not rules[{name!r}]({states}): return {name!r}"]
+            lines.append(f" except errors: return {name!r}")
+        scope = {"rules": self.all, "errors": PYTHON_ERRORS}
+        exec(compile("\n".join(lines), f"<rules of {spec.modules.root.name}>", "exec"), scope)
+        return scope["broken"]
 
 
 @lru_cache(maxsize=64)

@@ -31,7 +31,9 @@ class Written:
                     self._left.setdefault(step, {})[name, ask.correlation_id] = waiting.pop(ask)
         found: dict[LinkRequest, int] = {}
         for link in node.broker.links.links.values():
-            for ask in link.queued or ():
+            if not link.queued:
+                continue
+            for ask in link.queued:
                 if type(ask.body) is FetchRequest:
                     found[ask] = waiting.get(ask, step) if waiting else step
         if found or waiting:

@@ -1,0 +1,130 @@
+"""Finds the replicas that a step changed, so that the checkers need not judge the others again.
+
+Knows: every attribute of a replica and its log that a check reads after each step.  Does not know: the rules, events.
+Invariant: it compares all these attributes of all replicas after every step; it never asks the node what changed.  A
+check that reads another attribute must add it here.
+"""
+
+from collections.abc import Callable
+from typing import Final, Generic, TypeVar
+
+from odradek.core.log.log import Log
+from odradek.core.log.segment import Segment
+from odradek.core.node import Node
+from odradek.core.replica.follower import Follower
+from odradek.core.replica.leader import Leader
+
+Replica = Leader | Follower
+Role = TypeVar("Role", Leader, Follower)
+
+
+NO_SEGMENT: Final = Segment("", 0, 0)
+"""Stands in where a log has fewer than two."""
+
+
+class Picture(Generic[Role]):
+    """One replica after the last step."""
+
+    __slots__ = ("before", "closely", "last", "replica", "segments", "values")
+
+    def __init__(self, replica: Role, closely: bool) -> None:
+        self.replica: Role = replica
+        self.values: tuple[object, ...] = ()
+        self.closely = closely
+        """Whether it is compared with a specification, which reads more of it."""
+        self.segments: list[Segment] = []
+        self.before = NO_SEGMENT
+        self.last = NO_SEGMENT
+
+    def resegment(self, log: Log) -> None:
+        """The log has other segments."""
+        self.values, self.segments = (), log.segments[:]
+        self.before = log.segments[-2] if len(log.segments) > 1 else NO_SEGMENT
+        self.last = log.segments[-1] if log.segments else NO_SEGMENT
+
+
+class Changes:
+    """One process of a node."""
+
+    def __init__(self) -> None:
+        self.tied: Callable[[str], bool] = lambda log: False
+        """Whether the replica of a log may be compared with a specification, now or later."""
+        self.news = False
+        """Whether the last step changed the node's stage, its metadata, or which replicas and logs it has."""
+        self.replicas: list[Replica] = []
+        """Those that the last step changed; all, if there is news."""
+        self.appended: list[str] = []
+        """The logs to which the last step appended.  Their replicas count as changed, whatever they show."""
+        self.bare: list[Log] = []
+        """The logs without a replica, such as that of the metadata.  They are not compared."""
+        self._standing: tuple[object, ...] = ()
+        self._leaders: list[Picture[Leader]] = []
+        self._followers: list[Picture[Follower]] = []
+
+    def look(self, node: Node, appended: list[str]) -> None:
+        """Compare a node that takes part in the quorum with its last step.  This is the innermost loop of a run: each
+        role has its own copy, because CPython is faster where it meets one class."""
+        broker = node.broker
+        by_log, logs = broker.replicas.by_log, node.store.logs
+        standing = (node.life.stage, broker.ready, broker.metadata.applied, by_log, logs)
+        self.news = standing != self._standing
+        if self.news:
+            if standing[3:] != self._standing[3:]:
+                self._meet(by_log, logs)
+            self._standing = (*standing[:3], dict(by_log), dict(logs))
+
+        changed: list[Replica] = []
+        values: tuple[object, ...]
+        for led in self._leaders:
+            leader = led.replica
+            log = leader.log
+            if log.segments != led.segments:
+                led.resegment(log)
+            closely = led.closely or (leader.followers is not None and leader.high < log.end)
+            values = (
+                log, log.end, log.written, log.durable, log.start, log.quarantined, log.config, log.epochs.latest,
+                log.active, led.last.base, led.last.next, led.before.next, leader.high, leader.epoch,
+                leader.for_high[0] if leader.for_high else None,
+                details_of(leader, led.last) if closely else None,
+            )  # fmt: skip
+            if values != led.values:
+                led.values = values
+                changed.append(leader)
+        for followed in self._followers:
+            follower = followed.replica
+            log = follower.log
+            if log.segments != followed.segments:
+                followed.resegment(log)
+            values = (
+                log, log.end, log.written, log.durable, log.start, log.quarantined, log.config, log.epochs.latest,
+                log.active, followed.last.base, followed.last.next, followed.before.next, follower.high, follower.epoch,
+                follower.fenced,
+                (log.generation, log.cutting, log.rebuild, followed.last.stale, follower.leader_high, follower.cut_to)
+                if followed.closely else None,
+            )  # fmt: skip
+            if values != followed.values:
+                followed.values = values
+                changed.append(follower)
+        for name in appended:
+            if name in by_log and by_log[name] not in changed:
+                changed.append(by_log[name])
+        self.appended = appended
+        self.replicas = list(by_log.values()) if self.news else changed
+
+    def _meet(self, replicas: dict[str, Replica], logs: dict[str, Log]) -> None:
+        self._leaders = [Picture(one, self.tied(name)) for name, one in replicas.items() if isinstance(one, Leader)]
+        self._followers = [Picture(one, self.tied(name)) for name, one in replicas.items() if isinstance(one, Follower)]
+        self.bare = [log for name, log in logs.items() if name not in replicas or replicas[name].log is not log]
+
+
+def details_of(leader: Leader, last: Segment) -> list[object]:
+    """What matters only to a specification, or while records are not committed."""
+    log, followers = leader.log, leader.followers
+    details: list[object] = [
+        log.generation, log.cutting, log.rebuild, last.stale, leader.partition_epoch, leader.isr, leader.replicas,
+        leader.min_isr, leader.failure, None if followers is None else followers.asked,
+    ]  # fmt: skip
+    if followers is not None:
+        for one in followers.by_node.values():
+            details += one.node, one.end, one.broker_epoch
+    return details

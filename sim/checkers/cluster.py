@@ -1,0 +1,59 @@
+"""Runs the checks that compare the nodes of a cluster.
+
+Knows: which kind of change each check reads.  Does not know: the rules themselves.
+Invariant: a check is left out only after a step that changed nothing of what it reads (see `changes`).
+"""
+
+from odradek.core import effects as ef
+from odradek.core import events as ev
+from odradek.sim.checkers.agreement import COMPARED_EVERY, Agreement
+from odradek.sim.checkers.in_sync import InSync
+from odradek.sim.checkers.invariants import Marks
+from odradek.sim.checkers.quorum import Quorum
+from odradek.sim.checkers.standstill import Standstill
+from odradek.sim.checkers.superset import Superset
+from odradek.sim.host import Host
+from odradek.sim.world import World
+
+
+class ClusterChecks:
+    """All nodes of one run.  `marks`: by node, what was observed of its current process."""
+
+    def __init__(self, world: World, marks: dict[str, Marks]) -> None:
+        self.marks = marks
+        self.steps: dict[str, int] = {}
+        self.agreement = Agreement(world, marks)
+        self.superset = Superset(marks)
+        self.quorum = Quorum(world)
+        self.standstill = Standstill()
+        self.in_sync = InSync()
+
+    def began(self, host: Host) -> None:
+        """A process started."""
+        self.steps.setdefault(host.name, 0)
+        self.agreement.began(host)
+        self.quorum.began(host)
+        self.standstill.began(host)
+
+    def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        """A node took a step."""
+        node, name = host.node, host.name
+        assert node is not None
+        marks = self.marks[name]
+        changes = marks.changes
+        if changes.news or (changes.replicas and self.agreement.short.get(name)):
+            self.agreement.stepped(host, event, effects)
+        self.steps[name] = steps = self.steps[name] + 1
+        if steps % COMPARED_EVERY == 0:
+            self.agreement.compare(host, node)
+        if changes.news or marks.moved:
+            self.superset.stepped(host, event, effects)
+        self.quorum.stepped(host, event, effects)
+        if node.broker.ready and (changes.news or changes.replicas or marks.noted == marks.whole):
+            self.standstill.check(name, node, changes.replicas, effects)
+        if changes.news:
+            self.in_sync.stepped(host, event, effects)
+
+    def dies(self, host: Host, power: bool) -> None:
+        """A process is about to die."""
+        self.agreement.dies(host, power)
