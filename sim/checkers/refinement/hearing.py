@@ -9,6 +9,7 @@ A replica is a machine with its disk: "n3", and when that disk is lost "n3 disk 
 
 from typing import Final
 
+from odradek.core import events as ev
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.raft import Raft
@@ -22,6 +23,9 @@ from odradek.specs.tla.values import TRUE
 
 RUNS, LEADS, THERE = "runs", "leads", "there"
 """The role of a replica in an epoch: candidate, leader, or any."""
+
+FETCHES: Final = (1, 59)
+"""The API keys of Fetch and FetchSnapshot."""
 
 NOTHING: Final[dict[str, View]] = {}
 
@@ -75,7 +79,7 @@ class Hearing:
 
     # Messages ----------------------------------------------------------------------------------------------------
 
-    def hears(self, host: Host, raft: Raft, led: bool) -> None:
+    def hears(self, host: Host, event: ev.Event, raft: Raft, led: bool) -> None:
         """Record the sender's view for this step's message.  `led`: the receiver was leader before the step."""
         sent, self._fresh = host.sent, {}
         found = self._past.at(sent.by, sent.step) if sent is not None else None
@@ -88,7 +92,7 @@ class Hearing:
             self._heard.setdefault(me, {})[replica] = view
         if isinstance(raft.role, RaftLeader):
             key = next((key for key in raft.role.positions if self.names.get(key.directory) == replica), None)
-            led = key is not None and raft.role.positions[key].heard == host.now.mono
+            led = key is not None and raft.role.positions[key].heard == host.now.mono and _is_fetch(host, event)
         if led:  # A leader that resigns in this step may still have counted it.
             # A message of this epoch may have left when its sender was in the next.
             there = view["epoch"] == raft.epoch
@@ -128,6 +132,15 @@ class Hearing:
         given = self.votes.get((candidate, epoch), frozenset([candidate])) | {voter}
         self.votes[candidate, epoch] = given
         return given
+
+
+def _is_fetch(host: Host, event: ev.Event) -> bool:
+    """Whether the message of this step is a fetch of the quorum.  An older message of the same sender may be read in
+    the same instant as its fetch."""
+    assert isinstance(event, ev.Received)
+    number, frame = event
+    conn = host.sockets[number].conn
+    return number > 0 and conn is not None and not host.ports[conn.port] and int.from_bytes(frame[:2]) in FETCHES
 
 
 def vote_of(host: Host) -> VoteState:

@@ -316,7 +316,7 @@ class LogWalk:
             labels += [("Write", (batch,)) for batch in written if batch not in cache]
         fresh = frozenset(synced) - walk["disk"] if synced else frozenset()
         if fresh or log.durable > walk["durable"]:
-            labels.append(("Flush", (fresh, log.durable)))
+            labels.append(("Flush", (fresh, max(log.durable, self.floor))))  # As in `_seen`.
         if leader is not None and leader.high > walk["hw"]:
             labels.append(("AdvanceHw", (leader.high,)))
         if node.store.committer.refusal and node.stage in (Stage.STOPPING, Stage.HALTED) and walk["phase"] == "up":

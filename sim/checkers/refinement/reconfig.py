@@ -89,7 +89,7 @@ class Reconfig:
         if node is None or raft is None:
             return
         began = perf_counter_ns()
-        self.hearing.hears(host, raft, bool(self.crowd.views[self.hearing.here[host.name]]["leads"]))
+        self.hearing.hears(host, event, raft, bool(self.crowd.views[self.hearing.here[host.name]]["leads"]))
         log, ballot = node.broker.metadata.log, raft.ballot
         starts = log.epochs.starts
         glance = (

@@ -104,7 +104,7 @@ class SnapshotTie:
         if node is None or raft is None:
             return
         began = perf_counter_ns()
-        self.hearing.hears(host, raft, bool(self.crowd.views[self.hearing.here[host.name]]["leads"]))
+        self.hearing.hears(host, event, raft, bool(self.crowd.views[self.hearing.here[host.name]]["leads"]))
         metadata = node.broker.metadata
         log, ballot = metadata.log, raft.ballot
         glance = (
