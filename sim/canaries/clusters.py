@@ -336,14 +336,15 @@ def _in_turn(plan: Plan) -> Plan:
 
 
 def _tail_lost(plan: Plan) -> Plan:
-    """In a cluster that is in sync one machine loses what it had not synced, and the others die with it.  One of them
-    comes back last, and has left the ISR by then.  Topics have durability `replicated`."""
+    """In a cluster that is in sync one machine loses what it had not synced, and the others die with it.  All come back
+    soon, so that it leaves the ISR when that is too small already.  Topics have durability `replicated`."""
     first, second, third = (node.name for node in plan.nodes)
     kept = []
     for at_ms in range(5000, plan.safety_ms - 7000, 7000):
+        first, second, third = second, third, first  # The leader depends on the order of the replicas.
         cut: Options = {"down_ms": 400, "pending": False, "lag_us": 0, "mood": 1}
         kept.append(FaultPlan(at_ms=at_ms, kind="power", on=first, options=cut))
-        for name, down_ms in ((second, 4000), (third, 100)):
+        for name, down_ms in ((second, 400), (third, 100)):
             down: Options = {"down_ms": down_ms, "pending": False, "lag_us": 0, "mood": 0}
             kept.append(FaultPlan(at_ms=at_ms, kind="kill", on=name, options=down))
     plan = attrs.evolve(
