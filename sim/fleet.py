@@ -41,6 +41,7 @@ def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...
     outcome = perform(plan, hashed=False, exact=False)
     if outcome.code != OK:
         again = perform(plan)
+        # Only the exact run counts for a rule that was put off: there a tie can still try another action.
         outcome = again if again.code != OK or outcome.rule == BrokenEarlier.__name__ else outcome
     outcome.history.clear()
     gc.collect(1)  # The whole run is garbage now.

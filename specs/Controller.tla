@@ -163,8 +163,8 @@ Leave(b) ==
     /\ KnowsItself(b)     \* defensive: others may lead at any time
     /\ \E s \in Without(b, [Draft EXCEPT !.leaving = @ \union {b}], {}) : Decide(s)
 
-(* Where the log says that b wants to stop. *)
-HandOver(b) == CHOOSE n \in DOMAIN log : (\A m \in n .. Len(log) : b \in log[m].leaving) /\ b \notin log[n - 1].leaving
+(* Where the log says that b wants to stop.  That may be before the partition was created. *)
+HandOver(b) == CHOOSE n \in DOMAIN log : (\A m \in n .. Len(log) : b \in log[m].leaving) /\ (n > 1 => b \notin log[n - 1].leaving)
 
 (* Every live broker has applied that, and so knows the new leaders: b may stop. *)
 Go(b) ==

@@ -44,3 +44,17 @@ def test_a_request_that_gets_the_offset_of_its_neighbour_is_caught(monkeypatch):
     monkeypatch.setattr(ProduceRun, "joined", lambda run, call, form, got: joined(run, call, form, run.calls[0][2]))
 
     assert perform(plan(1)).code != OK
+
+
+@pytest.mark.parametrize(
+    ("seed", "nodes"),
+    [
+        pytest.param("141", 1, id="a later segment is synced first"),
+        pytest.param("117", 3, id="an older message follows a fetch"),
+        pytest.param("1", 5, id="a topic is created while a broker stops"),
+    ],
+)
+def test_a_rare_but_correct_run_is_not_reported(seed, nodes):
+    outcome = perform(draw_plan(seed, nodes=nodes, workloads=("crowd",)), hashed=False)
+
+    assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"

@@ -92,8 +92,8 @@ class Hearing:
             self._heard.setdefault(me, {})[replica] = view
         if isinstance(raft.role, RaftLeader):
             key = next((key for key in raft.role.positions if self.names.get(key.directory) == replica), None)
-            led = key is not None and raft.role.positions[key].heard == host.now.mono and _is_fetch(host, event)
-        if led:  # A leader that resigns in this step may still have counted it.
+            led = key is not None and raft.role.positions[key].heard == host.now.mono
+        if led and _is_fetch(host, event):  # A leader that resigns in this step may still have counted it.
             # A message of this epoch may have left when its sender was in the next.
             there = view["epoch"] == raft.epoch
             fetched = view if there else self._stood.get((replica, raft.epoch, THERE), view)
@@ -135,8 +135,8 @@ class Hearing:
 
 
 def _is_fetch(host: Host, event: ev.Event) -> bool:
-    """Whether the message of this step is a fetch of the quorum.  An older message of the same sender may be read in
-    the same instant as its fetch."""
+    """Whether the message of this step is a fetch of the quorum.  After a fetch, an older message of the same sender
+    may arrive on another connection."""
     assert isinstance(event, ev.Received)
     number, frame = event
     conn = host.sockets[number].conn
