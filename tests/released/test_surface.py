@@ -60,6 +60,7 @@ def test_brokers_of_tests_and_nodes_are_made_and_used_as_before(earlier: Any) ->
 def test_a_driver_of_a_node_meets_no_effect_that_it_does_not_know(earlier: Any) -> None:
     assert missing(earlier["effects"], PRESENT["effects"]) == []
     on_request = {"Clean", "StopCleaning"}  # Only for a driver that sets `Started.cleans`.
+    on_request |= {"Taken"}  # Only for one that feeds `Offered`.
     assert sorted({*PRESENT["effects"]} - {*earlier["effects"]} - on_request) == []
 
 
