@@ -36,7 +36,7 @@ LINGER_MS = 1
 """While requests follow one another within this time, the hub waits for the next one in its own poller.  A wake-up
 through trio costs as much as a small request ..."""
 
-TURN_MS = 2
+TURN_MS = 5
 """... but other tasks cannot run meanwhile, so it does this only for so long after they last could."""
 
 GATHERED_MAX = 64

@@ -96,6 +96,9 @@ class Receiver:
         if came == 0:
             inbox.gone = "closed by the other side"
             return []
+        size = came - LENGTH_BYTES
+        if not rest and read_length(view)[0] == size and self.frame_bytes_min <= size <= self.frame_bytes_max:
+            return [memoryview(self.shared[LENGTH_BYTES:came])]  # One whole frame: the result of nearly every read.
         return self._split(inbox, len(rest) + came, now)
 
     def starved(self, inbox: Inbox) -> bool:
@@ -125,11 +128,6 @@ class Receiver:
 
     def _split(self, inbox: Inbox, end: int, now: int) -> list[memoryview]:
         shared = self.shared
-        if self.frame_bytes_min <= read_length(shared)[0] == end - LENGTH_BYTES <= self.frame_bytes_max:
-            # Exactly one whole frame: the result of nearly every read.
-            inbox.rest = b""
-            inbox.started = 0
-            return [memoryview(shared[LENGTH_BYTES:end])]
         frames: list[memoryview] = []
         view, at, size = self.view, 0, 0
         while end - at >= LENGTH_BYTES:

@@ -291,11 +291,10 @@ class Network:
 
     def send(self, effect: Send) -> None:
         """Queue a response; `flush` sends it.  A closed connection is ignored."""
-        conn_id, chunks = effect
-        conn = self.by_id.get(conn_id)
+        conn = self.by_id.get(effect[0])
         if conn is None or conn.closing:
             return
-        conn.outbox.put(chunks, self.shelf)
+        conn.outbox.put(effect[1], self.shelf)
         self.touched[conn] = None
 
     def close_gently(self, effect: Close) -> None:

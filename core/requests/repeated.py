@@ -91,10 +91,10 @@ class ExpectedProduce:
         paused.  Returns their number."""
         broker, form, served, mono = self.broker, self.form, self.served, now.mono
         topic: Topic | None = None
-        taken = 0
+        taken, room = 0, broker.limits.parked_requests - len(broker.parked)
         for frame in frames:
             found = form.read(frame)
-            if found is None or broker.crowded or (topic is None and (topic := self._topic(session)) is None):
+            if found is None or taken >= room or (topic is None and (topic := self._topic(session)) is None):
                 break
             correlation_id, index, records = found
             rules = topic.rules
