@@ -103,6 +103,15 @@ class Plan:
     """The optional workloads that extended this plan; they bring their programs and checkers to the run."""
 
 
+def configured(plan: Plan, config: dict[str, str], limits: dict[str, int]) -> Plan:
+    """The plan with these settings and limits in every process."""
+    nodes = []
+    for node in plan.nodes:
+        lives = [Life(config=life.config | config, limits=life.limits | limits) for life in node.lives]
+        nodes.append(attrs.evolve(node, lives=tuple(lives)))
+    return attrs.evolve(plan, nodes=tuple(nodes))
+
+
 def to_json(plan: Plan) -> str:
     """The plan for a file: sorted keys, one entry a line where it matters for reading a difference."""
     data = attrs.asdict(plan)

@@ -69,10 +69,12 @@ class Committer:
         "fullness",
         "generations",
         "indexes",
+        "large",
         "leaving",
         "limits",
         "logs",
         "marks",
+        "postponed",
         "producers",
         "recorder",
         "refusal",
@@ -101,6 +103,10 @@ class Committer:
         self.producers = ProducerBudget(limits.producers_max, self.logs)
         self.dirty: dict[str, Log] = {}
         """Logs under SYNC with written bytes that no sync covers, in the order of their first such byte."""
+        self.large = False
+        """Whether a large append is among these bytes: then the next round may be postponed."""
+        self.postponed: Instant | None = None
+        """Since when a round could have begun."""
         self.round: Round | None = None
         self.rounds = 0
         self.batches = 0
@@ -175,12 +181,15 @@ class Committer:
         before = log.traffic.bytes_in
         if not log.appended(token, out):
             return
-        self.unscanned += log.traffic.bytes_in - before + APPEND_BYTES
+        size = log.traffic.bytes_in - before
+        self.unscanned += size + APPEND_BYTES
         if self.unscanned >= self.limits.recovery_scan_bytes:
             self._shorten_recovery(out)
         config = log.config
         if config.durability is SYNC:
             self.dirty[token[0]] = log
+            if size >= self.limits.large_append_bytes:
+                self.large = True
         elif config.flushes:
             if log.written - log.flush_asked >= config.flush_messages:
                 self.flush(log, out)
@@ -257,12 +266,19 @@ class Committer:
         """Begin a round if one is due.  Call it once at the end of each step; it is cheap when there is nothing to
         do."""
         if not self.refusal or self.closing:
-            if self.dirty and self.round is None:
+            if self.dirty and self.round is None and not (self.large and self._postpones(now)):
                 self._begin_round(now, out)
             if self.recorder.urgent:
                 self._put_frame([], 0, out)
         if self.closing:
             self._close_further(now, out)
+
+    def _postpones(self, now: Now) -> bool:
+        """After a large append, the round waits for the next wake-up, which is due at once.  An idle driver wakes the
+        node without a delay.  A busy one first reads more batches, and these then share the sync."""
+        if self.postponed is None:
+            self.postponed = now.mono
+        return now.mono - self.postponed < self.limits.round_delay_ms_max * MS
 
     def _begin_round(self, now: Now, out: Out) -> None:
         recorder = self.recorder
@@ -275,6 +291,7 @@ class Committer:
         self._shorten_recovery(out)
         shares = self._shares()
         self.dirty.clear()
+        self.large, self.postponed = False, None
         self.rounds += 1
         self.round = current = Round(self.rounds, shares)
         for share in shares:
@@ -396,6 +413,8 @@ class Committer:
         if self.refusal and not self.closing:
             return None
         due = self.recorder.lazy_due
+        if (other := self.postponed) is not None and (due is None or other < due):
+            due = other
         if (other := self.flushes.deadline) is not None and (due is None or other < due):
             due = other
         if (other := self.recorder.burials.deadline) is not None and (due is None or other < due):
@@ -408,6 +427,8 @@ class Committer:
         """Do the work that is due."""
         if self.refusal and not self.closing:
             return
+        if self.postponed is not None:
+            self.large, self.postponed = False, None
         if self.recorder.lazy_due is not None and self.recorder.lazy_due <= now.mono:
             self._put_frame([], 0, out)
         for name in self.flushes.take(now.mono):

@@ -26,7 +26,7 @@ from odradek.sim.atomicity import GROUP, INPUT
 from odradek.sim.canaries.planted import TIED, Canary, Patch
 from odradek.sim.chance import between, chosen, stream
 from odradek.sim.faults import KINDS
-from odradek.sim.plan import FaultPlan, Options, Plan
+from odradek.sim.plan import FaultPlan, Options, Plan, configured
 from odradek.sim.workloads import transactions
 
 
@@ -175,7 +175,7 @@ def _racing(plan: Plan) -> Plan:
     plan = focused(
         plan, ("source",), tied=True, dialect="v1", delays=1.0, delayed="Produce", delivers=1.0, gives_up=1.0
     )
-    plan = transactions.configured(plan, {"transaction.state.log.replication.factor": "1"}, {})
+    plan = configured(plan, {"transaction.state.log.replication.factor": "1"}, {})
     disk = plan.disk | {"append_us_max": 50, "sync_us_max": 200}
     return attrs.evolve(plan, net=plan.net | {"delay_us_max": 100_000}, disk=disk, safety_ms=60_000)
 

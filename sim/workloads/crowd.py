@@ -16,7 +16,7 @@ from odradek.core.log.tokens import Appended
 from odradek.core.types import MS
 from odradek.sim.chance import between, chosen
 from odradek.sim.host import Host
-from odradek.sim.plan import Plan
+from odradek.sim.plan import Plan, configured
 from odradek.sim.world import Violation
 
 if TYPE_CHECKING:
@@ -24,16 +24,19 @@ if TYPE_CHECKING:
 
 SHARED: Final = "appends of several requests"
 MET: Final = "offers taken from several connections"
+POSTPONED: Final = "steps with a postponed commit round"
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """A copy of each producer, which writes only to the first topic and fills its pipeline."""
+    """A copy of each producer, which writes only to the first topic and fills its pipeline.  Some or all
+    appends count as large."""
     producers = [one for one in plan.clients if one.kind in ("plain", "idempotent")]
     more = []
     for number, one in enumerate(producers):
         options = {**one.options, "topics": producers[0].options["topics"][:1], "in_flight": 5}
         more.append(attrs.evolve(one, name=f"crowd{number}", gap_ms=between(rng, 50, 250), options=options))
-    return attrs.evolve(plan, clients=(*plan.clients, *more))
+    limits = {"large_append_bytes": chosen(rng, (1, 300, 3000))}
+    return attrs.evolve(configured(plan, {}, limits), clients=(*plan.clients, *more))
 
 
 def attach(run: "Run") -> None:
@@ -55,6 +58,8 @@ class Offers:
         for log in host.node.store.logs.values():
             if log.staged:
                 raise Violation("StagedIsWritten", f"{host.name} left {len(log.staged)} batches of {log.name} staged")
+        if host.node.store.committer.postponed is not None:
+            host.world.count(POSTPONED)
         for effect in effects:
             if type(effect) is ef.Append and type(effect.then) is Appended and len(effect.chunks) > 1:
                 host.world.count(SHARED)

@@ -18,7 +18,7 @@ from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.members import Member
 from odradek.sim.clients.pipeline import Pipeline
 from odradek.sim.clients.txn_words import DIALECTS
-from odradek.sim.plan import ClientPlan, Life, Options, Plan, TopicPlan
+from odradek.sim.plan import ClientPlan, Options, Plan, TopicPlan, configured
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -47,15 +47,6 @@ def extend(plan: Plan, rng: Random) -> Plan:
         ops = 2 * plan.safety_ms // gap_ms
         clients.append(ClientPlan(name=name, kind=kind, start_ms=start_ms, ops=ops, gap_ms=gap_ms, options=options))
     return attrs.evolve(configured(plan, config, limits), topics=(*plan.topics, *topics), clients=tuple(clients))
-
-
-def configured(plan: Plan, config: dict[str, str], limits: dict[str, int]) -> Plan:
-    """The plan with these settings and limits in every process."""
-    nodes = []
-    for node in plan.nodes:
-        lives = [Life(config=life.config | config, limits=life.limits | limits) for life in node.lives]
-        nodes.append(attrs.evolve(node, lives=tuple(lives)))
-    return attrs.evolve(plan, nodes=tuple(nodes))
 
 
 def _topics(plan: Plan, rng: Random) -> list[TopicPlan]:

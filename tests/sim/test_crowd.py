@@ -4,11 +4,13 @@ from io import StringIO
 
 import pytest
 
+from odradek.core.limits import Limits
 from odradek.core.requests.produce_run import ProduceRun
 from odradek.sim.draw import draw_plan
 from odradek.sim.explain import explained
+from odradek.sim.plan import configured
 from odradek.sim.run import OK, perform
-from odradek.sim.workloads.crowd import MET, SHARED
+from odradek.sim.workloads.crowd import MET, POSTPONED, SHARED
 
 
 def plan(nodes, *more):
@@ -22,6 +24,7 @@ def test_requests_that_share_their_work_break_no_rule(nodes, more):
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
     assert outcome.tallies[SHARED] > 0
     assert outcome.tallies[MET] > 0
+    assert outcome.tallies[POSTPONED] > 0
 
 
 def test_an_explanation_names_the_requests_that_were_taken():
@@ -55,6 +58,9 @@ def test_a_request_that_gets_the_offset_of_its_neighbour_is_caught(monkeypatch):
     ],
 )
 def test_a_rare_but_correct_run_is_not_reported(seed, nodes):
-    outcome = perform(draw_plan(seed, nodes=nodes, workloads=("crowd",)), hashed=False)
+    drawn = draw_plan(seed, nodes=nodes, workloads=("crowd",))
+    found_with = {"large_append_bytes": Limits().large_append_bytes}
+
+    outcome = perform(configured(drawn, {}, found_with), hashed=False)
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"

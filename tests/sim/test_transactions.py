@@ -14,10 +14,9 @@ from odradek.sim.checkers.refinement.coverage import shares
 from odradek.sim.draw import draw_plan, shape
 from odradek.sim.fleet import total
 from odradek.sim.main import BAD_COMMAND, TXN_MODULES, main
-from odradek.sim.plan import from_json
+from odradek.sim.plan import configured, from_json
 from odradek.sim.run import OK, perform
 from odradek.sim.trace import walked
-from odradek.sim.workloads.transactions import configured
 from odradek.specs import bfs, trace
 from odradek.specs.spec import Spec
 

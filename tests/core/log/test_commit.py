@@ -13,7 +13,7 @@ from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER, read_marker
 from odradek.core.log.rounds import FrameWritten
 from odradek.core.machine import Out
-from odradek.core.types import MS
+from odradek.core.types import MS, Now
 
 
 def written(names: str, seed: int = 3, limits: Limits = TINY, **changes: object) -> World:
@@ -74,6 +74,77 @@ def test_one_round_is_in_flight_at_most() -> None:
     world.store.done(first.then, None, world.now, Out())  # type: ignore[union-attr]
     assert world.log("a").durable == 2
     assert len(settled(world)) == 1
+
+
+ALL_LARGE = attrs.evolve(TINY, large_append_bytes=1)
+
+
+def test_after_a_large_append_the_round_begins_at_the_next_wake_up() -> None:
+    world = written("a", limits=ALL_LARGE)
+    assert settled(world) == []
+    assert world.store.deadline == world.now.mono
+
+    world.pass_time(0)
+    world.run()
+
+    assert world.log("a").durable == 2
+    assert world.store.deadline > world.now.mono
+
+
+def test_large_appends_before_the_wake_up_share_one_sync() -> None:
+    world = written("a", limits=ALL_LARGE)
+    rounds = world.store.committer.rounds
+    for _ in range(3):
+        world.append("a", batch(2))
+        world.run()
+
+    world.pass_time(0)
+    world.run()
+
+    assert (world.log("a").durable, world.store.committer.rounds) == (8, rounds + 1)
+
+
+def test_a_driver_that_stays_busy_delays_the_round_only_up_to_its_bound() -> None:
+    world = written("a", limits=ALL_LARGE)
+    assert settled(world) == []
+    bound = world.now.mono + ALL_LARGE.round_delay_ms_max * MS
+
+    world.now = Now(bound - 1, world.now.wall)
+    assert settled(world) == []
+    world.now = Now(bound, world.now.wall)
+    assert [type(effect) for effect in settled(world)] == [Sync]
+
+
+def test_a_small_append_after_large_ones_is_synced_at_once() -> None:
+    world = written("a", limits=attrs.evolve(TINY, large_append_bytes=len(batch(2))))
+    world.run()
+    world.pass_time(0)
+    world.run()
+
+    world.append("a", batch(1))
+    world.run()
+
+    assert world.log("a").durable == 3
+
+
+def test_a_postponed_round_whose_log_was_deleted_wakes_the_node_only_once() -> None:
+    world = written("a", limits=ALL_LARGE)
+    settled(world)
+    world.store.delete("a", world.now, Out())
+
+    world.pass_time(0)
+
+    assert world.store.deadline > world.now.mono
+
+
+def test_a_stop_makes_the_records_of_a_postponed_round_durable() -> None:
+    world = written("a", limits=ALL_LARGE)
+    settled(world)
+
+    world.close()
+
+    assert DirectoryClosed() in world.facts
+    assert world.power().log("a").end == 2
 
 
 def test_a_topic_of_many_partitions_is_dropped_in_one_go_each() -> None:
