@@ -74,8 +74,8 @@ class Receiver:
         self.spare = bytearray()
 
     def receive(self, inbox: Inbox, sock: Readable, now: int) -> list[memoryview]:
-        """Read once.  Returns the frames that are now complete, each in a buffer of its own; sets `inbox.gone` when no
-        more will follow."""
+        """Read once, or twice for a frame that is larger than the shared buffer.  Returns the frames that are now
+        complete, each in a buffer of its own; sets `inbox.gone` when no more will follow."""
         try:
             if inbox.body is not None:
                 return self._fill(inbox, inbox.body, sock)
@@ -99,7 +99,11 @@ class Receiver:
         size = came - LENGTH_BYTES
         if not rest and read_length(view)[0] == size and self.frame_bytes_min <= size <= self.frame_bytes_max:
             return [memoryview(self.shared[LENGTH_BYTES:came])]  # One whole frame: the result of nearly every read.
-        return self._split(inbox, len(rest) + came, now)
+        end = len(rest) + came
+        frames = self._split(inbox, end, now)
+        if end == len(self.shared) and inbox.body is not None and not frames and not self.starved(inbox):
+            return self.receive(inbox, sock, now)
+        return frames
 
     def starved(self, inbox: Inbox) -> bool:
         """Whether there is no room to continue with this frame.  The oldest unfinished frame always has room, so that

@@ -4,7 +4,7 @@ from io import BytesIO
 from random import Random
 
 from odradek.core.limits import Limits
-from odradek.io.inbox import Inbox, Receiver
+from odradek.io.inbox import GROWTH, Inbox, Receiver
 
 
 class Stream(BytesIO):
@@ -35,3 +35,19 @@ def test_a_buffer_is_used_again_only_when_no_view_of_it_is_left():
     assert all(view == payload for view, payload in kept)
     assert reused > 100
     assert receiver.partial_bytes == 0
+
+
+def test_a_large_frame_that_has_arrived_takes_one_call():
+    receiver = Receiver(Limits(receive_buffer_bytes=64, partial_bytes_first=8))
+    payload = Random(2).randbytes(200)
+    stream = Stream(2 * (len(payload).to_bytes(4) + payload))
+
+    assert receiver.receive(Inbox(), stream, 1) == [payload]
+    assert (stream.tell(), receiver.partial_bytes) == (204, 0)
+
+
+def test_one_call_reads_at_most_twice():
+    receiver, inbox = Receiver(Limits(receive_buffer_bytes=64, partial_bytes_first=8)), Inbox()
+
+    assert receiver.receive(inbox, Stream((10_000).to_bytes(4) + bytes(10_000)), 1) == []
+    assert inbox.came == GROWTH * 60
