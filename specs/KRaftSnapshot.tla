@@ -303,10 +303,13 @@ SnapshotAtLogStart == \A r \in Replicas : start[r] <= End(snap[r]) /\ start[r] <
 (* The log reaches the end of the applied state. *)
 NoGap == \A r \in Replicas : End(image[r]) <= End(log[r])
 
-(* A log with a record of an epoch has everything that the epoch's leader had before that record. *)
+(* A log with a record of an epoch has everything that the epoch's leader had before that record.  This is true at
+   once for two logs of which one is the beginning of the other, so only those that have parted are compared. *)
+Parted(p, q) == p # q /\ ~IsCut(p, q) /\ ~IsCut(q, p)
+
 LogMatching ==
-    \A a \in Replicas, b \in Replicas : \A i \in DOMAIN log[a], j \in DOMAIN log[b] :
-        log[a][i].epoch = log[b][j].epoch =>
+    \A a \in Replicas, b \in Replicas : Parted(log[a], log[b]) =>
+        \A i \in DOMAIN log[a], j \in DOMAIN log[b] : log[a][i].epoch = log[b][j].epoch =>
             LET n == Min2(log[a][i].end, log[b][j].end) IN Cut(log[a], n) = Cut(log[b], n)
 
 (* The leader of the newest epoch has everything that is committed: it never needs to fetch a snapshot. *)
