@@ -4,7 +4,6 @@ import os
 import platform
 import subprocess
 import sys
-import sysconfig
 from importlib.metadata import PackageNotFoundError, version
 
 import confluent_kafka
@@ -13,15 +12,13 @@ from tests.bench.plan import Plan
 
 
 def lines(plan: Plan) -> list[str]:
-    optimised = "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "")
     packages = ", ".join(f"{name} {installed(name)}" for name in ("odradek", "trio", "crc32c", "confluent-kafka"))
     load = os.getloadavg()[0]
     serve = " ".join(plan.place.serve) or ("guarded" if plan.place.guarded else "with its defaults")
     other = f"; the other broker is at {plan.place.other.bootstrap}" if plan.place.other else ""
     return [
         f"machine: {os.cpu_count()} cores, {processor()}, Linux {platform.release()}, load {load:.2f} now",
-        f"interpreter: CPython {platform.python_version()} ({'optimised' if optimised else 'not an optimised'} build), "
-        f"{sys.executable}",
+        f"interpreter: CPython {platform.python_version()}, {os.path.realpath(sys.executable)}",
         f"software: {packages}, librdkafka {confluent_kafka.libversion()[0]}",
         f"data: {plan.place.directory} on {file_system(plan.place.directory)}; before each trial a file of "
         f"{plan.place.warm_mb} MB is written there and deleted; sides in turn, {plan.trials} trials, medians",

@@ -11,7 +11,11 @@ TOPIC = "bench"
 LEAN_CLIENTS = {"native": "native", "raw": "stream"}
 """By measure, the modules of the clients that run no Python for a record."""
 
-SYNC, REPLICATED = sides.Side("odradek", "sync"), sides.Side("odradek", "replicated")
+UNSYNCED = {
+    sides.Side("odradek", "sync"): sides.Side("odradek", "replicated"),
+    sides.Side("floor", "sync"): sides.Side("floor", ""),
+}
+"""For a side that syncs before it acknowledges, the same side without that."""
 
 
 def measure(plan: Plan, tally: Tally, produce: bool, consume: bool) -> None:
@@ -43,14 +47,15 @@ def lean(plan: Plan, tally: Tally, cell: str) -> None:
     """The same for one partition, with one of `LEAN_CLIENTS`."""
     for trial in range(plan.trials):
         rates = {}
-        for side in plan.rotated(trial, ("odradek", "other")):
+        for side in plan.rotated(trial, ("odradek", "floor", "other")):
             with sides.running(side, plan.place, {TOPIC: 1}) as broker:
                 figures = clients.run(LEAN_CLIENTS[cell], broker, "--topic", TOPIC, "--megabytes", plan.megabytes)
             for name in ("produce", "consume"):
                 add(tally, f"{name} {cell}", side, figures, f"{name}_")
             rates[side] = figures["produce_mb_s"]
-        if SYNC in rates and REPLICATED in rates:
-            tally.add(f"produce {cell}: rate / that of replicated", "", SYNC, rates[SYNC] / rates[REPLICATED])
+        for side, plain in UNSYNCED.items():
+            if side in rates and plain in rates:
+                tally.add(f"produce {cell}: rate / that of replicated", "", side, rates[side] / rates[plain])
         progress(f"{cell}: trial {trial + 1}/{plan.trials}")
 
 
