@@ -30,6 +30,7 @@ class Recorder:
     """Writes one journal at a time; `begin` starts the next."""
 
     __slots__ = (
+        "_derived",
         "_pending",
         "_shortened",
         "_starts",
@@ -84,7 +85,9 @@ class Recorder:
         """Logs with a truncation that the journal does not hold durably yet: sequence of its frame, 0 while it is
         pending."""
         self.said: dict[int, list[JournalEntry]] = {}
-        """The entries, without ranges, of frames whose append is not complete, by sequence."""
+        """The entries to repeat if a frame is refused, for the frames whose append is not complete, by sequence."""
+        self._derived: dict[int, list[JournalEntry]] = {}
+        """The descriptions and certificates that `put` added to these frames.  They are made anew, not repeated."""
         self.starts: dict[int, dict[str, Offset]] = {}
         """Log starts in frames whose sync is not complete, by sequence."""
         self.urgent = False
@@ -225,16 +228,16 @@ class Recorder:
         self.urgent = False
         self.sequence += 1
         sequence = self.sequence
-        said = [*self._pending, *self._restated(), *self._certified()]
-        self._pending = []
-        self.said[sequence] = said + [entry for entry in entries if entry.kind != journal.RANGE]
+        pending, self._pending = self._pending, []
+        self._derived[sequence] = derived = self._restated() + self._certified()
+        self.said[sequence] = pending + [entry for entry in entries if entry.kind != journal.RANGE]
         for name, waiting in self.uncut.items():
             if waiting == 0:
                 self.uncut[name] = sequence
         if self._starts:
             self.starts[sequence], self._starts = self._starts, {}
         self.burials.told(sequence)
-        packed = journal.frame(self.salt, sequence, said + entries)
+        packed = journal.frame(self.salt, sequence, pending + derived + entries)
         written = made(FrameWritten, (self.journal_id, self.size, sequence, round_number))
         synced = made(FrameSynced, (self.journal_id, sequence, round_number))
         out.do(made(Append, (self.file, packed.chunks, written, False)))
@@ -264,7 +267,7 @@ class Recorder:
         return entries
 
     def frame_written(self, token: FrameWritten) -> None:
-        del self.said[token.sequence]
+        del self.said[token.sequence], self._derived[token.sequence]
 
     def frame_synced(self, token: FrameSynced) -> list[str] | None:
         """The sync of a frame is complete.  Returns the logs whose truncations are durable in the journal now, or None
@@ -290,16 +293,19 @@ class Recorder:
         return found
 
     def unsay(self, token: FrameWritten, now: Now) -> bool:
-        """A frame was refused, and so are all later ones in flight.  Their entries, without ranges, go into the next
-        frame in the same order.  Returns True for the first refusal only: then the file must be truncated to `size`."""
+        """A frame was refused, and so are all later ones in flight.  The next frame is the one that would have been
+        written if these had not been tried, without their ranges: so it does not grow while the disk stays full.
+        Returns True for the first refusal only: then the file must be truncated to `size`."""
         if token.sequence not in self.said:
             return False
         lost = [sequence for sequence in self.said if sequence >= token.sequence]
         self.size = token.at
-        self._pending = [entry for sequence in lost for entry in self.said.pop(sequence)] + self._pending
+        repeated = [entry for sequence in lost for entry in self.said.pop(sequence)]
+        self._pending = without_repeats(repeated + self._pending)
         starts: dict[str, Offset] = {}
         for sequence in lost:
             starts |= self.starts.pop(sequence, {})
+            self._derive_again(self._derived.pop(sequence))
         self._starts = starts | self._starts
         self._unsaid += lost
         self.uncut = {name: 0 if at in lost else at for name, at in self.uncut.items()}
@@ -307,6 +313,29 @@ class Recorder:
             self.burials.untold(sequence)
         self.lazily(now)
         return True
+
+    def _derive_again(self, refused: list[JournalEntry]) -> None:
+        for entry in refused:
+            log = self.logs.get(entry.name)
+            if log is None:
+                continue
+            if entry.kind == journal.CERTIFICATE:
+                log.certified_base = min(log.certified_base, entry.base)
+                self.certificates[log.name] = log
+            else:
+                self._shortened[log.name] = None
+
+
+def without_repeats(entries: list[JournalEntry]) -> list[JournalEntry]:
+    """Leave out each entry that equals the one before it about the same log.  On a full disk, every append that is
+    undone adds the same truncation."""
+    last: dict[str, JournalEntry] = {}
+    kept = []
+    for entry in entries:
+        if last.get(entry.name) != entry:
+            last[entry.name] = entry
+            kept.append(entry)
+    return kept
 
 
 def described(log: Log) -> JournalEntry:

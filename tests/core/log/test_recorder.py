@@ -2,7 +2,8 @@
 
 from random import Random
 
-from log_world import World, filled
+import pytest
+from log_world import World, batch, filled
 
 from odradek.core.effects import Append, Sync
 from odradek.core.limits import Limits
@@ -93,6 +94,47 @@ def test_frames_that_are_refused_together_are_said_again_once_and_in_order() -> 
         assert recorder.frame_synced(FrameSynced(recorder.journal_id, sequence, 0)) is None
     assert ended(recorder, third) == []
     assert recorder.told
+
+
+@pytest.mark.parametrize("batches", [4, 6])
+def test_the_next_frame_does_not_grow_while_the_disk_stays_full(batches: int) -> None:
+    """With six batches the segment is full, so each refused append begins another."""
+    world = filled(batches, system=True, producer=5, segment_bytes=6 * len(batch(2)))
+    world.disk.capacity = 0
+    assert len(world.log("t").segments) == 1
+    sizes = []
+    for _ in range(30):
+        world.disk.performed.clear()
+        world.append("t", batch(2))
+        world.run()
+        world.rest()
+        frames = [one for one in world.disk.performed if isinstance(one, Append) and type(one.then) is FrameWritten]
+        sizes.append(sum(map(len, frames[-1].chunks)))
+
+    assert len(set(sizes[2:])) == 1, sizes
+    world.disk.capacity = 1 << 40
+    world.append("t", batch(2))
+    world.run()
+    world.rest()
+    again = world.power().log("t")
+    assert (again.end, again.quarantined) == (2 * batches + 2, "")
+    assert again.producers.get(5) is not None
+
+
+def test_the_description_and_the_certificates_of_a_refused_frame_are_in_the_next() -> None:
+    world = filled(20)
+    log, recorder, first, again = world.log("t"), world.store.committer.recorder, Out(), Out()
+    log.certified_base = 0
+    recorder.certificates["t"] = log
+    recorder.restate(log, NOW)
+    sequence = recorder.put([], 0, first)
+
+    recorder.unsay(FrameWritten(recorder.journal_id, 0, sequence, 0), NOW)
+    recorder.put([], 0, again)
+
+    assert len(log.segments) > 2
+    assert said(first, recorder) == [(journal.STATE, "t"), *[(journal.CERTIFICATE, "t")] * len(log.segments)]
+    assert said(again, recorder) == said(first, recorder)
 
 
 def test_files_are_removed_when_their_frame_is_durable() -> None:
