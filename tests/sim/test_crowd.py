@@ -64,3 +64,9 @@ def test_a_rare_but_correct_run_is_not_reported(seed, nodes):
     outcome = perform(configured(drawn, {}, found_with), hashed=False)
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
+
+
+def test_a_pre_vote_of_a_resigned_leader_that_leaves_its_epoch_is_not_reported():
+    outcome = perform(draw_plan("419", nodes=3, workloads=("compaction", "crowd")), hashed=False)
+
+    assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"

@@ -193,8 +193,10 @@ class Ballots:
             self._grants()
 
     def _grants(self) -> None:
+        """A leader that has resigned may grant a pre-vote, and leave its epoch in the same step."""
         if self.heard is not None:
-            who, part = self.speaker(lambda one: not one.hears_leader, self.asked_at)
+            epoch = self.my("vote")["epoch"]
+            who, part = self.speaker(lambda one: not one.hears_leader and one.vote["epoch"] <= epoch, self.asked_at)
             self.grants.setdefault(who, part)
 
     def _polls(self, voters: Iterable[int]) -> None:
