@@ -9,31 +9,40 @@ from bisect import bisect_right
 from odradek.core.log.inventory import Inventory, base_of, revision_of
 from odradek.core.log.replay import LogPicture
 from odradek.core.log.segment import log_file
-from odradek.core.types import FileName
+from odradek.core.types import FileName, Offset
 
 
 def leftovers(files: Inventory, name: str, picture: LogPicture, remembers: bool) -> list[FileName]:
     """The files of this log that are no part of it.
 
     `remembers` is False if journals are damaged or missing.  Then `picture` is given the newest revision of each
-    segment that it does not know: a compacted file is visible only when it is complete.
+    segment that it does not know: a compacted file is visible only when it is complete.  A file that begins inside a
+    known segment is the input or the output of a pass, and does not count.
     """
     found = [(file, base_of(file), revision_of(file)) for file in files.of(name)]
     revisions = picture.revisions
     if not remembers:
+        bases = sorted(picture.files)
         for file, base, revision in found:
-            if revision and file.endswith(".log") and base not in picture.files and base not in picture.gone:
+            unknown = base not in picture.gone and not _inside(base, bases, picture)
+            if revision and file.endswith(".log") and unknown:
                 revisions[base] = max(revision, revisions.get(base, 0))
     compacted = sorted(base for base, revision in revisions.items() if log_file(name, base, revision) in files)
     spare = []
     for file, base, revision in found:
         if revision:
             replaced = revision != revisions.get(base)
-        elif at := bisect_right(compacted, base):
-            known = picture.files.get(compacted[at - 1])
-            replaced = compacted[at - 1] == base or (known is not None and base < known.synced.end)
         else:
-            replaced = False
+            replaced = _inside(base, compacted, picture)
         if replaced:
             spare.append(file)
     return spare
+
+
+def _inside(offset: Offset, bases: list[Offset], picture: LogPicture) -> bool:
+    """Whether one of these segments begins at the offset, or is known to reach beyond it.  `bases` ascend."""
+    at = bisect_right(bases, offset)
+    if not at:
+        return False
+    known = picture.files.get(bases[at - 1])
+    return bases[at - 1] == offset or (known is not None and offset < known.synced.end)

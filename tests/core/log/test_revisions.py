@@ -1,8 +1,10 @@
 """Which files are a log's, after a crash during compaction."""
 
-from compacting import LARGE, Compacted
+from compacting import LARGE, Compacted, keyed
 
 from odradek.core.effects import Clean
+from odradek.core.log.segment import log_file
+from odradek.core.records.batch import place
 
 
 def test_outputs_that_the_journal_does_not_name_are_removed() -> None:
@@ -37,6 +39,23 @@ def test_without_a_journal_the_newest_revision_counts() -> None:
         del topic.lab.files[name]
     topic.restart()
     assert topic.read() == "2:a=3 3:b=1"
+
+
+def test_after_a_gap_in_the_journal_an_old_copy_inside_a_known_segment_stays_out() -> None:
+    """A power cut may keep a frame and lose the one before it, if neither was synced."""
+    topic, _ = with_old_files()
+    files, merged = topic.lab.files, topic.log.segments[0]
+    older = log_file(topic.log.name, merged.base + 1, merged.revision - 1)
+    files[older] = keyed("a=2")
+    place(files[older], merged.base + 1, 0)
+    (journal,) = [data for name, data in files.items() if name.startswith("journal/")]
+    journal[:0] = b"torn"
+
+    topic.restart()
+
+    assert topic.lab.noted("the commit journal is damaged: frames are missing")
+    assert topic.read() == "2:a=3 3:b=1"
+    assert older not in topic.lab.files
 
 
 def test_nothing_is_removed_if_the_copy_is_missing() -> None:
