@@ -468,7 +468,6 @@ class Committer:
         log = self.logs.get(token.name)
         if log is not None:
             log.refused(token, now, out)
-            self.recorder.lazily(now)  # Without a frame, the entries of undone appends would only add up.
         self.fullness.begin(now, out)
 
     def reserve_taken(self, out: Out) -> None:

@@ -110,8 +110,11 @@ class Recorder:
         self.uncut[log.name] = 0
 
     def gone(self, log: Log, base: Offset) -> None:
-        """A segment was removed by a truncation."""
-        self._pending.append(JournalEntry(journal.GONE, log.name, base, 0, b""))
+        """A segment was removed by a truncation.  On a full disk each append may begin and lose the same one."""
+        entry = JournalEntry(journal.GONE, log.name, base, 0, b"")
+        earlier = (one for one in reversed(self._pending) if one.name == log.name)
+        if self.uncut.get(log.name) != 0 or next(earlier, None) != entry:
+            self._pending.append(entry)
         self.uncut[log.name] = 0
 
     def fresh(self, log: Log) -> None:

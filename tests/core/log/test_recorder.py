@@ -96,22 +96,26 @@ def test_frames_that_are_refused_together_are_said_again_once_and_in_order() -> 
     assert recorder.told
 
 
+def frame_bytes_after(world: World, refused: int) -> int:
+    """The size of the frame that is tried after so many more appends have failed."""
+    for _ in range(refused):
+        world.append("t", batch(2))
+        world.run()
+        world.rest()
+    world.store.committer.recorder.lazily(world.now)
+    world.rest()
+    frames = [one for one in world.disk.performed if isinstance(one, Append) and type(one.then) is FrameWritten]
+    return sum(map(len, frames[-1].chunks))
+
+
 @pytest.mark.parametrize("batches", [4, 6])
 def test_the_next_frame_does_not_grow_while_the_disk_stays_full(batches: int) -> None:
     """With six batches the segment is full, so each refused append begins another."""
     world = filled(batches, system=True, producer=5, segment_bytes=6 * len(batch(2)))
     world.disk.capacity = 0
-    assert len(world.log("t").segments) == 1
-    sizes = []
-    for _ in range(30):
-        world.disk.performed.clear()
-        world.append("t", batch(2))
-        world.run()
-        world.rest()
-        frames = [one for one in world.disk.performed if isinstance(one, Append) and type(one.then) is FrameWritten]
-        sizes.append(sum(map(len, frames[-1].chunks)))
 
-    assert len(set(sizes[2:])) == 1, sizes
+    assert frame_bytes_after(world, 3) == frame_bytes_after(world, 30)
+
     world.disk.capacity = 1 << 40
     world.append("t", batch(2))
     world.run()
@@ -119,6 +123,17 @@ def test_the_next_frame_does_not_grow_while_the_disk_stays_full(batches: int) ->
     again = world.power().log("t")
     assert (again.end, again.quarantined) == (2 * batches + 2, "")
     assert again.producers.get(5) is not None
+
+
+def test_a_segment_that_is_lost_again_and_again_is_recorded_once() -> None:
+    world = filled(4)
+    log, recorder, out = world.log("t"), world.store.committer.recorder, Out()
+    for base in (8, 8, 8, 6, 8):
+        recorder.gone(log, base)
+
+    recorder.put([], 0, out)
+
+    assert said(out, recorder) == [*[(journal.GONE, "t")] * 3, (journal.STATE, "t")]
 
 
 def test_the_description_and_the_certificates_of_a_refused_frame_are_in_the_next() -> None:
