@@ -273,8 +273,10 @@ class Backlog:
         return self.bytes >= self.bytes_max
 
     def relieve(self, out: Out) -> None:
-        """When at most half of the bound is in use, read again from every connection that waited for it."""
-        if self.bytes * 2 > self.bytes_max:
-            return
-        for waiting in list(self.starved.values()):
-            waiting.resume_if_drained(out)
+        """When at most half of the bound is in use, read again from every connection that waited for it.  With less
+        room, read from the one that has waited longest: fetches that wait in turns may never leave half of it free."""
+        if self.bytes * 2 <= self.bytes_max:
+            for waiting in list(self.starved.values()):
+                waiting.resume_if_drained(out)
+        elif self.starved and not self.full:
+            self.starved.pop(next(iter(self.starved))).resume_if_drained(out)

@@ -113,6 +113,22 @@ def test_a_connection_that_closes_gives_its_bytes_back_and_wakes_the_others() ->
     assert [effect.conn for effect in out.effects if isinstance(effect, Resume)] == [2]
 
 
+def test_connections_are_read_again_in_turn_while_a_fetch_keeps_more_than_half_of_the_backlog() -> None:
+    out, backlog = Out(), Backlog(100)
+    waiting, busy, first, second = (session(conn, backlog=backlog) for conn in (1, 2, 3, 4))
+    begun(waiting, 1, out, size=60)
+    (large,) = begun(busy, 1, out, size=40)
+    for one in (first, second):
+        one.finish(*begun(one, 1, out), (b"",), out)
+    assert (first.paused, second.paused) == (True, True)
+
+    busy.finish(large, (b"",), out)
+    assert (first.paused, second.paused) == (False, True)
+
+    busy.finish(*begun(busy, 1, out), (b"",), out)
+    assert not second.paused
+
+
 def test_a_timed_call_is_handed_over_when_its_answer_leaves() -> None:
     out, one = Out(), session()
     first, second = begun(one, 2, out)
