@@ -149,6 +149,8 @@ class Run:
         self.login: Login | None = None
         self.setup = self._client(_plain_plan("setup", 0))
         self.clients = [self._client(client) for client in plan.clients]
+        self.disturbers = [client for client in self.clients if client.plan.kind in ("mover", "registrar")]
+        """The clients that must finish before the cluster can settle."""
         self.programs: dict[str, Callable[[Client], Program]] = {}
         """The programs that workloads add, by `ClientPlan.kind`."""
         self.finals: dict[str, Callable[[Client], Program]] = {"reader": lambda one: final_reader(one, self.model)}
@@ -240,10 +242,9 @@ class Run:
         self.faults.heal()
         for client in self.clients:
             client.backs_off = self.plan.beyond
-        movers = [client for client in self.clients if client.plan.kind in ("mover", "registrar")]
-        for client in movers:
+        for client in self.disturbers:
             client.finish()
-        self._until(lambda: all(map(is_done, movers)), SETTLING_MS, "ending all reassignments", STUCK)
+        self._until(lambda: all(map(is_done, self.disturbers)), SETTLING_MS, "ending moves and overload", STUCK)
         if self.plan.dead:
             self._until(lambda: not self._unsettled(), SETTLING_MS, "settling", STUCK, poll_from=0)
             self.faults.bury()

@@ -22,6 +22,7 @@ from odradek.sim.world import Violation
 if TYPE_CHECKING:
     from odradek.sim.run import Run
 
+NAME: Final = "crowd"
 SHARED: Final = "appends of several requests"
 MET: Final = "offers taken from several connections"
 POSTPONED: Final = "steps with a postponed commit round"
@@ -34,13 +35,14 @@ def extend(plan: Plan, rng: Random) -> Plan:
     more = []
     for number, one in enumerate(producers):
         options = {**one.options, "topics": producers[0].options["topics"][:1], "in_flight": 5}
-        more.append(attrs.evolve(one, name=f"crowd{number}", gap_ms=between(rng, 50, 250), options=options))
+        more.append(attrs.evolve(one, name=f"{NAME}{number}", gap_ms=between(rng, 50, 250), options=options))
     limits = {"large_append_bytes": chosen(rng, (1, 300, 3000))}
     return attrs.evolve(configured(plan, {}, limits), clients=(*plan.clients, *more))
 
 
 def attach(run: "Run") -> None:
-    """Let every process gather frames."""
+    """Let every process gather frames.  On a slow network, followers cannot stay in sync while the crowd writes."""
+    run.disturbers += [client for client in run.clients if client.name.startswith(NAME)]
     run.watch.others.append(Offers())
 
 

@@ -66,7 +66,15 @@ def test_a_rare_but_correct_run_is_not_reported(seed, nodes):
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
 
 
-def test_a_pre_vote_of_a_resigned_leader_that_leaves_its_epoch_is_not_reported():
-    outcome = perform(draw_plan("419", nodes=3, workloads=("compaction", "crowd")), hashed=False)
+@pytest.mark.parametrize(
+    ("seed", "more"),
+    [
+        pytest.param("419", ("compaction",), id="a resigned leader grants a pre-vote and leaves its epoch"),
+        pytest.param("6653", (), id="a replica fetches in the step that removes it"),
+        pytest.param("6655", (), id="followers cannot keep up with the crowd"),
+    ],
+)
+def test_a_rare_but_correct_run_of_a_cluster_is_not_reported(seed, more):
+    outcome = perform(draw_plan(seed, nodes=3, workloads=("crowd", *more)), hashed=False)
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"

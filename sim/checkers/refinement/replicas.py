@@ -201,6 +201,14 @@ class Role:
             durable = self.log.batches.at(self.log.disk)
             self.stale = [one for one in self.stale if alike([one, now.batches]) >= durable]
 
+    def before_removal(self) -> Shown:
+        """Its last state in the step that removed it.  It may have flushed first, and fetched from its new end."""
+        log, shown = self.kept, copy(self.shown)
+        if log is not None and log.steady:
+            end = log.durable if log.config.durability is Durability.SYNC else log.written
+            shown.firm, shown._part = max(shown.firm, min(self.log.batches.at(end), shown.length)), None
+        return shown
+
     def dies(self, power: bool) -> None:
         """The process ended.  The replica keeps its last state until the next process has read the files."""
         self.log.dies(power)

@@ -127,6 +127,7 @@ class Replication:
         gone: dict[str, None] = {}
         for name, walk in self.walks.items():
             if walk is not None and walk.roles[here].shown is not ABSENT and name not in known:
+                walk.past.keep(host.name, self.world.steps, walk.roles[here].before_removal())
                 walk.roles[here] = Role()
                 walk.past.keep(host.name, self.world.steps, ABSENT)
                 gone[name] = None
