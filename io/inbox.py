@@ -101,7 +101,7 @@ class Receiver:
             return [memoryview(self.shared[LENGTH_BYTES:came])]  # One whole frame: the result of nearly every read.
         end = len(rest) + came
         frames = self._split(inbox, end, now)
-        if end == len(self.shared) and inbox.body is not None and not frames and not self.starved(inbox):
+        if end == len(self.shared) and inbox in self.growing and not frames and not self.starved(inbox):
             return self.receive(inbox, sock, now)
         return frames
 
