@@ -100,8 +100,9 @@ class Limits:
     direct_sync_files: int = 2
     """A commit round with at most this many dirty files syncs them directly, without the journal."""
 
-    large_append_bytes: int = 256 * KIB
-    """After an append of this size, a commit round waits while the driver has more to read ..."""
+    large_append_bytes: int = 1 << 62
+    """Off unless the driver sets it, because it must then wake the node promptly.  After an append of this size, a
+    commit round waits while the driver has more to read ..."""
 
     round_delay_ms_max: int = 3
     """... but no longer than this."""

@@ -42,6 +42,9 @@ TURN_MS = 5
 GATHERED_MAX = 64
 """When this many frames are read, the node gets them before another connection is read."""
 
+LARGE_APPEND_BYTES = 256 << 10
+"""`Limits.large_append_bytes` for a node in this hub, which checks timers as soon as it has nothing to read."""
+
 SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
 

@@ -31,7 +31,7 @@ from odradek.core.quorum.identity import Identity, new_identity
 from odradek.core.types import VERSION
 from odradek.io.addresses import introduction, placed, shown
 from odradek.io.datadir import DataDir, Unusable
-from odradek.io.driver import Hub
+from odradek.io.driver import LARGE_APPEND_BYTES, Hub
 from odradek.io.net import bind
 from odradek.io.notes import Notes
 from odradek.io.properties import BadProperties, read_properties
@@ -413,7 +413,7 @@ def _replace(properties: dict[str, str], setting: str, address: str) -> None:
 
 def _limits(config: BrokerConfig) -> Limits:
     """The default bounds, adapted to the configuration and to the system's limit of open files."""
-    base = Limits()
+    base = Limits(large_append_bytes=LARGE_APPEND_BYTES)
     most = system.raise_file_limit()
     spare = most - FILES_RESERVED
     links = min(base.links_max, max(LINKS_MIN, spare // 8))

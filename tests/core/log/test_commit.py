@@ -91,6 +91,16 @@ def test_after_a_large_append_the_round_begins_at_the_next_wake_up() -> None:
     assert world.store.deadline > world.now.mono
 
 
+def test_a_driver_that_does_not_ask_for_it_gets_no_postponed_round() -> None:
+    world = written("", limits=Limits())
+    world.create("a", segment_bytes=1 << 30)
+
+    world.append("a", batch(size=900_000))
+    world.run()
+
+    assert world.log("a").durable == 1
+
+
 def test_large_appends_before_the_wake_up_share_one_sync() -> None:
     world = written("a", limits=ALL_LARGE)
     rounds = world.store.committer.rounds
