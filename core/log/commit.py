@@ -271,7 +271,8 @@ class Committer:
         if not self.refusal or self.closing:
             if self.dirty and self.round is None and not (self.large and self._postpones(now)):
                 self._begin_round(now, out)
-            if self.recorder.urgent:
+            # Frames that always overlapped would put off an overdue journal for ever.
+            if self.recorder.urgent and not (self.overdue and (self.round is not None or self.recorder.busy)):
                 self._put_frame([], 0, out)
         if self.closing:
             self._close_further(now, out)

@@ -222,7 +222,7 @@ class Recorder:
 
     def begin(self) -> None:
         """Begin a new, empty journal."""
-        assert not self.said, "a new journal begins only when no frame is being written"
+        assert not self.busy, "a new journal begins only when no frame is being written or synced"
         self.journal_id += 1
         self.salt = self.rng.getrandbits(63)
         self.file = journal.journal_file(self.journal_id, self.salt)

@@ -141,3 +141,21 @@ def test_no_journal_begins_while_the_record_of_a_cut_is_not_durable_in_the_old_o
     world.rest()
     assert committer.recorder.file != old
     assert not world.log("t").cutting
+
+
+def test_cuts_that_follow_each_other_closely_do_not_put_off_a_new_journal() -> None:
+    world = filled(12)
+    world.create("other")
+    committer = world.store.committer
+    old = committer.recorder.file
+    committer.since_checkpoint = TINY.checkpoint_bytes_max
+    in_flight = []
+    for turn in range(4):
+        world.cut("t", 10 - 2 * turn)
+        world.append("other", batch())
+        earlier, in_flight = in_flight, run_but(world, old, Sync)
+        world.disk.submit(earlier)  # These complete only after the next frames could be written.
+        for _ in earlier:
+            world.step(only=old)
+
+    assert committer.recorder.file != old
