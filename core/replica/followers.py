@@ -32,18 +32,18 @@ class PartitionState(Protocol):
 
 
 class Followers:
-    """Created for one leader in one epoch; `begun` is where its log ended then.
+    """Created for one leader in one epoch; `begun` is where its log ended then, with the appends in flight.
 
     Fetches of replicas listen here, since replicas read records that are not committed yet.
     """
 
     __slots__ = ("asked", "begun", "by_node", "end", "isr", "listeners", "member", "partition", "waited")
 
-    def __init__(self, partition: TopicPartition, member: ReplicaContext, begun: Offset) -> None:
+    def __init__(self, partition: TopicPartition, member: ReplicaContext, begun: Offset, written: Offset) -> None:
         self.partition = partition
         self.member = member
         self.begun = begun
-        self.end = begun
+        self.end = written
         """The end of the written part of the leader's log when the listeners were last notified."""
         self.by_node: dict[NodeId, Progress] = {}
         self.isr: tuple[NodeId, ...] = ()

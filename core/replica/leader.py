@@ -183,8 +183,7 @@ class Leader:
 
     def _assigned(self, now: Now, out: Out) -> None:
         if self.followers is None and self.replicas != (self.member.id,):
-            self.followers = Followers(self.partition, self.member, self.log.end)
-            self.followers.end = self.log.written  # The epoch may begin with appends in flight.
+            self.followers = Followers(self.partition, self.member, self.log.end, self.log.written)
         if self.followers is not None:
             self.followers.take(self.replicas, self.isr, now.mono)
         self._judge(out)

@@ -11,7 +11,7 @@ class Flock:
 
     def __init__(self, *isr: NodeId) -> None:
         self.brokers = {node: Registered() for node in (ME, SECOND, THIRD)}
-        self.followers = Followers(HERE, ReplicaContext(ME, self.brokers, CONFIG), 10)
+        self.followers = Followers(HERE, ReplicaContext(ME, self.brokers, CONFIG), 10, 10)
         self.followers.take((ME, SECOND, THIRD), isr, 0)
 
     def at(self, node: NodeId, end: int, now: Instant = 0, start: int = 0) -> None:
