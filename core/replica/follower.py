@@ -83,7 +83,8 @@ class Follower:
         self.electable = True
         """Whether the metadata has this replica in the ISR or the ELR."""
         self.promised = True
-        """Whether the leader may count on an earlier fetch: it may have asked for an ISR with this replica."""
+        """The leader has not answered a report of damage in this epoch.  It may have asked for an ISR with this
+        replica, or may never serve: a broker that has lost its disk stays eligible until it registers."""
         self.rests_until: Instant = 0
         self._leader_start: Offset = log.start
         """Where a damaged log would begin when it is replicated again."""
@@ -104,7 +105,6 @@ class Follower:
     def start(self, now: Now, out: Out, high: Offset = 0) -> None:
         """Begin to follow.  `high` is the high watermark that this node knew before, as leader or follower."""
         self.high = self.leader_high = max(self.log.start, min(high, self.log.written))
-        self.promised = not self.log.quarantined
 
     # What to ask for ---------------------------------------------------------------------------------------------
 

@@ -53,6 +53,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.follower", "self._begin_at(log.end, now, out)", "log.reset(first, now, out)", "HighWithinLog"
     ),
     "disowned-while-stopping": _without("core.metadata.backing", "if self.log.closed:", "if False:", "HaltsForAReason"),
+    "emptied-for-a-lost-disk": _without(
+        "core.replica.follower",
+        "self.log.written))\n\n",
+        "self.log.written)); self.promised = not self.log.quarantined\n\n",
+        "CandidateCompleteness",
+    ),
     "emptied-while-eligible": _without(
         "core.requests.replication",
         "if lost and self._may_be_elected(broker, leader):",

@@ -155,6 +155,20 @@ def _damaged_while_it_joins(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _damaged_beside_a_lost_disk(plan: Plan) -> Plan:
+    """Of two replicas one loses its disk, and the other finds damage before the controller knows of that."""
+    scene = Scene(plan.seed, 3, 12_000)
+    scene.configure({"log.scrub.interval.ms": "1000", "broker.session.timeout.ms": "4000"})
+    scene.configure({"default.replication.factor": "2", "min.insync.replicas": "1"})
+    scene.client("plain", 100, ops=10)
+    on = chosen(scene.rng, scene.names)
+    scene.fault(6000, "wipe", on, down_ms=2000)
+    for other in scene.names:
+        if other != on:
+            scene.fault(6100, "flip_rest", other, files=DATA, header_byte=TIME_BYTE)
+    return scene.plan
+
+
 def _damaged_in_an_old_segment(plan: Plan) -> Plan:
     """A leader is cut off, and takes records that are never committed.  Recovery ends at damage in its first segment,
     and the replica is copied into files of the same names."""
@@ -334,6 +348,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "cut-after-a-damaged-journal": _damaged_journal_and_log,
     "deleted-into-a-batch": _start_beyond_the_files,
     "disowned-while-stopping": lambda plan: stopped_while_cut_off(attrs.evolve(plan, faults=())),
+    "emptied-for-a-lost-disk": _damaged_beside_a_lost_disk,
     "emptied-while-eligible": _damaged_behind_old_metadata,
     "emptied-while-it-joined": _damaged_while_it_joins,
     "epoch-that-never-began": _flipped_epoch,

@@ -92,7 +92,15 @@ def test_a_leader_with_a_damaged_log_asks_for_an_isr_without_itself() -> None:
     assert site.replicas.damaged("t", site.world.now, out) is leader
     assert [one.node for fact in out.facts for one in fact.isr] == [SECOND]
     assert site.replicas.damaged("another", site.world.now, Out()) is None
-    site.assign(SECOND, 2, 2, isr=(SECOND,))
+
+
+def test_a_damaged_log_is_kept_until_the_new_leader_has_answered() -> None:
+    site = Site()
+    site.assign(ME, 1)
+    site.log.quarantine("rot", Out())
+    follower = site.assign(SECOND, 2, 2, isr=(SECOND,))
+    assert site.log.quarantined, "the elected broker may have lost its disk"
+    follower.answered(follower.position(site.world.now.mono), PartitionData(), site.world.now, Out())
     assert site.log.quarantined == ""
 
 
