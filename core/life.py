@@ -231,6 +231,8 @@ class Life:
         elif self.stage is Stage.STOPPING and list(broker.metadata.image.brokers) == [broker.config.node_id]:
             raft = broker.metadata.raft
             broker.outdated = raft is not None and list(raft.voters.ids) == [broker.config.node_id]
+            if broker.outdated:
+                out.note("metadata committed while stopping, no more requests are taken")
 
     def replaced(self, now: Now, out: Out) -> None:
         """Another image is in use (see `Publisher`)."""

@@ -13,7 +13,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.member import ReplicaContext
-from odradek.core.replica.subscription import BEGIN, PartitionRequest, Subscription
+from odradek.core.replica.subscription import BEGIN, NO_SESSION, PartitionRequest, Subscription
 from odradek.core.timers import Timers
 from odradek.core.types import MS, Instant, Now, TopicPartition, made
 from odradek.core.wire.fetch import FetchResponse, PartitionData
@@ -172,6 +172,8 @@ class Fetcher:
             self._refused(ErrorCode(body.error_code), now, out)
             return
         self._errors = 0
+        if body.session_id == NO_SESSION and not self._subscription.sessionless:
+            out.note("the leader keeps no fetch session, partitions take turns", level="debug")
         self._subscription.answered(body.session_id)
         for topic in body.responses:
             topic_id = bytes(topic.topic_id)

@@ -42,7 +42,7 @@ class PartitionRequest(NamedTuple):
 class Subscription:
     """The session with one leader."""
 
-    __slots__ = ("_dropped", "_fresh", "_sessionless", "epoch", "id", "sent", "told")
+    __slots__ = ("_dropped", "_fresh", "epoch", "id", "sent", "sessionless", "told")
 
     def __init__(self) -> None:
         self.id = NO_SESSION
@@ -53,7 +53,7 @@ class Subscription:
         self._fresh: dict[TopicPartition, None] = {}
         """The partitions in `told` that the next fetch must name."""
         self._dropped: dict[TopicPartition, None] = {}
-        self._sessionless = False
+        self.sessionless = False
         """Whether the leader kept no session for the last fetch that it answered."""
 
     def tell(self, follower: Follower, position: FetchPartition) -> None:
@@ -61,7 +61,7 @@ class Subscription:
         partition = follower.partition
         known = self.told.get(partition)
         if known is None or known.follower is not follower or known.position != position:
-            if self._sessionless and known is not None and known.position.fetch_offset != position.fetch_offset:
+            if self.sessionless and known is not None and known.position.fetch_offset != position.fetch_offset:
                 del self.told[partition]
             self.told[partition] = made(PartitionRequest, (follower, position, self.sent + 1))
             self._fresh[partition] = None
@@ -99,7 +99,7 @@ class Subscription:
     ) -> tuple[FetchTopic, ...]:
         if not partitions:
             return ()
-        if self._sessionless:
+        if self.sessionless:
             runs = groupby(partitions, lambda partition: partition.topic_id)
             return tuple([_topic(topic_id=topic, partitions=self._positions(run)) for topic, run in runs])
         topics: dict[bytes, list[FetchPartition]] = {}
@@ -118,8 +118,8 @@ class Subscription:
 
     def answered(self, session: int) -> None:
         """The leader keeps this session: the next fetch names only changes.  0: the leader has no session."""
-        self._sessionless = session == NO_SESSION
-        if self._sessionless:
+        self.sessionless = session == NO_SESSION
+        if self.sessionless:
             self.epoch = BEGIN
         elif self.epoch == BEGIN:
             self.epoch = 1

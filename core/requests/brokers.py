@@ -90,6 +90,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         duties.heard(node, body.broker_epoch, call.session.conn, now)
         if not duties.knows_its_fencing(node, body.current_metadata_offset + 1):
             decision.reply.is_caught_up = False
+            out.note("broker may not have read that it was fenced", level="debug", broker=node)
         if body.want_shut_down:
             duties.leaves(node, body.broker_epoch, metadata.log.end + len(decision.records))
         return decision

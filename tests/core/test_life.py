@@ -63,6 +63,7 @@ def test_a_node_that_stops_does_not_deny_a_topic_whose_creation_it_has_acknowled
     client.send(MetadataRequest(topics=(MetadataRequestTopic(name="t"),), allow_auto_topic_creation=False))
 
     assert client.answers() == 0
+    assert lab.noted("metadata committed while stopping, no more requests are taken")
 
 
 def test_every_partition_is_led_in_a_new_epoch_after_an_unclean_stop_and_in_the_old_one_after_a_clean_one():

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.log.facts import LogMoved, StartKept
 from odradek.core.machine import Out
@@ -205,3 +206,12 @@ def test_that_records_are_deleted_is_said_at_once() -> None:
     pair.moved()
     assert len(pair.askers) == 2
     assert pair.asked[-1].topics[0].partitions[0].log_start_offset == 1
+
+
+def test_a_leader_that_keeps_no_session_is_noted_once() -> None:
+    pair, out = Pair(), Out()
+    for _ in range(3):
+        pair.askers.pop(0).answered(FetchResponse(session_id=0), pair.world.now, out)
+
+    notes = [effect.text for effect in out.effects if isinstance(effect, Note)]
+    assert notes == ["the leader keeps no fetch session, partitions take turns"]

@@ -78,6 +78,7 @@ def test_a_broker_that_is_unfenced_again_is_not_caught_up_before_it_knows_that_i
     last = town.labs[town.controller].node.broker.metadata.applied - 1
 
     assert [beats(last - 1), beats(last - 1), beats(last)] == [(False, False), (False, False), (True, False)]
+    assert town.labs[town.controller].noted("broker may not have read that it was fenced")
 
 
 def test_its_id_is_taken_while_it_lives_and_free_again_afterwards(town: Town) -> None:
