@@ -289,6 +289,8 @@ class Committer:
         if self.checkpoint is None and (
             recorder.size >= recorder.enough or self.since_checkpoint >= self.limits.checkpoint_bytes_max
         ):
+            if recorder.busy and not self.overdue:
+                out.note("new journal waits for a frame of the old one", level="debug")
             self.overdue = True
             if not recorder.busy:
                 self.begin_journal([recorder.file], out)

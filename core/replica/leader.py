@@ -184,6 +184,8 @@ class Leader:
     def _assigned(self, now: Now, out: Out) -> None:
         if self.followers is None and self.replicas != (self.member.id,):
             self.followers = Followers(self.partition, self.member, self.log.end, self.log.written)
+            if self.log.written < self.log.end:
+                out.note("replication begins with appends in flight", level="debug", log=self.log.name)
         if self.followers is not None:
             self.followers.take(self.replicas, self.isr, now.mono)
         self._judge(out)

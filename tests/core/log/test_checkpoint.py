@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.effects import Append, Remove, Sync
+from odradek.core.effects import Append, Note, Remove, Sync
 from odradek.core.log import journal
 from odradek.core.machine import Out
 from tests.core.log.log_world import TINY, World, batch, filled, run_but
@@ -141,6 +141,22 @@ def test_no_journal_begins_while_the_record_of_a_cut_is_not_durable_in_the_old_o
     world.rest()
     assert committer.recorder.file != old
     assert not world.log("t").cutting
+
+
+def test_a_journal_that_must_wait_for_a_frame_is_noted() -> None:
+    world = filled(4)
+    other = world.create("other")
+    committer = world.store.committer
+    world.cut("t", 2)
+    run_but(world, committer.recorder.file, Sync)
+    committer.since_checkpoint = TINY.checkpoint_bytes_max
+    committer.dirty["other"] = other
+    out = Out()
+
+    committer.settle(world.now, out)
+
+    notes = [effect.text for effect in out.effects if isinstance(effect, Note)]
+    assert notes == ["new journal waits for a frame of the old one"]
 
 
 def test_cuts_that_follow_each_other_closely_do_not_put_off_a_new_journal() -> None:

@@ -191,6 +191,7 @@ def begun_while_writing() -> Bench:
 
 def test_replicas_are_told_of_records_that_were_being_written_when_the_epoch_began() -> None:
     bench = begun_while_writing()
+    assert bench.out.effects[-1].text == "replication begins with appends in flight"
     bench.leader.followers.listen(bench)
     bench.fetches(SECOND, 0)
     assert not bench.wishes
