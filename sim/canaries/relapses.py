@@ -32,6 +32,9 @@ def _without(module: str, old: str, new: str, *rules: str) -> Relapse:
 
 RELAPSES: Final[dict[str, Relapse]] = {
     "ahead-of-a-deposed-leader": _without("core.requests.fetch", "self._doubt(replica)", "pass", "PositionStays"),
+    "alone-with-a-damaged-journal": _without(
+        "core.log.recovery", " or emptied:", ":", "CommitFencedByGen", "EvictedForAReason", "NoDoubleOwnership"
+    ),
     "batch-from-elsewhere": _without(
         "core.coordinator.replay",
         "not header.base_offset <= self.next < header.next_offset",
@@ -40,9 +43,11 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "AssertionError",
         "IndexError",
     ),
+    "checked-too-slowly": _without("core.metadata.backing", ", whole=False", "", "EveryoneFinishes"),
     "copied-behind-old-records": _without(
         "core.log.recovery", "if log.quarantined:  # The scan ended", "if False:  #", "CommittedStable"
     ),
+    "created-while-stopping": _without("core.node", " or self.broker.outdated:", ":", "AckedTopicSurvives"),
     "cut-after-a-damaged-journal": _without(
         "core.log.recovery", "if self.directory.damaged:", "if False:", "CommitFencedByGen", "EvictedForAReason"
     ),
@@ -53,6 +58,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.follower", "self._begin_at(log.end, now, out)", "log.reset(first, now, out)", "HighWithinLog"
     ),
     "disowned-while-stopping": _without("core.metadata.backing", "if self.log.closed:", "if False:", "HaltsForAReason"),
+    "elected-while-writing": _without(
+        "core.replica.leader", "self.log.end, self.log.written)", "self.log.end, self.log.end)", "EveryoneFinishes"
+    ),
     "emptied-for-a-lost-disk": _without(
         "core.replica.follower",
         "self.log.written))\n\n",
@@ -89,6 +97,13 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "indexes-evict-each-other": _without(
         "core.log.reader", "at = reached if ", "at = reached if False and ", "LsoReachesHw", "LoopsProgress"
     ),
+    "new-journal-too-soon": _without(
+        "core.log.recorder",
+        "self.settled < self.sequence",
+        "bool(self.said)",
+        "FlushedPrefixSurvives",
+        "RecoveredIsPrefix",
+    ),
     "old-copy-behind-a-torn-frame": _without(
         "core.log.revisions",
         "not _inside(base, bases, picture)",
@@ -115,11 +130,17 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "starved-by-waiting-fetches": _without(
         "core.connections.session", "elif self.starved and not self.full:", "elif False:", "EveryoneFinishes"
     ),
+    "starved-without-a-session": _without(
+        "core.replica.subscription", "del self.told[partition]", "pass", "EveryoneFinishes"
+    ),
     "stopped-before-it-was-known": _without(
         "core.metadata.duties", "upto, *controller.image.live_brokers()", "upto", "StepAllowed"
     ),
     "time-lookup-across-a-cut": _without(
         "core.log.lookup", "self._base = -1  # The log changed during the read", "self._end(None)  #", "TimeLookup"
+    ),
+    "unfenced-before-it-knew": _without(
+        "core.cluster.registration", "body.is_caught_up and ", "", "CommittedOffsetKept"
     ),
     "woken-again-and-again": _without(
         "core.log.commit",

@@ -61,12 +61,12 @@ class Scene:
     def configure(self, config: dict[str, str] | None = None, **limits: int) -> None:
         self.plan = configured(self.plan, config or {}, limits)
 
-    def client(self, kind: str, gap_ms: int, ops: int = 0, **options: Any) -> None:
+    def client(self, kind: str, gap_ms: int, ops: int = 0, start_ms: int = 500, **options: Any) -> None:
         """By default it is busy for as long as the faults last."""
         plan = self.plan
         options = {"topics": [[TOPIC, plan.topics[0].partitions]], **HABITS.get(kind, {}), **options}
         name, ops = f"{kind}-{len(plan.clients)}", ops or plan.safety_ms // gap_ms
-        one = ClientPlan(name=name, kind=kind, start_ms=500, ops=ops, gap_ms=gap_ms, options=options)
+        one = ClientPlan(name=name, kind=kind, start_ms=start_ms, ops=ops, gap_ms=gap_ms, options=options)
         self.change(clients=(*plan.clients, one))
 
     def fault(self, at_ms: int, kind: str, on: str = "n1", **options: Any) -> None:
@@ -77,6 +77,11 @@ class Scene:
         """Without `on` it strikes the node of the note."""
         aim = {AFTER_NOTE: note, AFTER_US: after_us, ON_NOTER: not on}
         self.fault(at_ms, kind, on or "n1", **aim, **options)
+
+    def shut_out(self, at_ms: int, on: str, ms: int) -> None:
+        """A node loses its connections and accepts none, so its clients ask another one."""
+        self.fault(at_ms, "refuse", on, ms=ms)
+        self.fault(at_ms, "reset", on, share=100, cut=100)
 
     def times(self, first_ms: int, every_ms: int) -> Iterable[int]:
         """The beginnings of the attempts."""
@@ -113,9 +118,9 @@ def _flipped_epoch(plan: Plan) -> Plan:
     return scene.plan
 
 
-def _damaged_journal_and_log(plan: Plan) -> Plan:
-    """The journal loses its proof of the records of a group, and one of these is damaged too."""
-    scene = Scene(plan.seed, 1, 12_000)
+def _rebalancing(seed: str, ms: int) -> Scene:
+    """A group that begins many generations, in one segment, on a node that keeps its journal."""
+    scene = Scene(seed, 1, ms)
     scene.configure({"offsets.topic.num.partitions": "1", "offsets.topic.segment.bytes": "1048576"})
     scene.configure(journal_bytes_max=1 << 26, checkpoint_bytes_max=1 << 28)
     group: Options = {
@@ -128,10 +133,28 @@ def _damaged_journal_and_log(plan: Plan) -> Plan:
     }
     for _ in range(2):
         scene.client("member", 100, **group)
+    return scene
+
+
+def _damaged_journal_and_log(plan: Plan) -> Plan:
+    """The journal loses its proof of the records of a group, and one of these is damaged too."""
+    scene = _rebalancing(plan.seed, 12_000)
     for _ in range(6):
         scene.aimed(5000, "generation begun", 50_000, "flip_rest", files=JOURNALS)
     scene.aimed(5000, "generation begun", 50_000, "flip_rest", files=DATA, header_byte=TIME_BYTE)
     scene.aimed(5000, "generation begun", 50_001, "kill")
+    return scene.plan
+
+
+def _damaged_new_journal_and_log(plan: Plan) -> Plan:
+    """After a restart the journal has little more than its first frame.  That and a record of a group are damaged."""
+    scene = _rebalancing(plan.seed, 7000)
+    scene.configure(certificate_ms=500, direct_sync_files=8)
+    scene.aimed(3000, "generation begun", 50_000, "kill", down_ms=10)
+    for _ in range(8):
+        scene.aimed(3000, "ready", 5000, "flip_rest", files=JOURNALS)
+    scene.aimed(3000, "ready", 5000, "flip_rest", files=DATA, header_byte=TIME_BYTE)
+    scene.aimed(3000, "ready", 5001, "power", down_ms=10)
     return scene.plan
 
 
@@ -207,6 +230,21 @@ def _torn_before_a_swap(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _removals_behind_a_slow_sync(plan: Plan) -> Plan:
+    """Only the frame that records a pass of retention is synced slowly.  Meanwhile a batch makes a new journal due,
+    which describes one log in each frame.  The power fails before it has described all."""
+    topic = {"segment.bytes": "1024", "retention.bytes": "1", "file.delete.delay.ms": "0"}
+    scene = Scene(plan.seed, 1, 4000, 10, topic)
+    scene.change(disk={"sector": 512, "append_us_max": 5, "sync_us_max": 20_000})
+    scene.configure({"log.retention.check.interval.ms": "3000"}, checkpoint_bytes_max=1, checkpoint_logs_max=1)
+    scene.client("plain", 1, ops=80, pad_max=400)
+    scene.client("plain", 1, ops=1, start_ms=3100)
+    scene.fault(2900, "slow", ms=1000, factor=5000)
+    scene.aimed(2900, "segments deleted", 1, "slow", ms=0, factor=1)
+    scene.aimed(2900, "receives Produce", 15_000, "power", mood=1)
+    return scene.plan
+
+
 def _start_beyond_the_files(plan: Plan) -> Plan:
     """A power cut takes from a follower the batch in whose middle its log starts, and leaves it earlier ones."""
     scene = Scene(plan.seed, 3, 7000, 3, {"durability": "replicated", "retention.bytes": "1048576"})
@@ -259,8 +297,30 @@ def _leaders_cut_off(plan: Plan) -> Plan:
         scene.client("consumer", 100, trusting=True)
     scene.fault(4000, "alone", chosen(scene.rng, scene.names), ms=9000, way="both")
     for at_ms in scene.times(5000, 300):
-        scene.fault(at_ms, "refuse", on := chosen(scene.rng, scene.names), ms=200)
-        scene.fault(at_ms, "reset", on, share=100, cut=100)
+        scene.shut_out(at_ms, chosen(scene.rng, scene.names), 200)
+    return scene.plan
+
+
+def _backlog_without_a_session(plan: Plan) -> Plan:
+    """After the kills n1 leads both partitions.  Every batch exceeds the limit of a follower's fetch, so the backlog of
+    the first partition lasts far longer than the producer of the second may take."""
+    scene = _controlled_by_n4(plan.seed, 6000, 2)
+    scene.change(net={"delay_us_min": 20_000, "delay_us_max": 21_000, "cuts": False}, liveness_ms=2000)
+    scene.configure({"replica.fetch.max.bytes": "1", "replica.lag.time.max.ms": "30000"}, fetch_session_partitions=1)
+    scene.client("plain", 1, ops=150, start_ms=5000, acks=0, topics=[[TOPIC, 1]])
+    scene.client("steady", 1, ops=3, start_ms=5900, at=1, **HABITS["plain"])
+    for other in ("n2", "n3"):
+        scene.fault(2000, "kill", other, down_ms=1000)
+    return scene.plan
+
+
+def _returned_to_unchecked_metadata(plan: Plan) -> Plan:
+    """A broker has missed many pieces of the metadata log.  The check of a piece is trusted for a few round trips."""
+    scene = _controlled_by_n4(plan.seed, 5000)
+    scene.change(net={"delay_us_min": 40_000, "delay_us_max": 41_000, "cuts": False})
+    scene.configure(recovery_read_bytes=128, fetch_trust_ms=300)
+    scene.client("admin", 1, ops=15, start_ms=2000, acts=["create", "alter"])
+    scene.fault(2000, "kill", "n3", down_ms=2900)
     return scene.plan
 
 
@@ -283,9 +343,9 @@ def _voters(seed: str, ms: int) -> Scene:
     return scene
 
 
-def _controlled_by_n4(seed: str, ms: int) -> Scene:
+def _controlled_by_n4(seed: str, ms: int, partitions: int = 1) -> Scene:
     """Three brokers and one dedicated controller, so that a fault can tell them apart."""
-    scene = Scene(seed, 3, ms)
+    scene = Scene(seed, 3, ms, partitions)
     scene.plan = dedicated(scene.plan, 1, scene.rng)
     scene.configure({"controller.quorum.fetch.timeout.ms": "9000"})
     return scene
@@ -318,6 +378,46 @@ def _damaged_behind_old_metadata(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _unfenced_behind_old_metadata(plan: Plan) -> Plan:
+    """n1 is the coordinator, and alone in the ISR.  It is fenced, the others return and take commits, and it is
+    unfenced.  Its disk hangs, so it learns none of this.  Then the client reaches only n1."""
+    scene = _controlled_by_n4(plan.seed, 9000)
+    scene.configure({"offsets.topic.num.partitions": "1"})
+    scene.client("committer", 50, steady=True, keeps_ms=0, visited=False, script=["commit", *["look"] * 7])
+    for other in ("n2", "n3"):
+        scene.fault(2500, "kill", other, down_ms=2500)
+        scene.shut_out(7500, other, 1500)
+    scene.fault(3500, "hang", ms=5500)
+    scene.fault(3500, "pause", ms=3000)
+    scene.shut_out(3500, "n1", 4000)
+    return scene.plan
+
+
+def _elected_again_while_writing(plan: Plan) -> Plan:
+    """n1 is alone in the ISR, and only its last append hangs.  It is fenced and elected again, and the others return
+    and fetch, before that append is complete."""
+    scene = _controlled_by_n4(plan.seed, 9000)
+    scene.change(liveness_ms=5000)
+    scene.client("plain", 1, ops=1, start_ms=3000, acks=1)
+    scene.client("steady", 1, ops=1, start_ms=9000, at=0, **HABITS["plain"])
+    for other in ("n2", "n3"):
+        scene.fault(2000, "kill", other, down_ms=4500)
+    scene.fault(3000, "hang", ms=5500)
+    scene.aimed(3000, "receives Produce", 1, "hang", ms=0)
+    scene.fault(3800, "pause", ms=2000)
+    return scene.plan
+
+
+def _stopped_while_creating(plan: Plan) -> Plan:
+    """The node is asked to stop while it syncs a new topic.  Its slow disk leaves the client time to ask for it."""
+    scene = Scene(plan.seed, 1, 12_000)
+    scene.change(disk={"sector": 512, "append_us_max": 50, "sync_us_max": 100_000})
+    scene.client("admin", 10, ops=300, acts=["create", "delete", "look", "look"])
+    for at_ms in scene.times(1000, 1500):
+        scene.aimed(at_ms, "receives CreateTopics", 1, "stop")
+    return scene.plan
+
+
 def _stopped_while_fetching_a_snapshot(plan: Plan) -> Plan:
     scene = _voters(plan.seed, 24_000)
     scene.change(clients=(), voters=tuple(scene.names), tied=True)
@@ -343,23 +443,30 @@ def _killed_while_voters_change(plan: Plan) -> Plan:
 
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "ahead-of-a-deposed-leader": _leaders_cut_off,
+    "alone-with-a-damaged-journal": _damaged_new_journal_and_log,
     "batch-from-elsewhere": _misplaced_decision,
+    "checked-too-slowly": _returned_to_unchecked_metadata,
     "copied-behind-old-records": _damaged_in_an_old_segment,
+    "created-while-stopping": _stopped_while_creating,
     "cut-after-a-damaged-journal": _damaged_journal_and_log,
     "deleted-into-a-batch": _start_beyond_the_files,
     "disowned-while-stopping": lambda plan: stopped_while_cut_off(attrs.evolve(plan, faults=())),
+    "elected-while-writing": _elected_again_while_writing,
     "emptied-for-a-lost-disk": _damaged_beside_a_lost_disk,
     "emptied-while-eligible": _damaged_behind_old_metadata,
     "emptied-while-it-joined": _damaged_while_it_joins,
     "epoch-that-never-began": _flipped_epoch,
     "gone-before-committed": _hung_until_the_power_fails,
     "indexes-evict-each-other": _starts_far_from_the_index,
+    "new-journal-too-soon": _removals_behind_a_slow_sync,
     "old-copy-behind-a-torn-frame": _torn_before_a_swap,
     "registered-after-its-end": _killed_while_registering,
     "removed-on-one-disk": _killed_while_voters_change,
     "snapshot-while-stopping": _stopped_while_fetching_a_snapshot,
+    "starved-without-a-session": _backlog_without_a_session,
     "stopped-before-it-was-known": _stopped_while_another_returns,
     "time-lookup-across-a-cut": _lookups_on_a_full_disk,
+    "unfenced-before-it-knew": _unfenced_behind_old_metadata,
     "woken-again-and-again": _removals_on_a_slow_disk,
 }
 """By the name of the trace."""
