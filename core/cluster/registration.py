@@ -84,17 +84,15 @@ class BrokerRegistration:
         self._asked_at: Instant = 0
         self._heard_at: Instant | None = None
         """When the last heartbeat was sent after which this broker was caught up and not fenced."""
-        broker.replicas.leadership.in_session = self.in_session
+        broker.replicas.leadership.session = self
 
-    def in_session(self, now: Now) -> bool:
-        """Whether this broker knows of every time that it was fenced, and its session cannot have expired since: the
-        controller heard a heartbeat within half a session.  The other half is for a controller that was replaced
-        meanwhile, and for clocks that differ.  A leader of the quorum knows only once it is the active controller."""
+    def in_session(self, since: Instant, now: Now) -> bool:
+        """Whether this broker knows of every time that it was fenced before `since`: the controller has answered a
+        later heartbeat.  An active controller knows when a majority has fetched from it later."""
         heard, raft = self._heard_at, self._broker.metadata.raft
         if self._broker.metadata.controller is not None and raft is not None and isinstance(raft.role, RaftLeader):
             heard = raft.role.majority_heard(raft.voters, raft.key, now.mono) or now.mono
-        recent = heard is not None and now.mono - heard < self._broker.config.broker_session_timeout_ms * MS // 2
-        return recent and self.place is RegistrationState.IN
+        return heard is not None and heard >= since and self.place is RegistrationState.IN
 
     def expire(self, now: Now, out: Out) -> None:
         """A heartbeat, a retry or the end of the shutdown is due."""
@@ -107,7 +105,8 @@ class BrokerRegistration:
             self._say(now, out)
 
     def poke(self, now: Now, out: Out) -> None:
-        """There is a new controller, or this broker was fenced: do not wait for the next heartbeat."""
+        """There is a new controller, this broker was fenced, or a read waits for its session: do not wait for the next
+        heartbeat."""
         if self.place is not RegistrationState.GONE and not self._asked:
             self._say(now, out)
 
@@ -203,6 +202,7 @@ class BrokerRegistration:
             self._again(RETRY_MS, now)
         else:
             self._rest(now)
+            self._broker.replicas.leadership.session_renewed(now, out)
 
     def _rest(self, now: Now) -> None:
         """Wait for the next heartbeat.  If the active controller is in this process, it needs none."""

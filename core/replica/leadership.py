@@ -10,11 +10,12 @@ client relies on the answer.  It costs one round trip to the other replicas; a l
 once.
 
 Without enough in-sync replicas, those that are out of sync count too, and may be down for long.  A request that only
-reads then relies on the session of this broker instead: they are elected only after the controller has fenced it.
+reads then relies on the session of this broker instead: they are elected only after the controller has fenced it.  That
+may happen at any time, when a connection is lost, so the controller too must have answered after the question.
 """
 
 from collections.abc import Callable, Iterable
-from typing import Final
+from typing import Final, Protocol
 
 from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
@@ -39,17 +40,27 @@ NOT_LATER: Final = (ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.UNKNOWN_LEADER_EPOC
 """Errors from a replica that is in the leader epoch of the question, or in an earlier one."""
 
 
+class ControllerSession(Protocol):
+    """This broker's session with the controller."""
+
+    def in_session(self, since: Instant, now: Now) -> bool:
+        """Whether the controller had not fenced this broker at the time `since`."""
+
+    def poke(self, now: Now, out: Out) -> None:
+        """Send a heartbeat now."""
+
+
 class LeadershipQuestion:
     """`waiter` asks whether `leader` still leads; `heard` are the replicas that know of no later leader."""
 
-    __slots__ = ("due", "heard", "leader", "number", "open", "reads", "waiter")
+    __slots__ = ("heard", "leader", "number", "open", "reads", "since", "waiter")
 
-    def __init__(self, leader: Leader, waiter: Waiter, number: int, due: Instant, reads: bool) -> None:
+    def __init__(self, leader: Leader, waiter: Waiter, number: int, since: Instant, reads: bool) -> None:
         self.leader = leader
         self.reads = reads
         self.waiter = waiter
         self.number = number
-        self.due = due
+        self.since = since
         self.heard: dict[NodeId, None] = {}
         self.open = True
 
@@ -70,10 +81,11 @@ class LeadershipQuestion:
         return silent if len(self.heard) < replicas - min(self.leader.min_isr, replicas) else []
 
     @property
-    def only_fencing_left(self) -> bool:
-        """Whether no replica that still has to answer can be elected while this broker is not fenced."""
+    def session_suffices(self) -> bool:
+        """Whether it is a read, and no replica that still has to answer can be elected while this broker is not
+        fenced."""
         followers = self.leader.followers
-        return followers is None or not any(followers.counts(node) for node in self.missing)
+        return self.reads and (followers is None or not any(followers.counts(node) for node in self.missing))
 
 
 class Witness:
@@ -143,7 +155,7 @@ class Leadership:
     """The questions about all leaders of this node.  Each belongs to a request that waits, so the bounds on waiting
     requests also bound the questions.  `way_to` gives the link to another node."""
 
-    __slots__ = ("_open", "_way_to", "_witnesses", "deadline", "in_session")
+    __slots__ = ("_open", "_way_to", "_witnesses", "deadline", "session")
 
     def __init__(self, way_to: Callable[[NodeId], NodeLink]) -> None:
         self._way_to = way_to
@@ -151,8 +163,7 @@ class Leadership:
         self._witnesses: dict[NodeId, Witness] = {}
         self.deadline: Instant | None = None
         """When `wake` must be called next; None for never."""
-        self.in_session: Callable[[Now], bool] = lambda now: False
-        """Whether the controller cannot have fenced this broker yet."""
+        self.session: ControllerSession | None = None
 
     def confirm(self, leader: Leader, waiter: Waiter, number: int, now: Now, out: Out, reads: bool = False) -> None:
         """Call `waiter.reached(number)` when it is proven that `leader` led at the time of this call, or `waiter.lost`
@@ -160,7 +171,7 @@ class Leadership:
         if leader.followers is None and leader.failure is None:
             waiter.reached(number, out)
             return
-        question = LeadershipQuestion(leader, waiter, number, now.mono + PATIENCE_MS * MS, reads)
+        question = LeadershipQuestion(leader, waiter, number, now.mono, reads)
         self._open[question] = None
         self._judge(question, now, out)
         self._ask(question, now, out)
@@ -177,7 +188,15 @@ class Leadership:
             question.heard[node] = None
             self._judge(question, now, out)
 
+    def session_renewed(self, now: Now, out: Out) -> None:
+        """The controller has answered a heartbeat."""
+        for question in list(self._open):
+            if question.open and question.reads:
+                self._judge(question, now, out)
+
     def _ask(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
+        if question.open and self.session is not None and question.session_suffices:
+            self.session.poke(now, out)
         for node in question.missing if question.open else ():
             witness = self._witnesses.get(node)
             if witness is None:
@@ -186,11 +205,14 @@ class Leadership:
 
     def _judge(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
         """End a question that is decided."""
+        session = self.session
         if question.leader.failure is not None:
             self._end(question, question.leader.failure, out)
-        elif not question.missing or (question.reads and question.only_fencing_left and self.in_session(now)):
+        elif not question.missing or (
+            session is not None and question.session_suffices and session.in_session(question.since, now)
+        ):
             self._end(question, None, out)
-        elif question.due <= now.mono:
+        elif question.since + PATIENCE_MS * MS <= now.mono:
             out.note("leadership not confirmed", topic=question.leader.name, missing=question.missing)
             self._end(question, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
 

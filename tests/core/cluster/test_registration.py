@@ -125,7 +125,16 @@ def test_it_relies_on_its_session_only_if_it_is_caught_up_and_not_fenced(
     joined.waits(HEARTBEAT_MS)
     joined.heartbeat(is_caught_up=caught_up, is_fenced=fenced)
 
-    assert joined.membership.in_session(joined.now) == (caught_up and not fenced)
+    assert joined.membership.in_session(joined.now.mono, joined.now) == (caught_up and not fenced)
+
+
+def test_a_heartbeat_proves_nothing_about_a_later_time(joined: Desk) -> None:
+    """The controller fences a broker before its session ends when their connection is lost."""
+    joined.waits(HEARTBEAT_MS)
+    joined.waits(1)
+    joined.heartbeat(is_caught_up=True)
+
+    assert not joined.membership.in_session(joined.now.mono, joined.now)
 
 
 def test_it_asks_again_a_little_later_when_there_was_no_answer(desk: Desk) -> None:

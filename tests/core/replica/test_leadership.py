@@ -23,10 +23,10 @@ class Asked:
         self.ways = Ways()
         self.leadership = Leadership(self.ways.way_to)
 
-    def ask(self, number: int = 1) -> list[NodeId]:
+    def ask(self, number: int = 1, reads: bool = False) -> list[NodeId]:
         """Ask once more, and return the nodes that were asked."""
         before = len(self.ways.asked)
-        self.leadership.confirm(self.bench.leader, self.bench, number, self.bench.now, self.bench.out)
+        self.leadership.confirm(self.bench.leader, self.bench, number, self.bench.now, self.bench.out, reads)
         return [node for node, _ in self.ways.asked[before:]]
 
     def answers(self, node: NodeId, code: ErrorCode = FOLLOWS) -> None:
@@ -133,3 +133,26 @@ def test_where_the_isr_is_too_small_others_may_be_elected_and_are_asked() -> Non
     assert asked.ask() == [SECOND, THIRD]
     asked.answers(THIRD)
     assert asked.told == [("reached", 1)], "one that is left commits nothing alone"
+
+
+class Session:
+    heard = -1
+    pokes = 0
+
+    def in_session(self, since, now):
+        return self.heard >= since
+
+    def poke(self, now, out):
+        self.pokes += 1
+
+
+@pytest.mark.parametrize(("isr", "reads"), [((ME,), True), ((ME,), False), ((ME, SECOND), True)])
+def test_a_later_heartbeat_stands_in_for_replicas_out_of_sync_if_the_request_only_reads(isr, reads) -> None:
+    asked, suffices = Asked(*isr, min_isr=2), reads and isr == (ME,)
+    session = asked.leadership.session = Session()
+    asked.ask(reads=reads)
+    assert (asked.told, session.pokes) == ([], suffices)
+
+    session.heard = asked.bench.now.mono
+    asked.leadership.session_renewed(asked.bench.now, asked.bench.out)
+    assert asked.told == [("reached", 1)] * suffices
