@@ -104,7 +104,9 @@ class LedTier:
         resize = False
         if tier is not None and self.log.start <= tier.end:
             try:
-                self.start = max(self.start, self._retained_from(tier, now))
+                retained = self._retained_from(tier, now)
+                if retained <= self.leader.high:  # A new leader's high watermark may lie before the tiered end.
+                    self.start = max(self.start, retained)
                 resize = self._sized < tier.start and self.tiering.live_size(tier) != (tier.size, tier.segments)
                 self._sized = self._sized if resize else tier.start
             except Awaited as awaited:

@@ -77,6 +77,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "epoch-that-never-began": _without(
         "core.replica.replicas", "if log.latest_epoch > state.leader_epoch:", "if False:", "EpochMonotone"
     ),
+    "expired-beyond-the-high": _without(
+        "core.tiering.led", "if retained <= self.leader.high:", "if True:", "LogStartWithinHw"
+    ),
     "gone-before-committed": _without(
         "core.coordinator.groups.out", "code is ErrorCode.GROUP_ID_NOT_FOUND", "False", "CommittedOffsetKept"
     ),

@@ -12,11 +12,13 @@ from typing import Any, Final
 
 import attrs
 
+from odradek.core.config.tiering import ENABLE
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.sim.clients.tables import TABLE
 from odradek.sim.plans.draw import changing, draw_fixed
 from odradek.sim.plans.plan import ClientPlan, FaultPlan, Options, Plan, TopicPlan, configured
 from odradek.sim.plans.schedules import stopped_while_cut_off
+from odradek.sim.workloads import tiering
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
 from odradek.sim.world.chance import between, chosen, stream
@@ -351,6 +353,22 @@ def _controlled_by_n4(seed: str, ms: int, partitions: int = 1) -> Scene:
     return scene
 
 
+def _expired_while_one_broker_runs(plan: Plan) -> Plan:
+    """All brokers end, and one returns: too few to commit.  Its records are in the bucket too, and expire."""
+    config = {ENABLE: "true", "durability": "sync", "min.insync.replicas": "2", "segment.bytes": "1024"}
+    config |= {"retention.ms": "6000", "retention.bytes": "1048576"}
+    scene = _controlled_by_n4(plan.seed, 12_000)
+    scene.plan = tiering.extend(scene.plan, scene.rng)
+    scene.change(topics=(TopicPlan(name=TOPIC, partitions=1, config=config),))
+    scene.change(workloads=("tiering",), clients=(), faults=())
+    scene.configure({"log.retention.check.interval.ms": "500"})
+    scene.client("plain", 50, ops=30)
+    returns = chosen(scene.rng, scene.names)
+    for name in scene.names:
+        scene.fault(5000, "kill", name, down_ms=1000 if name == returns else 6000)
+    return scene.plan
+
+
 def _stopped_while_another_returns(plan: Plan) -> Plan:
     """A fenced broker sends a heartbeat between the two of a leader that shuts down.  The controller's disk hangs, so
     the unfencing is not committed; the broker's disk hangs, so it does not learn of the shutdown."""
@@ -456,6 +474,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "emptied-while-eligible": _damaged_behind_old_metadata,
     "emptied-while-it-joined": _damaged_while_it_joins,
     "epoch-that-never-began": _flipped_epoch,
+    "expired-beyond-the-high": _expired_while_one_broker_runs,
     "gone-before-committed": _hung_until_the_power_fails,
     "indexes-evict-each-other": _starts_far_from_the_index,
     "new-journal-too-soon": _removals_behind_a_slow_sync,

@@ -1,5 +1,6 @@
 """When records are uploaded, and when they expire."""
 
+import attrs
 import pytest
 
 from odradek.core import effects as ef
@@ -91,3 +92,18 @@ def test_retention_needs_no_object_while_the_oldest_segment_stays():
         lab.act(led.visit)
         lab.sleep(1)
     assert led.log.earliest == 0
+
+
+def test_retention_waits_for_the_high_watermark_of_a_new_leader():
+    lab, _ = filled(12, local_retention_bytes="-1")
+    led = next(iter(lab.node.broker.tiering.led.values()))
+    high, led.leader.high = led.leader.high, 0
+    led.log.config = attrs.evolve(led.log.config, retention_ms=1)
+
+    lab.act(led.visit)
+    lab.sleep(1)
+    assert led.log.earliest == led.start == 0
+
+    led.leader.high = high
+    lab.sleep(2 * CHECK_MS)
+    assert led.log.earliest == 12
