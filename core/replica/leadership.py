@@ -65,6 +65,11 @@ class LeadershipQuestion:
         self.open = True
 
     @property
+    def due(self) -> Instant:
+        """When it is given up."""
+        return self.since + PATIENCE_MS * MS
+
+    @property
     def missing(self) -> list[NodeId]:
         """The replicas that still have to answer; empty when the leader is confirmed.
 
@@ -212,7 +217,7 @@ class Leadership:
             session is not None and question.session_suffices and session.in_session(question.since, now)
         ):
             self._end(question, None, out)
-        elif question.since + PATIENCE_MS * MS <= now.mono:
+        elif question.due <= now.mono:
             out.note("leadership not confirmed", topic=question.leader.name, missing=question.missing)
             self._end(question, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
 
