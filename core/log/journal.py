@@ -82,6 +82,8 @@ class Parsed(NamedTuple):
     """A frame is not whole although a later one says that it was durable: no crash explains that."""
     garbled: bool = False
     """There are other bytes than whole frames and the beginning of one: a killed process does not explain that."""
+    headless: bool = False
+    """The journal does not begin with a whole frame."""
 
 
 JOURNAL_NAME: Final = re.compile(r"journal/(\d{20})-([0-9a-f]{16})")
@@ -129,6 +131,7 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
     entries: list[JournalEntry] = []
     at, last, torn, damaged = 0, -1, False, False
     before_gap: int | None = None
+    headless = True
     while at < len(view):
         found = _frame_at(view, at, salt, last)
         if found is None:
@@ -141,12 +144,14 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
             at = following
             continue
         last, payload = found
+        headless = headless and at > 0
         damaged = damaged or (before_gap is not None and _numbers(last)[1] > before_gap)
         (take or entries.extend)(list(_entries(payload)))
         at += _FRAME.size + len(payload)
         torn = False
     rotten = before_gap is not None
-    return Parsed(entries, at, torn, rotten, damaged, rotten or (torn and not _is_beginning(view[at:], salt)))
+    garbled = rotten or (torn and not _is_beginning(view[at:], salt))
+    return Parsed(entries, at, torn, rotten, damaged, garbled, headless)
 
 
 def _numbers(sequence: int) -> tuple[int, int]:

@@ -175,9 +175,9 @@ def _read_journal(
     directory.rotten |= parsed.rotten
     # No power cut has happened since the newest journal began if the directory is whole.
     garbled = parsed.garbled and directory.whole and file == directory.journals[-1]
-    # The journals before this one were removed only when a frame of it was durable.
-    emptied = parsed.end == 0 and directory.journals == [file] and _journal_id(file) > 1
-    if parsed.damaged or garbled or emptied:
+    # The journals before this one were removed only when its first frame was durable.
+    beheaded = parsed.headless and directory.journals == [file] and _journal_id(file) > 1
+    if parsed.damaged or garbled or beheaded:
         directory.rotten, directory.damaged = True, file
         out.note("the commit journal is damaged: frames are missing", level="error", file=file)
     elif parsed.rotten:

@@ -33,7 +33,15 @@ def _without(module: str, old: str, new: str, *rules: str) -> Relapse:
 RELAPSES: Final[dict[str, Relapse]] = {
     "ahead-of-a-deposed-leader": _without("core.requests.fetch", "self._doubt(replica)", "pass", "PositionStays"),
     "alone-with-a-damaged-journal": _without(
-        "core.log.recovery", " or emptied:", ":", "CommitFencedByGen", "EvictedForAReason", "NoDoubleOwnership"
+        "core.log.recovery", " or beheaded:", ":", "CommitFencedByGen", "EvictedForAReason", "NoDoubleOwnership"
+    ),
+    "beheaded-journal": _without(
+        "core.log.recovery",
+        "parsed.headless",
+        "parsed.end == 0",
+        "CommitFencedByGen",
+        "EvictedForAReason",
+        "NoDoubleOwnership",
     ),
     "batch-from-elsewhere": _without(
         "core.coordinator.replay",

@@ -462,6 +462,7 @@ def _killed_while_voters_change(plan: Plan) -> Plan:
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "ahead-of-a-deposed-leader": _leaders_cut_off,
     "alone-with-a-damaged-journal": _damaged_new_journal_and_log,
+    "beheaded-journal": _damaged_new_journal_and_log,
     "batch-from-elsewhere": _misplaced_decision,
     "checked-too-slowly": _returned_to_unchecked_metadata,
     "copied-behind-old-records": _damaged_in_an_old_segment,

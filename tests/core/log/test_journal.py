@@ -30,7 +30,7 @@ def test_what_was_framed_is_parsed() -> None:
 
 
 def test_an_empty_journal_is_whole() -> None:
-    assert journal.parse(b"", SALT) == journal.Parsed([], 0, False, False)
+    assert journal.parse(b"", SALT) == journal.Parsed([], 0, False, False, headless=True)
 
 
 def test_every_torn_tail_leaves_the_frames_before_it() -> None:

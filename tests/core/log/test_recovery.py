@@ -6,6 +6,7 @@ import attrs
 import pytest
 
 from odradek.core.effects import Sync
+from odradek.core.log import journal
 from odradek.core.machine import Out
 from odradek.core.records.batch import place
 from tests.core.log.disk_model import File
@@ -226,3 +227,16 @@ def test_a_quarantined_log_keeps_its_start_and_end_over_restarts() -> None:
     again = world.kill().stop().power()
     assert again.log("t").quarantined
     assert again.log("t").extent == (1, 6)
+
+
+def test_a_journal_that_has_replaced_others_is_damaged_if_only_its_first_frame_is_not_whole() -> None:
+    world = journaled().stop()
+    world.rest()
+    [file] = [name for name in world.disk.names() if name.startswith("journal/")]
+    salt = int(file.rpartition("-")[2], 16)
+    frames = [b"".join(journal.frame(salt, number, []).chunks) for number in (1, 2)]  # Neither proves the other.
+    stored = world.disk.files[file]
+    stored.cache, stored.platter = bytearray(b"".join(frames)), b"".join(frames)
+    world.disk.flip(file, 0)
+
+    assert "journal" in world.power().log("a").quarantined
