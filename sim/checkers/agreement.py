@@ -122,7 +122,7 @@ class Agreement:
             return
         self._successions(host.name, host.lives, host.node)
         for leader, epoch, high in self.short.get(host.name, ()):
-            if leader.partition_epoch == epoch and leader.high > high:
+            if leader.partition_epoch == epoch and leader.high > high and is_short(leader):
                 raise Violation(
                     "NoLossBelowMinIsrFailures",
                     f"{leader.name} {leader.log.name}: {leader.high} with {leader.isr} in sync",

@@ -70,7 +70,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "Decide": "a part of all decisions but Reassign",
         "Decide([Draft EXCEPT !.reg[b] = e, !.leaving = @ \\ {b}])": "a planted bug",
         "GiveUp": "logs are damaged beyond the fault budget, where nothing is tied",
-        "Ease": "no simulated client lowers min.insync.replicas",
+        "Ease": "only the workload `insync` lowers min.insync.replicas",
         "Unclean \\/ isr # {}": "simulated clusters have unclean elections switched off",
     },
     "Elr": {

@@ -241,6 +241,7 @@ class Decisions:
         upto = self.log[-1][1] if self.log else 0
         self.files = {partition: file for partition, file in self.files.items() if file.begins <= upto}
         self.ended = {partition: end for partition, end in self.ended.items() if end <= upto}
+        self._settings()
         for case in self._cases():
             case.undone(upto)
 

@@ -66,6 +66,7 @@ class Eligible:
         self.replicas = frozenset(start.partition.replicas)
         self.ends = {one: known.end for one, known in start.brokers.items()}
         self.known = start.brokers
+        self.min_insync = start.terms.min_insync
         self.vouched: set[bytes | None] = set()
         """The incarnation ids of processes that had lost nothing, and ended before they were registered."""
         spec = module(self.brokers, start.terms)
@@ -203,7 +204,11 @@ class Eligible:
         """Controller judges this."""
 
     def asks(self, terms: Terms) -> None:
-        """The settings of the topic changed."""
-        spec = module(self.brokers, terms)
+        """The settings of the topic changed.  A higher `MinIsr` adds no candidates: they count as crashed."""
+        spec, state = module(self.brokers, terms), self.walk.state
+        raised, self.min_insync = terms.min_insync - self.min_insync, terms.min_insync
+        if raised > 0:
+            counts = self.walk["count"]
+            state = spec.state(state, count=Fn({**counts, "crashes": counts["crashes"] + raised}))
         if spec is not self.walk.spec:
-            self.walk = Walk(spec, self.walk.name, self.walk.state, self.count)
+            self.walk = Walk(spec, self.walk.name, state, self.count)

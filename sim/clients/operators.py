@@ -1,0 +1,207 @@
+"""What an operator does with a topic of its own: place it, fill it, change settings, add a replica, delete it.
+
+Knows: the requests, and the metadata that each broker has applied.  Does not know: what is judged.
+Invariant: a scene ends without a verdict when it is unknown whether one of its requests took effect.
+"""
+
+from collections.abc import Callable, Generator, Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.replica.follower import Follower
+from odradek.core.replica.leader import Leader
+from odradek.core.wire import configs, placement, topics
+from odradek.sim.checkers.model import Payload
+from odradek.sim.clients import words
+from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients.contents import codes
+from odradek.sim.world import Violation
+from odradek.sim.world.host import Host
+
+TOPIC, BROKER = 2, 4
+"""The types of resources that have settings."""
+SET, DELETE = 0, 1
+SIDES: Final = ("leader", "follower")
+RATE, THROTTLED = "{}.replication.throttled.rate", "{}.replication.throttled.replicas"
+"""The settings of a broker and of a topic, for each side (KIP-73)."""
+SEGMENT_BYTES: Final = 1024
+PAYLOAD_BYTES: Final = 700
+"""A segment holds one batch, so a fetch brings one."""
+LOOK_MS: Final = 100
+PATIENCE_MS: Final = 10_000
+APPLIED_MS: Final = 300
+"""A broker may act on its metadata some steps after it has them."""
+ABANDONED: Final = "scenes of operators that were abandoned"
+
+Answer = Generator[Wish, Any, Any]
+Settings = Mapping[str, str | None]
+"""The value None removes a setting."""
+
+
+class Abandoned(Exception):
+    """The cluster is not as the scene needs it, or that is unknown."""
+
+
+def alteration(kind: int, name: str, settings: Settings) -> configs.IncrementalAlterConfigsRequest:
+    """For one topic or broker."""
+    entry = configs.IncrementalAlterConfigsRequestAlterableConfig
+    entries = tuple(
+        entry(name=key, config_operation=DELETE if value is None else SET, value=value)
+        for key, value in settings.items()
+    )
+    resource = configs.IncrementalAlterConfigsRequestAlterConfigsResource
+    return configs.IncrementalAlterConfigsRequest(
+        resources=(resource(resource_type=kind, resource_name=name, configs=entries),)
+    )
+
+
+def number_of(node: str) -> int:
+    """The id of a node."""
+    return int(node.removeprefix("n"))
+
+
+def altered(client: Client, kind: int, name: str, settings: Settings) -> Generator[Wish, Any, bool]:
+    """Whether valid settings of a topic, or of the node with this name, were acknowledged."""
+    if kind == BROKER and not (yield from client.reached(name)):
+        return False
+    at, name = (name, str(number_of(name))) if kind == BROKER else ("", name)
+    told = yield from client.one(alteration(kind, name, settings), at=at)
+    if told is not None and codes(told) & {ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_REQUEST}:
+        raise Violation("SettingsAccepted", f"{settings} for {name}: {told.responses[0].error_message}")
+    return told is not None and not codes(told)
+
+
+class Operator:
+    """One scene in a cluster that has settled.  It has a topic with one partition, whose leader is `nodes[0]`."""
+
+    def __init__(self, client: Client, hosts: Mapping[str, Host]) -> None:
+        self.client = client
+        self.hosts = hosts
+        self.topic = client.name
+        living = [name for name in client.nodes if hosts[name].ready]
+        self.nodes = client.rng.sample(living, len(living))
+        """The brokers that are alive, in any order."""
+        self.topic_id = words.NO_ID
+        self.made: dict[tuple[int, str], dict[str, str | None]] = {}
+        """The settings that were requested, by resource."""
+        self.sent = 0
+
+    def ask(self, node: str, request: Any, version: int | None = None) -> Answer:
+        """Raises Abandoned if no response comes."""
+        if not (yield from self.client.reached(node)):
+            raise Abandoned
+        if (told := (yield from self.client.one(request, version=version, at=node))) is None:
+            raise Abandoned
+        self.client.advances += 1  # Each wait of a scene has a bound of its own.
+        return told
+
+    def until(self, reached: Callable[[], object], ms: int = PATIENCE_MS) -> Program:
+        """Raises Abandoned if it takes longer."""
+        for _ in range(ms // LOOK_MS):
+            if reached():
+                return
+            yield Sleep(LOOK_MS)
+        raise Abandoned
+
+    def replica(self, node: str) -> Leader | Follower | None:
+        """That of the topic on a node."""
+        running = self.hosts[node].node
+        found = running.broker.replicas.by_partition if running is not None else {}
+        return next((one for place, one in found.items() if place.topic_id == self.topic_id), None)
+
+    @property
+    def leader(self) -> Leader:
+        """Raises Abandoned if an election has replaced the first one."""
+        found = self.replica(self.nodes[0])
+        if type(found) is not Leader or found.epoch:
+            raise Abandoned
+        return found
+
+    def create(self, replicas: Sequence[str] | int, settings: Mapping[str, str]) -> Program:
+        """On these nodes, or on so many of the controller's choice."""
+        config = {"segment.bytes": str(SEGMENT_BYTES), "durability": "sync", "min.insync.replicas": "1", **settings}
+        one = topics.CreatableTopic(name=self.topic, num_partitions=-1, replication_factor=-1)
+        one.configs = tuple(topics.CreatableTopicConfig(name=key, value=value) for key, value in config.items())
+        if isinstance(replicas, int):
+            one.num_partitions, one.replication_factor = 1, replicas
+        else:
+            ids = tuple(map(number_of, replicas))
+            one.assignments = (topics.CreatableReplicaAssignment(partition_index=0, broker_ids=ids),)
+        told = yield from self.ask(self.nodes[0], topics.CreateTopicsRequest(topics=(one,), timeout_ms=5000))
+        if codes(told):
+            raise Abandoned
+        self.topic_id = bytes(told.topics[0].topic_id)
+        yield from self.until(lambda: isinstance(replicas, int) or all(map(self.replica, replicas)))
+
+    def produce(self, acks: int, timeout_ms: int = 5000) -> Answer:
+        """One batch, which fills a segment.  Returns the error code."""
+        self.sent += 1
+        payload, wall = Payload(f"{self.topic}-{self.sent}", PAYLOAD_BYTES), self.hosts[self.nodes[0]].now.wall
+        request = words.produce((self.topic, 0), words.batch([payload], [wall], b""), acks, self.topic_id, timeout_ms)
+        return words.produced((yield from self.ask(self.nodes[0], request))).error_code
+
+    def fill(self, batches: int) -> Program:
+        """All of them are committed."""
+        for _ in range(batches):
+            if (yield from self.produce(-1)):
+                raise Abandoned
+
+    def set(self, kind: int, name: str, settings: Settings) -> Program:
+        """Change settings, and wait until the brokers act on them."""
+        self.made.setdefault((kind, name), {}).update(settings)
+        if not (yield from altered(self.client, kind, name, settings)):
+            raise Abandoned
+        yield from self.until(self.is_as_set)
+        yield Sleep(APPLIED_MS)
+
+    def is_as_set(self) -> bool:
+        """Whether every broker has the settings.  A request that was forwarded twice may undo a later one."""
+        for node in self.nodes:
+            if (running := self.hosts[node].node) is None:
+                return False
+            for (kind, name), settings in self.made.items():
+                known = running.broker.metadata.image.settings(kind, str(number_of(name)) if kind == BROKER else name)
+                if any(known.get(key) != value for key, value in settings.items()):
+                    return False
+        return True
+
+    def reassign(self, replicas: Sequence[str]) -> Program:
+        """Returns when the leader knows the new replicas."""
+        part = placement.ReassignablePartition(partition_index=0, replicas=tuple(map(number_of, replicas)))
+        rows = (placement.ReassignableTopic(name=self.topic, partitions=(part,)),)
+        request = placement.AlterPartitionReassignmentsRequest(topics=rows, timeout_ms=5000)
+        if codes((yield from self.ask(self.nodes[0], request))):
+            raise Abandoned
+        yield from self.until(lambda: len(self.leader.replicas) == len(replicas))
+
+    def clear(self) -> Program:
+        """Remove the topic, and the settings of brokers."""
+        client = self.client
+        for (kind, name), settings in self.made.items():
+            while kind == BROKER and not (yield from altered(client, kind, name, dict.fromkeys(settings))):
+                yield client.pause()
+        request = topics.DeleteTopicsRequest(topics=(topics.DeleteTopicState(name=self.topic),), timeout_ms=5000)
+        unsure = RETRIABLE - {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
+        while (told := (yield from client.one(request))) is None or codes(told) & unsure:
+            yield client.pause()
+
+
+Scene = Callable[[Operator], Program]
+
+
+def staged(hosts: Mapping[str, Host], scenes: Mapping[str, Scene]) -> list[tuple[str, Callable[[Client], Program]]]:
+    """The programs for `Run.lasts`.  The name of a scene is that of its client and of its topic."""
+    return [(name, partial(_play, hosts, scene)) for name, scene in scenes.items()]
+
+
+def _play(hosts: Mapping[str, Host], scene: Scene, client: Client) -> Program:
+    operator = Operator(client, hosts)
+    if len(operator.nodes) < 2:
+        return
+    try:
+        yield from scene(operator)
+    except Abandoned:
+        client.world.count(ABANDONED)
+    client.advances += 1
+    yield from operator.clear()

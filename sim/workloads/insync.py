@@ -1,0 +1,148 @@
+"""The workload `insync`: `min.insync.replicas` of a topic changes while it is written to.
+
+Knows: the value that it has set, and the ISR of a leader.  Does not know: how a leader learns of the value.
+Invariant: a leader refuses `acks=all`, and commits nothing, just while its ISR is smaller than the value and than the
+number of replicas (`MinIsrAsSet`, KIP-966).  No change loses an acknowledged record (`AckedSurvives`).
+
+Its topics are none of the plan's: PartitionReplication has a constant `MinIsr`.  Controller and Elr follow the changes.
+"""
+
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+import attrs
+
+from odradek.core.errors import ErrorCode
+from odradek.sim.checkers.model import Payload
+from odradek.sim.clients import words
+from odradek.sim.clients.admins import setup
+from odradek.sim.clients.client import Client, Program, Sleep
+from odradek.sim.clients.operators import BROKER, RATE, THROTTLED, TOPIC, Abandoned, Answer, Operator, altered, staged
+from odradek.sim.plans.plan import REPLICAS_MAX, ClientPlan, Plan, TopicPlan
+from odradek.sim.world import Violation
+from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.host import EPOCH_WALL_MS
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+WRITER, TUNER = "insync-writer", "insync-tuner"
+AS_SET: Final = "MinIsrAsSet"
+CHANGED, JUDGED, KEPT = "changes of min ISR", "changes of min ISR judged", "records kept through changes of min ISR"
+MIN_ISR: Final = "min.insync.replicas"
+PLACE: Final = ("tuned", 0)
+TOO_FEW: Final = (ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
+BATCHES: Final = 4
+"""A throttled replica copies one in 11 s."""
+
+
+def fits(plan: Plan) -> bool:
+    """Clusters that lose no committed record."""
+    return len(plan.nodes) > 1 and not plan.beyond
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """One client writes, and one changes the setting."""
+    clients = [
+        ClientPlan(name=kind, kind=kind, start_ms=1000, ops=max(1, plan.safety_ms // gap_ms), gap_ms=gap_ms, options={})
+        for kind, gap_ms in ((WRITER, 400), (TUNER, chosen(rng, (500, 3000))))
+    ]
+    return attrs.evolve(plan, clients=(*plan.clients, *clients))
+
+
+def attach(run: "Run") -> None:
+    """The answers of a leader are judged when the cluster has settled."""
+    acked: dict[int, str] = {}
+    run.programs |= {WRITER: lambda client: writer(client, acked), TUNER: tuner}
+    run.lasts[:0] = [("insync-reader", lambda client: reader(client, acked)), *staged(run.hosts, {"short": short})]
+
+
+def tuner(client: Client) -> Program:
+    """The values go beyond the number of replicas."""
+    while client.more() and not client.final:
+        yield client.gap()
+        done = yield from altered(client, TOPIC, PLACE[0], {MIN_ISR: str(between(client.rng, 1, REPLICAS_MAX + 1))})
+        client.world.count(CHANGED, done)
+
+
+def writer(client: Client, acked: dict[int, str]) -> Program:
+    """Each record is sent once, with `acks=all`."""
+    yield from setup(client, (TopicPlan(name=PLACE[0], partitions=1, config={"durability": "sync"}),))
+    while client.more() and not client.final:
+        yield client.gap()
+        payload = Payload(f"{WRITER}-{client.left}", 0)
+        request = words.produce(PLACE, words.batch([payload], [EPOCH_WALL_MS], b""), -1)
+        node = yield from client.leader(PLACE)
+        told = yield from client.one(request, version=words.BY_NAME, at=node)
+        if told is None or words.produced(told).error_code:
+            client.guide.forget(PLACE)
+        elif (was := acked.setdefault(offset := words.produced(told).base_offset, payload.text)) != payload.text:
+            raise Violation("AckedSurvives", f"{was} and {payload.text} were acknowledged at {offset} of {PLACE}")
+
+
+def reader(client: Client, acked: dict[int, str]) -> Program:
+    """With a dead broker, a new leader commits the records of earlier ones only under a low value."""
+    offset = 0
+    while offset <= max(acked, default=-1):
+        client.doing = f"reading {PLACE} at {offset}"
+        node = yield from client.leader(PLACE)
+        request = words.fetch([(PLACE, words.Stand(offset))], words.Wants(200, 1, 1 << 20))
+        told = yield from client.one(request, version=words.BY_NAME, at=node)
+        found = words.texts(told.responses[0].partitions[0].records or b"", offset) if told and told.responses else []
+        for at, _, _, text in found:
+            if at != offset or acked.get(at, text) != text:
+                raise Violation("AckedSurvives", f"{PLACE} has {text} at {at}, not {acked.get(offset)} at {offset}")
+            client.world.count(KEPT, at in acked)
+            offset += 1
+        if not found:
+            client.guide.forget(PLACE)
+            yield from altered(client, TOPIC, PLACE[0], {MIN_ISR: "1"})
+            yield client.pause()
+
+
+def short(operator: Operator) -> Program:
+    """A throttle keeps a new replica out of the ISR, and the value moves to both sides of the size of the ISR."""
+    rng = operator.client.rng
+    inside = between(rng, 1, min(REPLICAS_MAX, len(operator.nodes)) - 1)
+    yield from operator.create(operator.nodes[:inside], {THROTTLED.format("leader"): "*"})
+    yield from operator.fill(BATCHES)
+    yield from operator.set(BROKER, operator.nodes[0], {RATE.format("leader"): "1"})
+    yield from operator.reassign(operator.nodes[: inside + 1])
+    for value in (inside + chosen(rng, (1, 2)), between(rng, 1, inside)):
+        yield from _changed(operator, value)
+    yield from operator.set(BROKER, operator.nodes[0], {RATE.format("leader"): None})
+    yield from operator.until(lambda: len(operator.leader.isr) > inside)
+    yield from _changed(operator, inside + 2)
+
+
+def _changed(operator: Operator, value: int) -> Program:
+    """Set the value, and write.  That a lower value commits what has waited is a rule of `standstill`."""
+    leader = operator.leader
+    epoch, had = leader.partition_epoch, leader.log.end
+    yield from operator.set(TOPIC, operator.topic, {MIN_ISR: str(value)})
+    enough = len(leader.isr) >= min(value, len(leader.replicas))
+    before = yield from _end(operator)
+    code = yield from operator.produce(-1)
+    written = leader.log.end - had
+    if not enough:
+        yield from operator.produce(1)
+        yield Sleep(1000)
+    after = yield from _end(operator)
+    if operator.leader.partition_epoch != epoch or not operator.is_as_set():
+        raise Abandoned
+
+    what = f"{operator.nodes[0]}, with {leader.isr} of {leader.replicas} in sync and {MIN_ISR}={value},"
+    if (enough and code in TOO_FEW) or (not enough and (code != ErrorCode.NOT_ENOUGH_REPLICAS or written)):
+        raise Violation(AS_SET, f"{what} answers acks=all with {ErrorCode(code).name}, and writes {written} records")
+    if not enough and after > before:
+        raise Violation(AS_SET, f"{what} has committed {before} and then {after} of {leader.log.end} records")
+    operator.client.world.count(JUDGED)
+
+
+def _end(operator: Operator) -> Answer:
+    """The high watermark."""
+    told = yield from operator.ask(operator.nodes[0], words.list_offsets([(operator.topic, 0)], words.LATEST))
+    ((_, code, offset),) = words.listed(told)
+    if code:
+        raise Abandoned
+    return offset

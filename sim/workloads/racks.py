@@ -1,0 +1,189 @@
+"""The workload `racks`: brokers have racks, and a consumer reads from a replica in its own (KIP-392).
+
+Knows: the rack of each broker, and the ISR of a leader.  Does not know: how a replica is chosen or placed.
+Invariant: a leader names only an in-sync follower in the consumer's rack, and does so unless it is in that rack itself
+(`NearestReplica`).  A follower serves only committed records (`FollowerServesCommitted`).  Metadata name the racks, and
+the replicas of a new partition are on as many as possible (`RacksAsSet`).
+"""
+
+from random import Random
+from typing import TYPE_CHECKING, Any, Final
+
+import attrs
+
+from odradek.core.config.broker import RACK_AWARE
+from odradek.core.errors import ErrorCode
+from odradek.core.replica.leader import Leader
+from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.sim.checkers.model import Place
+from odradek.sim.clients import words
+from odradek.sim.clients.client import Client, Program, Sleep
+from odradek.sim.clients.operators import Abandoned, Answer, Operator, number_of, staged
+from odradek.sim.plans.plan import REPLICAS_MAX, ClientPlan, Plan
+from odradek.sim.world import Violation
+from odradek.sim.world.chance import chosen
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+KIND: Final = "nearby"
+NEAREST, COMMITTED, AS_SET = "NearestReplica", "FollowerServesCommitted", "RacksAsSet"
+DIRECTED, READ, PLACED = "consumers directed to followers", "records read in a rack", "placements in racks judged"
+RACK, SELECTOR = "broker.rack", "replica.selector.class"
+LAYOUTS: Final = ("abc", "abc", "aab", "abb", "aba", "ab-")
+"""The racks of the brokers in turn; `-` is none."""
+RACKS: Final = ("a", "b", "c", "")
+WANTS: Final = words.Wants(200, 1, 4000)
+TRIES: Final = 50
+
+
+def fits(plan: Plan) -> bool:
+    """Clusters that lose no committed record."""
+    return len(plan.nodes) > 1 and not plan.beyond
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """Most brokers have the selector."""
+    layout, nodes = chosen(rng, LAYOUTS), []
+    for at, node in enumerate(plan.nodes):
+        rack = layout[at % len(layout)]
+        own = ({} if rack == "-" else {RACK: rack}) | ({SELECTOR: RACK_AWARE} if rng.random() < 0.85 else {})
+        nodes.append(attrs.evolve(node, lives=tuple(attrs.evolve(one, config=one.config | own) for one in node.lives)))
+    gap_ms, options = 400, {"topic": plan.topics[0].name, "partitions": plan.topics[0].partitions}
+    ops = max(1, plan.safety_ms // gap_ms)
+    client = ClientPlan(name=KIND, kind=KIND, start_ms=2000, ops=ops, gap_ms=gap_ms, options=options)
+    return attrs.evolve(plan, nodes=tuple(nodes), clients=(*plan.clients, client))
+
+
+def attach(run: "Run") -> None:
+    """That a consumer must be directed is judged when the cluster has settled."""
+    racks = Racks(run)
+    run.programs[KIND] = racks.consumer
+    run.lasts[:0] = staged(run.hosts, {"directed": racks.directed, "spread": racks.spread})
+
+
+class Racks:
+    """The racks of one run."""
+
+    def __init__(self, run: "Run") -> None:
+        self.hosts, self.model = run.hosts, run.model
+        configs = {node.name: node.lives[0].config for node in run.plan.nodes if node.is_broker}
+        self.racks = {number_of(name): config.get(RACK) for name, config in configs.items()}
+        self.selecting = [name for name, config in configs.items() if SELECTOR in config]
+        self.read: list[tuple[Place, int, str | None, str]] = []
+        """The offset and text of each record that a follower served, and its node."""
+
+    def _leading(self, node: str, place: Place) -> tuple[Leader, int] | None:
+        """The leader on this node, and its partition epoch: while both stay, so does its ISR."""
+        running = self.hosts[node].node
+        topic = running.broker.topics.get(place[0]) if running is not None else None
+        leader = topic.leaders[place[1]] if topic is not None and place[1] < len(topic.leaders) else None
+        return None if leader is None else (leader, leader.partition_epoch)
+
+    def _near(self, node: str, rack: str) -> list[int]:
+        """The brokers to which this one may direct a consumer."""
+        directs = node in self.selecting and self.racks[number_of(node)] != rack
+        return [number for number, own in self.racks.items() if directs and own == rack]
+
+    def _fetch(self, client: Client, node: str, place: Place, offset: int, rack: str) -> Answer:
+        """The response for the partition, if there is one."""
+        request = words.fetch([(place, words.Stand(offset))], WANTS)
+        request.rack_id = rack
+        if not (yield from client.reached(node)):
+            return None
+        before = self._leading(node, place)
+        told = yield from client.one(request, version=words.BY_NAME, at=node)
+        if told is None or not told.responses:
+            return None
+        part = told.responses[0].partitions[0]
+        if (named := part.preferred_read_replica) >= 0:
+            lags = before is not None and before == self._leading(node, place) and named not in before[0].isr
+            if named not in self._near(node, rack) or lags or part.records:
+                what = f"{node} directs a consumer of {place} in rack {rack!r} to {named}, of {self.racks}"
+                raise Violation(NEAREST, what + (", which is not in sync" if lags else ""))
+            client.world.count(DIRECTED)
+        return part
+
+    def consumer(self, client: Client) -> Program:
+        """It stays with a follower until that refuses, or for a few fetches, and sometimes moves to another rack."""
+        rng, options = client.rng, client.plan.options
+        offsets = {(options["topic"], index): 0 for index in range(options["partitions"])}
+        rack, near = chosen(rng, RACKS), dict[Place, str]()
+        while client.more():
+            yield client.gap()
+            if rng.random() < 0.15:
+                rack, near = chosen(rng, RACKS), {}
+            place = chosen(rng, list(offsets))
+            follower = near.pop(place, "")
+            node = follower or (yield from client.leader(place))
+            part = yield from self._fetch(client, node, place, offsets[place], rack)
+            if part is None or part.error_code:
+                client.guide.forget(place)
+                if part is not None and part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+                    offsets[place] = max(0, part.log_start_offset)
+            elif part.preferred_read_replica >= 0:
+                near[place] = f"n{part.preferred_read_replica}"
+            else:
+                near |= {place: follower} if follower else {}
+                offsets[place] = self._take(client, node, place, offsets[place], part)
+
+    def _take(self, client: Client, node: str, place: Place, offset: int, part: Any) -> int:
+        """Returns the next offset."""
+        for at, _, _, text in words.texts(part.records or b"", offset):
+            if at >= part.high_watermark:
+                raise Violation(COMMITTED, f"{node} serves {at} of {place}, and has committed {part.high_watermark}")
+            self.read.append((place, at, text, node))
+            client.world.count(READ)
+            offset = at + 1
+        return offset
+
+    def _compare(self) -> None:
+        """With what the last reader got from the leaders."""
+        for place, offset, text, node in self.read:
+            kept = self.model.places[place]
+            if kept.survives_power and kept.seen.get(offset, text) != text:
+                raise Violation(COMMITTED, f"{node} served {text} at {offset} of {place}, now {kept.seen[offset]}")
+
+    def directed(self, operator: Operator) -> Program:
+        """After a commit the leader knows that its whole ISR has the record."""
+        self._compare()
+        client, node, place = operator.client, operator.nodes[0], (operator.topic, 0)
+        yield from operator.create(operator.nodes[:REPLICAS_MAX], {})
+        before = (operator.leader, operator.leader.partition_epoch)
+        yield from operator.fill(1)
+        for rack in RACKS:
+            part = yield from self._fetch(client, node, place, 0, rack)
+            if part is None or part.error_code or before != self._leading(node, place):
+                raise Abandoned
+            near = [number for number in self._near(node, rack) if number in before[0].isr]
+            if near and part.preferred_read_replica < 0:
+                raise Violation(NEAREST, f"{node} serves a consumer in rack {rack!r}, where {near} are in sync")
+            if near:
+                yield from self._served(operator, f"n{part.preferred_read_replica}", rack)
+
+    def _served(self, operator: Operator, node: str, rack: str) -> Program:
+        """A follower learns of the commit with its next response."""
+        place, epoch = (operator.topic, 0), operator.leader.partition_epoch
+        for _ in range(TRIES):
+            part = yield from self._fetch(operator.client, node, place, 0, rack)
+            if part is None or operator.leader.partition_epoch != epoch:
+                raise Abandoned
+            if words.texts(part.records or b"", 0):
+                return
+            yield Sleep(200)
+        raise Violation(COMMITTED, f"{node} is in sync, and does not serve the committed record of {place}")
+
+    def spread(self, operator: Operator) -> Program:
+        """The controller places two replicas.  A dead broker may or may not get one."""
+        yield from operator.create(2, {})
+        request = MetadataRequest(topics=(MetadataRequestTopic(name=operator.topic),), allow_auto_topic_creation=False)
+        yield Sleep(500)
+        told = yield from operator.ask(operator.nodes[0], request)
+        for broker in told.brokers:
+            if broker.rack != self.racks[broker.node_id]:
+                raise Violation(AS_SET, f"Metadata name the rack {broker.rack} for {broker.node_id}: {self.racks}")
+        living = {self.racks[number_of(node)] for node in operator.nodes}
+        for part in told.topics[0].partitions if None not in self.racks.values() else ():
+            if len({self.racks[number] for number in part.replica_nodes}) < min(2, len(living)):
+                raise Violation(AS_SET, f"the replicas {part.replica_nodes} share a rack: {self.racks}")
+            operator.client.world.count(PLACED)

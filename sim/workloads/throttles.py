@@ -1,0 +1,183 @@
+"""The workload `throttles`: replication is throttled while replicas move and catch up (KIP-73).
+
+Knows: the rates that it has set, and how much a new replica has copied.  Does not know: how a node counts bytes.
+Invariant: a throttled replica copies no faster than the rate (`ThrottleHolds`).  It copies at about that rate, without
+delay once it is in sync, and freely when the throttle is lifted (`ThrottleYields`).
+
+During the faults the throttles only change, and the other checkers judge.  Rates are judged in a settled cluster.
+"""
+
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+import attrs
+
+from odradek.core.errors import ErrorCode
+from odradek.core.types import MS
+from odradek.sim.clients.client import Client, Program, Sleep
+from odradek.sim.clients.operators import (
+    BROKER,
+    LOOK_MS,
+    RATE,
+    SEGMENT_BYTES,
+    SIDES,
+    THROTTLED,
+    TOPIC,
+    Abandoned,
+    Operator,
+    Settings,
+    altered,
+    number_of,
+    staged,
+)
+from odradek.sim.plans.plan import ClientPlan, Plan
+from odradek.sim.world import Violation
+from odradek.sim.world.chance import chosen
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+KIND: Final = "throttler"
+HOLDS, YIELDS = "ThrottleHolds", "ThrottleYields"
+CHANGED, PACED, LIFTED = "throttles changed", "throttled copies judged", "lifted throttles judged"
+BATCHES: Final = 10
+BURST_MS: Final = 2000
+"""For how long unused bytes may be saved up."""
+COPY_MS_MAX: Final = 45_000
+"""For all batches: Kafka's window of 11 s, the time that the rate needs, and a slow fetch for each batch."""
+ACK_MS: Final = 8000
+"""Less than the window, for which a throttle that is far overdrawn delays a replica."""
+BUSY_SHARE: Final = 0.75
+"""Of the time of the faults.  After it nothing is throttled, so that replicas catch up in the usual time."""
+
+
+def fits(plan: Plan) -> bool:
+    """Clusters whose metadata are never lost."""
+    return len(plan.nodes) > 1 and not plan.beyond
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """It throttles the standard topics, whose replicas the mover reassigns."""
+    gap_ms = chosen(rng, (300, 1500))
+    options = {"topics": [[one.name, one.partitions] for one in plan.topics[:3]], "ms": plan.safety_ms * BUSY_SHARE}
+    ops = max(1, plan.safety_ms // gap_ms)
+    client = ClientPlan(name=KIND, kind=KIND, start_ms=1000, ops=ops, gap_ms=gap_ms, options=options)
+    return attrs.evolve(plan, clients=(*plan.clients, client))
+
+
+def attach(run: "Run") -> None:
+    """The throttles are removed before the cluster settles."""
+    run.programs[KIND] = throttler
+    run.disturbers += [client for client in run.clients if client.plan.kind == KIND]
+    run.lasts[:0] = staged(run.hosts, {"paced": paced, "lifted": lifted})
+
+
+def throttler(client: Client) -> Program:
+    """Set and remove rates of brokers and lists of topics, and at last remove all."""
+    rng, topics = client.rng, client.plan.options["topics"]
+    while client.more() and client.world.now < client.plan.options["ms"] * MS:
+        side, (topic, count) = chosen(rng, SIDES), chosen(rng, topics)
+        if rng.random() < 0.5:
+            rate = chosen(rng, (None, "2000", "5000", "50000"))
+            done = yield from altered(client, BROKER, chosen(rng, client.nodes), {RATE.format(side): rate})
+        else:
+            some = [f"{at}:{number_of(node)}" for at in range(count) for node in client.nodes if rng.random() < 0.6]
+            named = chosen(rng, (None, "*", ",".join(some) or None))
+            done = yield from altered(client, TOPIC, topic, {THROTTLED.format(side): named})
+        client.world.count(CHANGED, done)
+        yield client.gap()
+    client.doing = "removing throttles"
+    resources = [(TOPIC, topic, THROTTLED) for topic, _ in topics] + [(BROKER, node, RATE) for node in client.nodes]
+    for kind, name, setting in resources:
+        while not (yield from altered(client, kind, name, {setting.format(side): None for side in SIDES})):
+            yield client.pause()
+
+
+class Copy:
+    """A second replica is added to a full partition, under the throttle of one side."""
+
+    def __init__(self, operator: Operator) -> None:
+        self.operator = operator
+        self.world = operator.client.world
+        self.side = chosen(operator.client.rng, SIDES)
+        self.pair = operator.nodes[:2]
+        self.node = self.pair[SIDES.index(self.side)]
+        """The broker whose rate counts."""
+        self.began = 0
+
+    def begin(self, rate: int) -> Program:
+        """Set the throttle, and reassign."""
+        operator = self.operator
+        named = chosen(operator.client.rng, ("*", f"0:{number_of(self.node)}", f"1:9,0:{number_of(self.node)}"))
+        yield from operator.create(self.pair[:1], {THROTTLED.format(self.side): named})
+        yield from operator.fill(BATCHES)
+        yield from operator.set(BROKER, self.node, {RATE.format(self.side): str(rate)})
+        self.began = self.world.now
+        yield from operator.reassign(self.pair)
+
+    @property
+    def size(self) -> int:
+        """The bytes that the new replica has."""
+        found = self.operator.replica(self.pair[1])
+        return 0 if found is None else found.log.size
+
+    def fail(self, rule: str, what: str) -> None:
+        """Raises Violation, unless the leader or the settings have changed."""
+        size = self.operator.leader.log.size
+        if not self.operator.is_as_set():
+            raise Abandoned
+        passed = f"{self.size} of {size} bytes in {(self.world.now - self.began) // MS} ms"
+        raise Violation(rule, f"{self.pair[1]} has copied {passed}, {what} of {self.node} as {self.side}")
+
+    def finish(self, rate: int | None) -> Program:
+        """Watch the rest of the copy.  The time counts from the first batch: a connection that the faults left half
+        open delays that one."""
+        yield from self.operator.until(lambda: self.size)
+        until = self.world.now + COPY_MS_MAX * MS
+        self.operator.client.advances += 1
+        while True:
+            allowed_ms = (self.world.now - self.began) // MS + BURST_MS
+            if rate is not None and self.size > rate * allowed_ms // 1000 + SEGMENT_BYTES:
+                self.fail(HOLDS, f"under the rate {rate}")
+            if self.size >= self.operator.leader.log.size:
+                return
+            if self.world.now > until:
+                self.fail(YIELDS, "after the end of the throttle" if rate is None else f"under the rate {rate}")
+            yield Sleep(LOOK_MS)
+
+
+def paced(operator: Operator) -> Program:
+    """The copy takes the time that the rate implies.  Then the replica is in sync, and no rate delays it."""
+    copy, rate = Copy(operator), chosen(operator.client.rng, (900, 1300))
+    yield from copy.begin(rate)
+    yield from copy.finish(rate)
+    copy.world.count(PACED)
+
+    yield from operator.until(lambda: len(operator.leader.isr) == 2)
+    yield from operator.set(BROKER, copy.node, {RATE.format(copy.side): "1"})
+    epoch, in_sync = operator.leader.partition_epoch, len(operator.leader.isr) == 2
+    for _ in range(3 if in_sync else 0):
+        code = yield from operator.produce(-1, ACK_MS)
+        asks = operator.leader.followers is not None and operator.leader.followers.asked
+        if code == ErrorCode.REQUEST_TIMED_OUT and operator.leader.partition_epoch == epoch and not asks:
+            copy.fail(YIELDS, "and waits in the ISR for the throttle")
+
+
+def lifted(operator: Operator) -> Program:
+    """A throttle that lets almost nothing pass is removed, raised, or no longer names the replica."""
+    copy = Copy(operator)
+    yield from copy.begin(1)
+    yield Sleep(1500)
+    if copy.size > 2 * SEGMENT_BYTES and copy.world.now < copy.began + ACK_MS * MS:
+        copy.fail(HOLDS, "under the rate 1")
+
+    rate, named, own = RATE.format(copy.side), THROTTLED.format(copy.side), number_of(copy.node)
+    ways: list[tuple[int, str, Settings]] = [
+        (BROKER, copy.node, {rate: None}),
+        (BROKER, copy.node, {rate: "1000000"}),
+        (TOPIC, operator.topic, {named: None}),
+        (TOPIC, operator.topic, {named: f"1:{own},0:{own + 1}"}),
+    ]
+    yield from operator.set(*chosen(operator.client.rng, ways))
+    yield from copy.finish(None)
+    copy.world.count(LIFTED)
