@@ -156,6 +156,8 @@ class Catalog:
                 tiers.append(TopicPartition(bytes(record.topic_id), record.partition_id))
             elif not isinstance(record, NOT_ABOUT_BROKERS):
                 brokers = True
+        if (BROKER_RESOURCE, "") in configured:
+            self.reconfigure_broker()  # A leader needs the default min.insync.replicas before its new ISR.
         for topic_id, changed in touched.items():
             described = self._image.topics_by_id.get(topic_id)
             if described is not None:
@@ -177,7 +179,7 @@ class Catalog:
             internal = described.name in INTERNAL_TOPICS
             topic = Topic(described.name, described.topic_id, internal, config, broker.limits)
         elif changed is None:
-            self._reconfigure(topic, now, out)
+            self._reconfigure(topic, now, out, assigned=False)
         self.compacts |= topic.rules.keys_required
         topic.leaders += [None] * (len(described.partitions) - len(topic.leaders))
         of_logs = self._log_config(config, described.name)
@@ -313,7 +315,8 @@ class Catalog:
         replicas.leader_throttle.limit(config.leader_replication_throttled_rate)
         replicas.follower_throttle.limit(config.follower_replication_throttled_rate)
 
-    def _reconfigure(self, topic: Topic, now: Now, out: Out) -> None:
+    def _reconfigure(self, topic: Topic, now: Now, out: Out, assigned: bool = True) -> None:
+        """Unless the replicas are `assigned` as the image says, a lower min.insync.replicas waits for that."""
         config = self.config_of(topic.name)
         if config == topic.config:
             return
@@ -325,7 +328,7 @@ class Catalog:
             if replica is not None:
                 self._configure_log(replica.log, of_logs, now)
             if isinstance(replica, Leader):
-                replica.configure(config.min_insync_replicas, out)
+                replica.configure(max(config.min_insync_replicas, 0 if assigned else replica.min_isr), out)
         self._throttle(topic)
 
     def _throttle(self, topic: Topic) -> None:

@@ -87,6 +87,12 @@ class Changes:
             self._after[topic.topic_id, number] = new
         return new
 
+    def renew(self, topic: TopicImage, number: int) -> None:
+        """Begin a new partition epoch without another change, as a reassignment to the same replicas does."""
+        old = topic.partitions[number]
+        self.label(topic, number, "Reassign", frozenset(old.replicas) - frozenset(old.removing))
+        self._after[topic.topic_id, number] = old._replace(partition_epoch=old.partition_epoch + 1)
+
     def leave(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId], whole: bool) -> None:
         """Take a broker out of the ISR.  With `whole` its log lacks nothing, so that it may stay eligible."""
         old = self.partition(topic, number)
@@ -121,7 +127,11 @@ def terms_of(overrides: Mapping[str, str], config: BrokerConfig) -> Terms:
 
 def released(view: View, records: Sequence[r.Metadata]) -> list[r.Metadata]:
     """What must be written with changed settings: where the ISR is large enough for a lower min.insync.replicas, the
-    high watermark moves again, and no other replica is eligible any more (KAFKA-16540)."""
+    high watermark moves again, and no other replica is eligible any more (KAFKA-16540).
+
+    A higher value begins a new partition epoch, so a leader cannot change its ISR before it knows the value.  Otherwise
+    it would commit records under the old one, while a replica that lacks them stays eligible under the new one.
+    """
     if not any(isinstance(one, r.ConfigRecord) and one.name == "min.insync.replicas" for one in records):
         return []
     image = view.image.copy()
@@ -129,10 +139,13 @@ def released(view: View, records: Sequence[r.Metadata]) -> list[r.Metadata]:
         image.apply(record)
     own = str(view.config.node_id)
     config = with_dynamic(view.config, image.settings(BROKER_RESOURCE, ""), image.settings(BROKER_RESOURCE, own))
-    changes = Changes(view._replace(image=image, config=config))
+    before, changes = Changes(view), Changes(view._replace(image=image, config=config))
     live = frozenset(image.live_brokers())
     for topic, number, partition in image.partitions():
-        if partition.isr and partition.elr:
+        needed = min(changes.terms(topic).min_insync, len(partition.replicas))
+        if partition.isr and needed > before.terms(topic).min_insync:
+            changes.renew(topic, number)
+        elif partition.isr and partition.elr:
             changes.label(topic, number, "Ease")
             changes.change(topic, number, partition, live)
     return changes.records()

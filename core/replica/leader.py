@@ -181,6 +181,11 @@ class Leader:
         self._judge(out)
         self.moved(out)
 
+    def require(self, min_isr: int, out: Out) -> None:
+        """As `configure`, but only if this is another value."""
+        if min_isr != self.min_isr:
+            self.configure(min_isr, out)
+
     def _assigned(self, now: Now, out: Out) -> None:
         if self.followers is None and self.replicas != (self.member.id,):
             self.followers = Followers(self.partition, self.member, self.log.end, self.log.written)

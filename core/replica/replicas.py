@@ -94,7 +94,10 @@ class Replicas:
         known = self.by_partition.get(partition)
         if known is not None and known.epoch == state.leader_epoch:
             if isinstance(known, Leader):
+                # Nothing may be committed by an old ISR under a lower minimum, or by a new ISR under an old one.
+                known.require(max(min_isr, known.min_isr), out)
                 known.metadata(state, now, out)
+                known.require(min_isr, out)
                 self._look_after(known, now)
             else:
                 self._mend(known, state, now, out)

@@ -122,6 +122,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "FlushedPrefixSurvives",
         "RecoveredIsPrefix",
     ),
+    "raised-while-shrinking": _without(
+        "core.quorum.partitions", "changes.renew(topic, number)", "pass", "QuorumSuperset"
+    ),
     "ready-while-stopping": _without(
         "core.life", "if self.stage is Stage.STOPPING and not broker.ready:", "if False:", "StepAllowed"
     ),

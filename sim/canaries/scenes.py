@@ -326,6 +326,21 @@ def _returned_to_unchecked_metadata(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _raised_while_the_isr_shrinks(plan: Plan) -> Plan:
+    """The disk of a follower hangs, and then the leader's: it learns no more metadata, and asks for a smaller ISR."""
+    scene = _controlled_by_n4(plan.seed, 14_000)
+    scene.change(workloads=("insync",))
+    scene.configure({"replica.lag.time.max.ms": "400", "replica.fetch.wait.max.ms": "50"})
+    scene.client("insync-writer", 30, ops=1000)
+    scene.client("insync-tuner", 100, ops=1000)
+    for at_ms in scene.times(3000, 1200):
+        first, *others = scene.rng.sample(("n1", "n2", "n3"), 3)
+        scene.fault(at_ms, "hang", first, ms=900)
+        for other in others:
+            scene.fault(at_ms + 150, "hang", other, ms=700)
+    return scene.plan
+
+
 # Nodes that come and go --------------------------------------------------------------------------------------------
 
 
@@ -480,6 +495,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "indexes-evict-each-other": _starts_far_from_the_index,
     "new-journal-too-soon": _removals_behind_a_slow_sync,
     "old-copy-behind-a-torn-frame": _torn_before_a_swap,
+    "raised-while-shrinking": _raised_while_the_isr_shrinks,
     "registered-after-its-end": _killed_while_registering,
     "removed-on-one-disk": _killed_while_voters_change,
     "snapshot-while-stopping": _stopped_while_fetching_a_snapshot,

@@ -5,6 +5,7 @@ applied.
 Does not know: what leaders know of their followers.
 Invariant: every member of the committed ISR holds what lies below the high watermark (QuorumSuperset).  It only reads.
 Only topics with durability `sync` are checked: others may lose records in a power cut.
+So does the ELR of a topic with a `min.insync.replicas` of its own, which no specification of logs follows.
 A damaged replica does not empty its log while it is in the ELR (CandidateCompleteness).
 """
 
@@ -13,7 +14,8 @@ from odradek.core import events as ev
 from odradek.core.log.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.node import Node
-from odradek.core.quorum.image import Image
+from odradek.core.quorum.image import TOPIC_RESOURCE, Image
+from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.replica.leader import Leader
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.invariants import SYNC, Marks
@@ -83,13 +85,16 @@ class Superset:
         topic = None if self.image is None else self.image.topics_by_id.get(bytes.fromhex(topic_id))
         if topic is None or int(index) >= len(topic.partitions):
             return
-        isr, high = topic.partitions[int(index)].isr, self.highs[name]
-        for member in isr:
+        state, high = topic.partitions[int(index)], self.highs[name]
+        for member in (*state.isr, *state.elr) if state.elr and self._has_own_minimum(topic.name) else state.isr:
             log = self.logs.get(self.names.get(member, ""), {}).get(name)
             if log is None or log.quarantined or log.config.durability is not SYNC:
                 continue
             if log.durable < high:
-                raise Violation(
-                    "QuorumSuperset",
-                    f"{topic.name}-{index}: {high} committed, {member} in the ISR {isr} holds {log.durable}",
-                )
+                among = f"ISR {state.isr}" if member in state.isr else f"ELR {state.elr}"
+                what = f"{topic.name}-{index}: {high} committed, {member} in the {among} holds {log.durable}"
+                raise Violation("QuorumSuperset", what)
+
+    def _has_own_minimum(self, topic: str) -> bool:
+        assert self.image is not None
+        return topic not in INTERNAL_TOPICS and "min.insync.replicas" in self.image.settings(TOPIC_RESOURCE, topic)

@@ -58,3 +58,15 @@ def test_where_fewer_replicas_are_enough_none_stays_eligible(
     assert (part(0).elr, part(1).elr, other(0).elr) == ((0,), (0, 2), (0,))
     assert alter(cluster, kind, resource, "min.insync.replicas", "1") == ErrorCode.NONE
     assert (part(0).elr, part(1).elr, other(0).elr) == ((), (0, 2), (0,))
+
+
+@pytest.mark.parametrize(("kind", "resource"), [(BROKER, ""), (TOPIC, "t")])
+def test_where_more_replicas_are_needed_a_new_partition_epoch_begins(
+    cluster_of: Callable[..., Any], kind: int, resource: str
+) -> None:
+    """So a leader that does not know the value cannot change its ISR."""
+    cluster = cluster_of(3, parse_broker({"min.insync.replicas": "2"}))
+    part, other = cluster.topic([0, 1, 2]), cluster.topic([0, 1], name="u")
+    before = part(0)
+    assert alter(cluster, kind, resource, "min.insync.replicas", "3") == ErrorCode.NONE
+    assert (part(0), other(0).partition_epoch) == (before._replace(partition_epoch=1), 0)

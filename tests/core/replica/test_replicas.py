@@ -56,6 +56,18 @@ def test_a_wait_for_a_replaced_leader_ends_with_an_error() -> None:
     assert bench.told == [("NOT_LEADER_OR_FOLLOWER", 1)]
 
 
+def test_a_higher_minimum_counts_before_a_smaller_isr_that_comes_with_it() -> None:
+    site = Site()
+    leader = site.assign(ME, 1)
+    site.world.append("t", Bench()._batch(3)[0].obj, epoch=1)  # type: ignore[arg-type]
+    site.world.run()
+    alone = PartitionImage((ME, SECOND), (ME,), ME, 1, 2)
+    site.replicas.assign(HERE, "t", site.log, alone, site.world.now, Out(), min_isr=2)
+    assert leader.high == 0
+    site.replicas.assign(HERE, "t", site.log, alone, site.world.now, Out(), min_isr=1)
+    assert leader.high == 3
+
+
 def test_without_a_leader_no_fetch_is_sent() -> None:
     site = Site()
     assert isinstance(site.assign(NodeId(-1), 1), Follower)
