@@ -117,9 +117,9 @@ def short(operator: Operator) -> Program:
 
 def _changed(operator: Operator, value: int) -> Program:
     """Set the value, and write.  That a lower value commits what has waited is a rule of `standstill`."""
+    yield from operator.set(TOPIC, operator.topic, {MIN_ISR: str(value)})
     leader = operator.leader
     epoch, had = leader.partition_epoch, leader.log.end
-    yield from operator.set(TOPIC, operator.topic, {MIN_ISR: str(value)})
     enough = len(leader.isr) >= min(value, len(leader.replicas))
     before = yield from _end(operator)
     code = yield from operator.produce(-1)
