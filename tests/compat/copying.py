@@ -11,6 +11,7 @@ A transaction enters the history when its commit is called.  So a record that th
 """
 
 import argparse
+import signal
 import sys
 import threading
 import time
@@ -215,6 +216,7 @@ def main() -> int:
     parser.add_argument("--kills", type=int, default=10)
     parser.add_argument("--seed", type=int, default=1)
     chosen = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # So that its brokers and clients are ended too.
     failed = False
     for name in [chosen.library] if chosen.library else WITH_OFFSETS:
         verdict, wrong, events = copy_under_kills(TRANSACTORS[name], chosen.records, chosen.kills, chosen.seed)

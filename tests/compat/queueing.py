@@ -9,6 +9,7 @@ OFFSET TYPE` before an acknowledgement, and `confirmed OFFSET TYPE` when the bro
 """
 
 import argparse
+import signal
 import subprocess
 import sys
 import tempfile
@@ -224,6 +225,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=6)
     parser.add_argument("--portions", type=int, default=20, help=f"of {sum(KINDS.values())} jobs, in each round")
     chosen = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # So that its brokers and clients are ended too.
     with tempfile.TemporaryDirectory() as home:
         found = run_through_kills(home, chosen.workers, chosen.rounds, chosen.portions)
     print(", ".join(f"{name} {count}" for name, count in found.items()))
