@@ -72,7 +72,9 @@ class Catalog:
         self._static = broker.config
         self._dynamic: object = None
         """The settings of the image from which `broker.config` was made."""
-        self._member = ReplicaContext(NodeId(broker.config.node_id), image.brokers, replica_config(broker.config))
+        self._member = ReplicaContext(
+            NodeId(broker.config.node_id), image.brokers, replica_config(broker.config, broker.limits)
+        )
         self._made: dict[tuple[tuple[str, str], ...], TopicConfig] = {}
         """The settings of topics by their overrides, under the broker's settings in force."""
         self._shared = LogConfig()

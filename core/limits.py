@@ -210,6 +210,9 @@ class Limits:
     replica_fetch_sessions: int = 1_000
     """Fetch sessions of other brokers; each broker has one."""
 
+    replica_batches_per_step: int = 2_000
+    """Batches of a response after which a follower leaves its other partitions to the next step."""
+
     fetch_session_partitions: int = 200_000
     """Partitions in all fetch sessions of clients together, and the same number in those of brokers; a fetch beyond it
     is served without a session."""

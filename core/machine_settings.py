@@ -8,6 +8,7 @@ from typing import Final
 from odradek.core.config.tiering import local_retention
 from odradek.core.configs import BrokerConfig, TopicConfig
 from odradek.core.coordinator.groups.config import GroupConfig
+from odradek.core.limits import Limits
 from odradek.core.log.config import CompactionConfig, Durability, LogConfig
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.raft.history import VoterHistory
@@ -26,7 +27,7 @@ DURABILITIES: Final = {
 }
 
 
-def replica_config(config: BrokerConfig) -> ReplicaConfig:
+def replica_config(config: BrokerConfig, limits: Limits) -> ReplicaConfig:
     """The settings of replication."""
     return ReplicaConfig(
         lag_ms=config.replica_lag_time_max_ms,
@@ -36,6 +37,7 @@ def replica_config(config: BrokerConfig) -> ReplicaConfig:
         response_bytes=config.replica_fetch_response_max_bytes,
         backoff_ms=config.replica_fetch_backoff_ms,
         timeout_ms=config.replica_socket_timeout_ms,
+        batches_per_step=limits.replica_batches_per_step,
     )
 
 

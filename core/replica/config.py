@@ -33,6 +33,8 @@ class ReplicaConfig:
     response."""
     timeout_ms: int = 30_000
     """`replica.socket.timeout.ms`: a response that takes longer counts as lost."""
+    batches_per_step: int = 2_000
+    """`Limits.replica_batches_per_step`."""
 
     def rest(self, errors: int) -> Instant:
         """How long to pause after this many errors in a row, in nanoseconds.  The first pauses are short, since a new

@@ -18,8 +18,6 @@ from odradek.core.timers import Timers
 from odradek.core.types import MS, Instant, Now, TopicPartition, made
 from odradek.core.wire.fetch import FetchResponse, PartitionData
 
-BATCHES_PER_STEP = 2_000
-
 SESSION_LOST = (
     ErrorCode.FETCH_SESSION_ID_NOT_FOUND,
     ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
@@ -189,7 +187,7 @@ class Fetcher:
 
     def _continue(self, now: Now, out: Out) -> None:
         """A response of very many small batches takes several steps, and the next fetch waits for the last."""
-        self._take_some(BATCHES_PER_STEP, now, out)
+        self._take_some(self._member.config.batches_per_step, now, out)
         if self._untaken:
             self._wake_at(now.mono)
             return

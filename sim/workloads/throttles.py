@@ -30,7 +30,7 @@ from odradek.sim.clients.operators import (
     number_of,
     staged,
 )
-from odradek.sim.plans.plan import ClientPlan, Plan
+from odradek.sim.plans.plan import ClientPlan, Plan, configured
 from odradek.sim.world import Violation
 from odradek.sim.world.chance import chosen
 
@@ -57,11 +57,13 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """It throttles the standard topics, whose replicas the mover reassigns."""
+    """It throttles the standard topics, whose replicas the mover reassigns.  Followers have backlogs, and in half of
+    the plans they take a response in several steps."""
     gap_ms = chosen(rng, (300, 1500))
     options = {"topics": [[one.name, one.partitions] for one in plan.topics[:3]], "ms": plan.safety_ms * BUSY_SHARE}
     ops = max(1, plan.safety_ms // gap_ms)
     client = ClientPlan(name=KIND, kind=KIND, start_ms=1000, ops=ops, gap_ms=gap_ms, options=options)
+    plan = configured(plan, {}, {"replica_batches_per_step": chosen(rng, (1, 2000))})
     return attrs.evolve(plan, clients=(*plan.clients, client))
 
 

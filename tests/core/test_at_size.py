@@ -14,7 +14,6 @@ from odradek.core import events as ev
 from odradek.core.compaction import choice
 from odradek.core.limits import KIB, Limits
 from odradek.core.log.log import Log
-from odradek.core.replica import fetcher
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS
 from odradek.core.wire.topics import (
@@ -143,8 +142,7 @@ def test_a_large_snapshot_is_encoded_in_turns_and_has_the_image_of_its_beginning
 
 
 def test_a_follower_appends_a_response_of_many_small_batches_in_several_steps(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fetcher, "BATCHES_PER_STEP", 5)
-    town = Town()
+    town = Town(limits=Limits(replica_batches_per_step=5))
     assert town.run(20_000, lambda: town.ready)
     placed = tuple(CreatableReplicaAssignment(partition_index=index, broker_ids=(1, 2)) for index in range(8))
     topic = CreatableTopic(name="t", num_partitions=-1, replication_factor=-1, assignments=placed)

@@ -2,6 +2,7 @@
 
 from odradek.core.configs import parse_broker, topic_config
 from odradek.core.coordinator.groups.config import GroupConfig
+from odradek.core.limits import Limits
 from odradek.core.log.config import NEVER, Durability
 from odradek.core.machine_settings import (
     first_voters,
@@ -19,7 +20,7 @@ DIRECTORY = b"a directory's id"
 
 
 def test_without_settings_all_have_their_defaults() -> None:
-    assert replica_config(parse_broker({})) == ReplicaConfig()
+    assert replica_config(parse_broker({}), Limits()) == ReplicaConfig()
     assert raft_config(parse_broker({})) == RaftConfig()
     assert group_config(parse_broker({})) == GroupConfig(group_initial_rebalance_delay_ms=0)
 
@@ -41,7 +42,7 @@ def test_every_setting_arrives_where_it_belongs() -> None:
             "controller.quorum.retry.backoff.ms": "25",
         }
     )
-    assert replica_config(config) == ReplicaConfig(
+    assert replica_config(config, Limits()) == ReplicaConfig(
         lag_ms=11_000,
         fetch_wait_ms=12,
         fetch_min_bytes=13,

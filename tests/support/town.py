@@ -54,9 +54,11 @@ class Town:
         boot_id: str = "",
         older: Iterable[int] = (),
         own: dict[int, dict[str, str]] | None = None,
+        limits: Limits | None = None,
         **more: str,
     ) -> None:
         self.dynamic = dynamic
+        self.limits = limits
         self.roles = dict.fromkeys(range(1, count + 1), BOTH) | (roles or {})
         self.more = more
         self.own = own or {}
@@ -79,7 +81,7 @@ class Town:
         """A process starts on the files that the last one left."""
         identity = Identity("town", b"directory of %3d" % node)
         config = settings(node, self.roles, self.dynamic, **self.more) | self.own.get(node, {})
-        limits = Limits(level_max=level.FIRST) if node in self.older else None
+        limits = Limits(level_max=level.FIRST) if node in self.older else self.limits
         lab = Lab(self.files[node], config, limits, self.mono + node, identity, self.objects)
         self.labs[node] = lab
         lab._set(self.mono)

@@ -1,18 +1,15 @@
 """A fetch response that a follower takes in several steps."""
 
 import attrs
-import pytest
 
-from odradek.core.replica import fetcher
 from odradek.sim.plans.draw import draw_plan
-from odradek.sim.plans.plan import FaultPlan
+from odradek.sim.plans.plan import FaultPlan, configured
 from odradek.sim.run import perform
 
 
-@pytest.mark.interpreted
-def test_each_partition_is_explained_by_the_response_that_brought_it(monkeypatch):
-    monkeypatch.setattr(fetcher, "BATCHES_PER_STEP", 1)
+def test_each_partition_is_explained_by_the_response_that_brought_it():
     plan = draw_plan("untaken", 4000, within=True, nodes=3, workloads=())
+    plan = configured(plan, {}, {"replica_batches_per_step": 1})
     producers = tuple(one for one in plan.clients if one.kind in ("plain", "idempotent"))
     pause = FaultPlan(at_ms=2500, kind="pause", on="n2", options={"ms": 500})
 
