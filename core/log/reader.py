@@ -213,7 +213,7 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
         wrong = (
             header.length < LENGTH_MIN
             or header.magic != MAGIC
-            or header.base_offset < offset
+            or not offset <= header.base_offset <= max(offset, log.start)
             or header.last_offset_delta < 0
             or header.next_offset > segment.next
             or window.close + header.size > segment.written.position

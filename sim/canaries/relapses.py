@@ -88,6 +88,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "expired-beyond-the-high": _without(
         "core.tiering.led", "if retained <= self.leader.high:", "if True:", "LogStartWithinHw"
     ),
+    "found-in-the-wrong-place": _without("core.log.reader", " <= max(offset, log.start)", "", "NeverWrongData"),
     "gone-before-committed": _without(
         "core.coordinator.groups.out", "code is ErrorCode.GROUP_ID_NOT_FOUND", "False", "CommittedOffsetKept"
     ),

@@ -112,6 +112,21 @@ def _misplaced_decision(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _misplaced_while_a_follower_is_away(plan: Plan) -> Plan:
+    """The first batch that a follower misses is also written over the first one of the leader's file."""
+    scene = Scene(plan.seed, 3, 16_000)
+    scene.change(disk={"sector": 4096, "append_us_max": 50, "sync_us_max": 2000})
+    scene.configure(recent_batches=1, fetch_trust_ms=100)
+    for _ in range(2):
+        scene.client("plain", 100, ops=5, pad_max=0)
+    early, late = scene.plan.clients
+    scene.change(clients=(early, attrs.evolve(late, start_ms=6000)))
+    away = chosen(scene.rng, scene.names)
+    scene.fault(3000, "kill", away, down_ms=12_000)
+    scene.fault(5999, "misdirect", chosen(scene.rng, [name for name in scene.names if name != away]))
+    return scene.plan
+
+
 def _flipped_epoch(plan: Plan) -> Plan:
     scene = Scene(plan.seed, 1, 5000)
     scene.client("plain", 100, ops=10)
@@ -491,6 +506,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "emptied-while-it-joined": _damaged_while_it_joins,
     "epoch-that-never-began": _flipped_epoch,
     "expired-beyond-the-high": _expired_while_one_broker_runs,
+    "found-in-the-wrong-place": _misplaced_while_a_follower_is_away,
     "gone-before-committed": _hung_until_the_power_fails,
     "indexes-evict-each-other": _starts_far_from_the_index,
     "new-journal-too-soon": _removals_behind_a_slow_sync,

@@ -6,7 +6,7 @@ import pytest
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.reader import WINDOWS_KEPT, Probe, Slice, locate
 from odradek.core.machine import Out
-from odradek.core.records.batch import scan
+from odradek.core.records.batch import parse, scan
 from tests.core.log.log_world import TINY, World, batch, filled
 
 
@@ -109,6 +109,13 @@ def test_bytes_that_are_no_batch_quarantine_the_log() -> None:
         assert world.log("t").quarantined
         with pytest.raises(Refused):
             world.log("t").read(2, 100, 80)
+
+
+def test_an_intact_batch_from_later_in_the_log_quarantines_it() -> None:
+    world, probe = far()
+    data = world.disk.read(probe.file, probe.at, probe.size)
+    world.log("t").learn(probe, data[parse(data).size :], world.now, Out())
+    assert "no batch" in world.log("t").quarantined
 
 
 def test_a_read_error_quarantines_the_log_but_not_one_of_an_index() -> None:
