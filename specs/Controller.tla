@@ -136,10 +136,12 @@ Return(b, e) ==
     /\ \E s \in Anew(b, e) : \E t \in Led([s EXCEPT !.fenced = @ \ {b}]) : Decide(t)
 
 (* A process of b registers with another disk, so b has no records.  own: it is the controller's own process.  If the
-   partition waits for one of several replicas, b may stay among them. *)
+   partition waits for one of several replicas, b may stay among them.  A replica that is being added may be empty too. *)
 Replace(b, e, own) ==
     LET d     == Registered(b, e)
-        waits == {Emptied(d, b, d.replicas)} \union (IF Cardinality(d.last) > 1 THEN {d} ELSE {})
+        older == d.replicas \ d.adding
+        heirs == IF older \subseteq {b} THEN d.replicas ELSE older
+        waits == {Emptied(d, b, heirs)} \union (IF Cardinality(d.last) > 1 THEN {d} ELSE {})
         after == IF b \in d.isr \union d.elr \union d.last
                  THEN UNION {Becomes(w, d.isr \ {b}, {b}, Live(d)) : w \in waits} ELSE {d}
     IN  /\ life[b] = 0     \* defensive: as in Register

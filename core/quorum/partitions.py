@@ -101,10 +101,12 @@ class Changes:
 
     def emptied(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
         """Take out a broker that has another disk now.  Where it led last, and no other replica is whole, what only it
-        had is lost: any other replica leads instead.  (Kafka elects the last leader all the same, and the others cut
-        their logs to its empty one.)"""
+        had is lost: any other replica leads instead.  One that a reassignment adds may be empty too, so it leads only
+        where there is no other.  (Kafka elects the last leader all the same, and the others cut their logs to its empty
+        one.)"""
         old = self.partition(topic, number)
         others = tuple([one for one in old.replicas if one != node_id])
+        others = tuple([one for one in others if one not in old.adding]) or others
         wanted = old._replace(isr=tuple([one for one in old.isr if one != node_id]))
         if others and (old.last_known_elr or (old.leader,))[0] == node_id:
             wanted = wanted._replace(last_known_elr=others)

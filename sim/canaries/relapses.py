@@ -69,6 +69,13 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "elected-while-writing": _without(
         "core.replica.leader", "self.log.end, self.log.written)", "self.log.end, self.log.end)", "EveryoneFinishes"
     ),
+    "empty-heir": _without(
+        "core.quorum.partitions",
+        "if one not in old.adding]) or",
+        "if False]) or",
+        "CandidateCompleteness",
+        "QuorumSuperset",
+    ),
     "emptied-for-a-lost-disk": _without(
         "core.replica.follower",
         "self.log.written))\n\n",

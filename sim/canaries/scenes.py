@@ -196,10 +196,10 @@ def _damaged_while_it_joins(plan: Plan) -> Plan:
 
 
 def _damaged_beside_a_lost_disk(plan: Plan) -> Plan:
-    """Of two replicas one loses its disk, and the other finds damage before the controller knows of that."""
+    """One replica loses its disk, and the others find damage before the controller knows of that."""
     scene = Scene(plan.seed, 3, 12_000)
     scene.configure({"log.scrub.interval.ms": "1000", "broker.session.timeout.ms": "4000"})
-    scene.configure({"default.replication.factor": "2", "min.insync.replicas": "1"})
+    scene.configure({"min.insync.replicas": "1"})
     scene.client("plain", 100, ops=10)
     on = chosen(scene.rng, scene.names)
     scene.fault(6000, "wipe", on, down_ms=2000)
@@ -399,6 +399,20 @@ def _expired_while_one_broker_runs(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _moved_while_both_replicas_are_away(plan: Plan) -> Plan:
+    """One broker loses its disk, and returns first.  Another is fenced before it.  Some partitions have just
+    these two, and get a third meanwhile."""
+    scene = _controlled_by_n4(plan.seed, 12_000)
+    scene.change(topics=(attrs.evolve(scene.plan.topics[0], partitions=3),))
+    scene.configure({"min.insync.replicas": "1"})
+    scene.client("plain", 50, ops=15)
+    for _ in range(4):
+        scene.client("mover", 100, ops=8)
+    scene.fault(5000, "wipe", "n2", down_ms=4000)
+    scene.fault(5001, "kill", "n3", down_ms=6000)
+    return scene.plan
+
+
 def _stopped_while_another_returns(plan: Plan) -> Plan:
     """A fenced broker sends a heartbeat between the two of a leader that shuts down.  The controller's disk hangs, so
     the unfencing is not committed; the broker's disk hangs, so it does not learn of the shutdown."""
@@ -501,6 +515,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "deleted-into-a-batch": _start_beyond_the_files,
     "disowned-while-stopping": lambda plan: stopped_while_cut_off(attrs.evolve(plan, faults=())),
     "elected-while-writing": _elected_again_while_writing,
+    "empty-heir": _moved_while_both_replicas_are_away,
     "emptied-for-a-lost-disk": _damaged_beside_a_lost_disk,
     "emptied-while-eligible": _damaged_behind_old_metadata,
     "emptied-while-it-joined": _damaged_while_it_joins,

@@ -139,3 +139,19 @@ def test_the_partitions_of_one_request_are_bounded(cluster_of: Callable[..., Any
     with pytest.raises(Refused) as caught:
         cluster.controller.alter_reassignments(request)
     assert caught.value.code is ErrorCode.POLICY_VIOLATION
+
+
+@pytest.mark.parametrize(("before", "heir"), [([1, 0], 0), ([1], 2)])
+def test_a_new_replica_succeeds_a_leader_with_another_disk_only_if_there_is_no_older_one(
+    cluster_of: Callable[..., Any], before: list[int], heir: int
+) -> None:
+    cluster = cluster_of(3)
+    part = cluster.topic(before)
+    cluster.fence(0)
+    cluster.fence(1)
+    move(cluster, [2, *before])
+
+    cluster.join(1, caught_up=False, log_dirs=(bytes([9] * 16),))
+    cluster.beat(0)
+
+    assert part(0).leader == heir
