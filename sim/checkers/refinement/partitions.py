@@ -234,9 +234,14 @@ class PartitionWalk:
 
     def remember(self, name: str, step: int, before: Shown, now: Shown) -> None:
         """Keep the states in which a replica can have sent messages during this step.  If its role changed, it may have
-        flushed and committed in the old role first."""
+        flushed and committed in the old role first, and may have fetched from each leader that it passed."""
         if before.phase == "up" and before.seen != now.seen and (before.firm < now.firm or before.high < now.high):
             self.past.keep(name, step, now.still(before))
+        after, until = before.seen["epoch"], now.seen["epoch"]
+        if until > after + 1:
+            passed = {one["epoch"]: one["leader"] for one in self.controls.values() if after < one["epoch"] < until}
+            for epoch, leader in passed.items():
+                self.past.keep(name, step, now.following(leader, epoch))
         self.past.keep(name, step, now)
 
     @staticmethod

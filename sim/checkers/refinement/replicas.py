@@ -109,6 +109,12 @@ class Shown:
         shown.high, shown._part = max(before.high, self.high), None
         return shown
 
+    def following(self, leader: int, epoch: int) -> "Shown":
+        """This log in the role of a follower."""
+        shown = copy(self)
+        shown.seen, shown.pend, shown.start, shown.ends, shown._part = seen(leader, epoch), frozenset(), 0, {}, None
+        return shown
+
     def dead(self) -> "Shown":
         """The same after its process ended: no client can read there."""
         shown = copy(self)

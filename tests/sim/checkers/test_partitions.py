@@ -464,6 +464,22 @@ def test_a_leader_may_send_its_high_watermark_in_the_step_in_which_it_is_replace
     assert cluster.took()[-1] == "Answer"
 
 
+def test_a_follower_may_fetch_from_a_leader_that_it_passes_within_one_step(cluster):
+    walk, before = cluster.walk, cluster.walk.roles[3].shown
+    cluster.go(leader=2, leader_epoch=1, partition_epoch=1)
+    cluster.shows(2, seen=seen(2, 1, NODES, 1))
+    cluster.go(leader=1, leader_epoch=2, partition_epoch=2)
+    cluster.shows(3, seen=seen(1, 2))
+    walk.remember("n3", 9, before, walk.roles[3].shown)
+    leader = walk.roles[2]
+    before, leader.shown = leader.shown, copy.copy(leader.shown)
+    leader.shown.ends, leader.shown._part = {3: (0, EPOCH)}, None
+
+    walk.moved(2, before, control(State(2, 1, NODES, 1)), 3, list(walk.past.until("n3", 9, 8)))
+
+    assert cluster.took()[-1] == "Fetch"
+
+
 def test_a_leader_may_learn_a_state_that_no_other_node_showed(cluster):
     """Seed 8300066 of three nodes: its own image is the only witness of that state."""
     cluster.go(isr=(1,), partition_epoch=2)
