@@ -477,7 +477,7 @@ def test_a_follower_may_fetch_from_a_leader_that_it_passes_within_one_step(clust
 
     walk.moved(2, before, control(State(2, 1, NODES, 1)), 3, list(walk.past.until("n3", 9, 8)))
 
-    assert cluster.took()[-1] == "Fetch"
+    assert cluster.took()[-1] == "FetchLate"
 
 
 def test_a_leader_may_learn_a_state_that_no_other_node_showed(cluster):
