@@ -148,6 +148,7 @@ class Run:
             self.watch.others.append(cluster)
             self.faults.lossy.append(cluster.agreement.power_cut)
             self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped, self._untied]
+            self.faults.wiped.append(cluster.amnesia.wiped)
             self.model.in_sync = cluster.in_sync.has
         self.watch.others.append(Early(world, plan, self.watch.marks, self.model.deletions))
         self.watch.others.append(Late(self.watch))

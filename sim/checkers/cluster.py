@@ -1,12 +1,14 @@
 """Runs the checks that compare the nodes of a cluster.
 
 Knows: which kind of change each check reads.  Does not know: the rules themselves.
-Invariant: a check is left out only after a step that changed nothing of what it reads (see `changes`).
+Invariant: a check is left out only after a step that changed nothing of what it reads (see `changes`), and after a
+loss that its node cannot notice (see `amnesia`).
 """
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.sim.checkers.agreement import COMPARED_EVERY, Agreement
+from odradek.sim.checkers.amnesia import Amnesia
 from odradek.sim.checkers.in_sync import InSync
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.quorum import Quorum
@@ -20,7 +22,9 @@ class ClusterChecks:
     """All nodes of one run.  `marks`: by node, what was observed of its current process."""
 
     def __init__(self, world: World, marks: dict[str, Marks]) -> None:
+        self.world = world
         self.marks = marks
+        self.amnesia = Amnesia()
         self.steps: dict[str, int] = {}
         self.agreement = Agreement(world, marks)
         self.superset = Superset(marks)
@@ -31,6 +35,7 @@ class ClusterChecks:
     def began(self, host: Host) -> None:
         """A process started."""
         self.steps.setdefault(host.name, 0)
+        self.amnesia.began(host)
         self.agreement.began(host)
         self.quorum.began(host)
         self.standstill.began(host)
@@ -39,6 +44,13 @@ class ClusterChecks:
         """A node took a step."""
         node, name = host.node, host.name
         assert node is not None
+        if self.amnesia.happened:
+            return
+        if name in self.amnesia.recovering:
+            self.amnesia.stepped(host, effects)
+            if self.amnesia.happened:
+                self.world.count("damage that looked like a torn write")
+                return
         marks = self.marks[name]
         changes = marks.changes
         if changes.news or (changes.replicas and self.agreement.short.get(name)):
@@ -56,4 +68,6 @@ class ClusterChecks:
 
     def dies(self, host: Host, power: bool) -> None:
         """A process is about to die."""
-        self.agreement.dies(host, power)
+        self.amnesia.dies(host)
+        if not self.amnesia.happened:
+            self.agreement.dies(host, power)

@@ -1,0 +1,35 @@
+"""Only damage that looks like a torn write, and costs durable records, ends the comparison of nodes."""
+
+from types import SimpleNamespace as Fake
+
+import pytest
+
+from odradek.core.life import Stage
+from odradek.core.machine import Out
+from odradek.sim.checkers.amnesia import TORN, Amnesia
+
+
+@pytest.mark.parametrize(
+    ("change", "happened"),
+    [
+        ({}, True),
+        ({"scars": {}}, False),
+        ({"note": "recovering after an unclean stop"}, False),
+        ({"end": 7}, False),
+        ({"quarantined": "damaged"}, False),
+    ],
+)
+def test_all_conditions_must_meet(change, happened):
+    case = Fake(**{"scars": {3: (0, 0)}, "note": TORN[0], "end": 5, "quarantined": ""} | change)
+    log = Fake(durable=7, end=9, quarantined="")
+    node = Fake(life=Fake(stage=Stage.SERVING), store=Fake(logs={"t-0": log}))
+    host, amnesia, out = Fake(name="n1", node=node, disk=Fake(files={"f": Fake(scars=case.scars)})), Amnesia(), Out()
+    amnesia.dies(host)
+    amnesia.began(host)
+    log.end, log.quarantined = case.end, case.quarantined
+    out.note(case.note)
+
+    if host.name in amnesia.recovering:
+        amnesia.stepped(host, out.effects)
+
+    assert (amnesia.happened, amnesia.recovering) == (happened, {})
