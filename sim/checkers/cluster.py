@@ -49,7 +49,7 @@ class ClusterChecks:
         if name in self.amnesia.recovering:
             self.amnesia.stepped(host, effects)
             if self.amnesia.happened:
-                self.world.count("damage that looked like a torn write")
+                self.world.count("losses that a node could not notice")
                 return
         marks = self.marks[name]
         changes = marks.changes

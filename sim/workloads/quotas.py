@@ -71,7 +71,7 @@ class Unanswered(Exception):
 
 
 def fits(plan: Plan) -> bool:
-    """Nobody else may set quotas or use them, and metadata must never be lost."""
+    """No other client may set quotas or use them, and metadata must never be lost."""
     return not plan.beyond and not {"access", "mirror"} & {*plan.workloads}
 
 

@@ -1,4 +1,4 @@
-"""Only damage that looks like a torn write, and costs durable records, ends the comparison of nodes."""
+"""Only damage that shortens a log, and that its node cannot notice, ends the comparison of nodes."""
 
 from types import SimpleNamespace as Fake
 
@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.life import Stage
 from odradek.core.machine import Out
-from odradek.sim.checkers.amnesia import TORN, Amnesia
+from odradek.sim.checkers.amnesia import DAMAGED, TORN, Amnesia
 
 
 @pytest.mark.parametrize(
@@ -15,13 +15,15 @@ from odradek.sim.checkers.amnesia import TORN, Amnesia
         ({}, True),
         ({"scars": {}}, False),
         ({"note": "recovering after an unclean stop"}, False),
+        ({"note": DAMAGED}, False),
+        ({"note": DAMAGED, "segments": []}, True),
         ({"end": 7}, False),
         ({"quarantined": "damaged"}, False),
     ],
 )
 def test_all_conditions_must_meet(change, happened):
-    case = Fake(**{"scars": {3: (0, 0)}, "note": TORN[0], "end": 5, "quarantined": ""} | change)
-    log = Fake(durable=7, end=9, quarantined="")
+    case = Fake(**{"scars": {3: (0, 0)}, "note": min(TORN), "segments": [0], "end": 5, "quarantined": ""} | change)
+    log = Fake(durable=7, end=9, segments=case.segments, quarantined="")
     node = Fake(life=Fake(stage=Stage.SERVING), store=Fake(logs={"t-0": log}))
     host, amnesia, out = Fake(name="n1", node=node, disk=Fake(files={"f": Fake(scars=case.scars)})), Amnesia(), Out()
     amnesia.dies(host)
