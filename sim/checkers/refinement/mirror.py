@@ -25,6 +25,7 @@ from odradek.core import events as ev
 from odradek.core.life import Stage
 from odradek.core.log.log import Log
 from odradek.core.log.producer_txns import ALL_PRODUCERS, outcome_in
+from odradek.core.log.segment import log_file
 from odradek.core.quorum.image import Image
 from odradek.core.records.batch import HEADER_BYTES, Header, parse
 from odradek.core.records.build import Record, records
@@ -67,22 +68,34 @@ class CommittedReader:
         self.log = log
         self.resets = resets
         self.next = log.start
+        self._generation = log.generation
         self._place = ("", -1, 0)
 
     def fresh(self, host: Host, first: int, high: int) -> Iterator[tuple[Header, list[Record]]]:
         """The committed batches that end after `first`, and after those that were read.  The step that commits a
         batch may also move the log start beyond it."""
         self.next = max(self.next, first)
-        while self.next < high and (segment := self.log.segment_of(self.next)) is not None:
-            data = host.disk.files[segment.file].cache or b""
-            at = self._place[2] if self._place[:2] == (segment.file, self.log.generation) else 0
+        if self._generation != self.log.generation:  # It may have been emptied, and its old files say nothing.
+            self._generation, self.next = self.log.generation, max(self.next, self.log.start)
+        while self.next < high and (file := self._file(host)) is not None:
+            data = host.disk.files[file].cache or b""
+            at = self._place[2] if self._place[:2] == (file, self.log.generation) else 0
             header = parse(data, at)
             if header.next_offset > high:
                 return
-            self._place = (segment.file, self.log.generation, at + header.size)
+            self._place = (file, self.log.generation, at + header.size)
             if header.next_offset > self.next:
                 self.next = header.next_offset
                 yield header, list(records(bytes(data[at : at + header.size]))) if header.size > HEADER_BYTES else []
+
+    def _file(self, host: Host) -> str | None:
+        """The file with the next offset.  That of a segment which was deleted in this step is still on the disk."""
+        segment = self.log.segment_of(self.next)
+        if segment is not None and segment.base <= self.next:
+            return segment.file
+        there = [name for name, file in host.disk.files.items() if file.cache and name.endswith(".log")]
+        first, last = (log_file(self.log.name, base).removesuffix("log") for base in (0, self.next))
+        return max([name for name in there if first <= name[: len(last)] <= last], default=None)
 
 
 class MirroredPartition:
