@@ -299,6 +299,9 @@ class PartitionWalk:
         if not moves.leads:
             self._leads_in_passing(moves, goal, ctl)
             moves.learns(ctl, goal.hw)
+            since = max([at for at, one in self.controls.items() if one["epoch"] <= known["epoch"]], default=0)
+            if known != NOTHING and any(at not in self.controls for at in range(since + 1, ctl["pepoch"])):
+                self._commits_unobserved(moves, goal)
             return
         if news["epoch"] == known["epoch"] and news["pepoch"] != ctl["pepoch"]:
             wished = Fn({**known, "isr": moves.part.pend, "pepoch": news["pepoch"]})
@@ -313,7 +316,12 @@ class PartitionWalk:
             self._leads_in_passing(moves, goal, ctl)
         moves.learns(ctl, goal.hw)
         moves.may_commit(goal.hw)
-        if None in passed and goal.hw > moves.part.hw:
+        if None in passed:
+            self._commits_unobserved(moves, goal)
+
+    def _commits_unobserved(self, moves: Moves, goal: Part) -> None:
+        """It has passed a state that is unknown here, in which it may have been the whole ISR."""
+        if goal.hw > moves.part.hw:
             self.count("spec high watermarks moved under an ISR that was not observed")
             moves.part = moves.part._replace(hw=goal.hw)
 

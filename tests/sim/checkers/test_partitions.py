@@ -497,3 +497,13 @@ def test_a_replica_that_leads_only_within_one_step_commits_if_it_is_the_whole_is
 
     with nullcontext() if allowed else pytest.raises(Violation, match=r"hw\[2\] is 1"):
         cluster.shows(2, seen=seen(cluster.state.leader, 2), high=1)
+
+
+def test_a_follower_may_have_led_in_a_state_that_was_not_observed():
+    cluster = Cluster(min_isr=1)
+    replicate(cluster, 1)
+    cluster.go(leader=NO_ONE, leader_epoch=2, isr=(), partition_epoch=2)
+
+    cluster.shows(2, seen=seen(NO_ONE, 2), high=1)
+
+    assert "spec high watermarks moved under an ISR that was not observed" in cluster.tallies
