@@ -53,6 +53,8 @@ class Replication:
         """By log, what the newest image says."""
         self.decided = -1
         """The end of the metadata log when a controller was looked at last."""
+        self.author: object = None
+        """That controller, and the generation of its log."""
         self.newest = -1
         self.image: Image | None = None
         """The newest image of any node."""
@@ -96,7 +98,7 @@ class Replication:
         changed: dict[str, None] = {}
         if metadata.controller is not None and metadata.log.end != self.decided:
             self.decided = metadata.log.end
-            self._foresee(metadata.controller.image)
+            self._foresee(metadata.controller.image, (metadata.controller, metadata.log.generation))
         if changes.news and (metadata.applied, node.broker.ready) != self.applied.get(host.name):
             self.applied[host.name] = metadata.applied, node.broker.ready
             changed = self._learn(metadata.image, metadata.applied)
@@ -219,11 +221,16 @@ class Replication:
                 changed[name] = None
         return changed
 
-    def _foresee(self, draft: Image) -> None:
-        """Record the controller's uncommitted states: several may be committed in one step."""
+    def _foresee(self, draft: Image, author: object) -> None:
+        """Record the controller's uncommitted states: several may be committed in one step.  Those of another
+        controller, or from before a truncation of its log, may be lost, and their epochs are used again."""
+        anew, self.author = author != self.author, author
         for name, partition in self.partitions.items():
             topic, walk = draft.topics_by_id.get(partition.topic_id), self.walks[name]
             if topic is not None and walk is not None:
+                if anew:
+                    committed = self.states[name].partition_epoch
+                    walk.controls = {at: one for at, one in walk.controls.items() if at <= committed}
                 state = topic.partitions[partition.partition]
                 if state.partition_epoch > self.states[name].partition_epoch:
                     walk.controls[state.partition_epoch] = control(state)
