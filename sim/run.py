@@ -129,18 +129,7 @@ class Run:
             tied = self.model.witness = self.owners.witness = Tied(world, self.told)
             self.ties.append(tied)
         elif plan.tied:
-            brokers = sum(node.is_broker for node in plan.nodes)
-            replication = Replication(world, self.model.places, brokers, self.watch.marks)
-            self.faults.lossy.append(replication.power_cut)
-            self.ties += [replication, Voters(world)]
-            if not plan.voters:  # Otherwise `Changing` has them.
-                decided, eligible = partial(Decided, count=world.count), partial(Eligible, count=world.count)
-                self.ties.append(Decisions(world, range(1, len(plan.nodes) + 1), decided, eligible))
-        if plan.tied and plan.voters:
-            changing = Changing(world, plan)
-            self.ties.append(changing)
-            self.lasting.append(changing)
-            self.faults.wiped.append(changing.wiped)
+            self._tie_cluster()
         self.watch.others += self.ties
         if not alone:
             cluster = ClusterChecks(world, self.watch.marks)
@@ -171,6 +160,25 @@ class Run:
         """Likewise, after those."""
         for name in plan.workloads:
             WORKLOADS[name].attach(self)
+
+    def _tie_cluster(self) -> None:
+        """The decisions come first: the replicas are judged by them."""
+        world, plan = self.world, self.plan
+        if plan.voters:
+            changing = Changing(world, plan)
+            decisions = changing.decisions
+            self.ties.append(changing)
+            self.lasting.append(changing)
+            self.faults.wiped.append(changing.wiped)
+        else:
+            cases = partial(Decided, count=world.count), partial(Eligible, count=world.count)
+            decisions = Decisions(world, range(1, len(plan.nodes) + 1), *cases)
+            self.ties.append(decisions)
+        brokers = sum(node.is_broker for node in plan.nodes)
+        replication = Replication(world, self.model.places, brokers, self.watch.marks)
+        decisions.on_state = replication.decided
+        self.faults.lossy.append(replication.power_cut)
+        self.ties += [replication, Voters(world)]
 
     def tie(self, tie: Tie, lasting: bool = False) -> None:
         """Compare every step with one more specification.  `lasting`: also after a disk was lost."""

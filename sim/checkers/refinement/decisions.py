@@ -123,6 +123,8 @@ class Decisions:
         self.high = 0
         self.epoch = 0
         self.controller: Controller | None = None
+        self.on_state: Callable[[TopicPartition, PartitionImage], None] = lambda partition, state: None
+        """Is told every state of a partition.  One that is lost is followed by another with the same epoch."""
         self.spent_ns = 0
 
     def ends(self) -> None:
@@ -264,6 +266,9 @@ class Decisions:
                 _, action, witnesses = labels[None]
                 labels[None] = DecisionAction(None, "Replace", (*witnesses, action == "Return"))
             topic = self.image.apply(record)
+            if topic is not None and isinstance(record, r.PartitionRecord | r.PartitionChangeRecord):
+                number = record.partition_id
+                self.on_state(TopicPartition(topic.topic_id, number), topic.partitions[number])
             if isinstance(record, r.PartitionRecord):
                 assert topic is not None
                 self._begin(topic, record.partition_id, upto)

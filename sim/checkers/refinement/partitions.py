@@ -9,9 +9,8 @@ states the action properties.
     ask     the leader's last AlterPartition, if the partition has not changed since
     told    the records below the highest offset that a client received, from the first replica that committed them
 
-Only the action properties judge the controller's steps here.  A state that the controller replaced within one step is
-unknown; if a high watermark can have moved only in that state, it is accepted and counted.  The module does not
-describe reassignments: a node without a replica shows an empty log.
+Only the action properties judge the controller's steps here.  The module does not describe reassignments: a node
+without a replica shows an empty log.
 
 With durability `replicated` a replica may lose records in a power cut.  The partition may not, as long as one electable
 replica has kept its power since it had everything.  If none has, the invariants of loss are suspended until the
@@ -115,7 +114,7 @@ class PartitionWalk:
         self.asks: dict[int, Value] = {}
         """The last AlterPartition of each leader."""
         self.controls: dict[int, Value] = {}
-        """What the controller committed, by partition epoch."""
+        """What the controller decided, by partition epoch."""
         self.decided: tuple[Committed | None, Value] = None, ()
         """The metadata that was mapped last, and its `reserve`."""
 
@@ -299,31 +298,17 @@ class PartitionWalk:
         if not moves.leads:
             self._leads_in_passing(moves, goal, ctl)
             moves.learns(ctl, goal.hw)
-            since = max([at for at, one in self.controls.items() if one["epoch"] <= known["epoch"]], default=0)
-            if known != NOTHING and any(at not in self.controls for at in range(since + 1, ctl["pepoch"])):
-                self._commits_unobserved(moves, goal)
             return
-        if news["epoch"] == known["epoch"] and news["pepoch"] != ctl["pepoch"]:
-            wished = Fn({**known, "isr": moves.part.pend, "pepoch": news["pepoch"]})
-            ctl = self.controls.get(news["pepoch"], wished)
-        passed = [self.controls.get(epoch) for epoch in range(known["pepoch"] + 1, ctl["pepoch"])]
-        for state in passed:
+        if news["epoch"] == known["epoch"]:
+            ctl = self.controls[news["pepoch"]]
+        for epoch in range(known["pepoch"] + 1, ctl["pepoch"]):
             moves.may_commit(goal.hw)
-            if state is not None and state["epoch"] == known["epoch"]:
-                moves.learns(state, goal.hw)
+            if self.controls[epoch]["epoch"] == known["epoch"]:
+                moves.learns(self.controls[epoch], goal.hw)
         moves.may_commit(goal.hw)
-        if None not in passed:
-            self._leads_in_passing(moves, goal, ctl)
+        self._leads_in_passing(moves, goal, ctl)
         moves.learns(ctl, goal.hw)
         moves.may_commit(goal.hw)
-        if None in passed:
-            self._commits_unobserved(moves, goal)
-
-    def _commits_unobserved(self, moves: Moves, goal: Part) -> None:
-        """It has passed a state that is unknown here, in which it may have been the whole ISR."""
-        if goal.hw > moves.part.hw:
-            self.count("spec high watermarks moved under an ISR that was not observed")
-            moves.part = moves.part._replace(hw=goal.hw)
 
     def _leads_in_passing(self, moves: Moves, goal: Part, ctl: Value) -> None:
         """One step may bring the metadata that elects a replica, and that which deposes it.  In between it commits

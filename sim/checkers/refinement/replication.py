@@ -51,10 +51,8 @@ class Replication:
         self.nodes: dict[str, int] = {}
         self.committed: dict[str, Committed] = {}
         """By log, what the newest image says."""
-        self.decided = -1
-        """The end of the metadata log when a controller was looked at last."""
-        self.author: object = None
-        """That controller, and the generation of its log."""
+        self.controls: dict[TopicPartition, dict[int, Value]] = {}
+        """By partition epoch, all that was decided."""
         self.newest = -1
         self.image: Image | None = None
         """The newest image of any node."""
@@ -85,20 +83,13 @@ class Replication:
         self.written.stepped(host.name, node, self.world.steps)
         self.untaken.stepped(host.name, node, host.sent if type(event) is ev.Received and event.conn < 0 else None)
         metadata, changes = node.broker.metadata, self.marks[host.name].changes
-        if (
-            not changes.replicas
-            and not changes.news
-            and (metadata.controller is None or metadata.log.end == self.decided)
-        ):
+        if not changes.replicas and not changes.news:
             return
         began = perf_counter_ns()
         self.sent = host.sent
         if host.sent is not None and type(event) is ev.Received and event.conn > 0:
             self.sent = self.written.of(host.sent, event.frame)
         changed: dict[str, None] = {}
-        if metadata.controller is not None and metadata.log.end != self.decided:
-            self.decided = metadata.log.end
-            self._foresee(metadata.controller.image, (metadata.controller, metadata.log.generation))
         if changes.news and (metadata.applied, node.broker.ready) != self.applied.get(host.name):
             self.applied[host.name] = metadata.applied, node.broker.ready
             changed = self._learn(metadata.image, metadata.applied)
@@ -158,13 +149,13 @@ class Replication:
         self.walks[name] = None
         if kept is None or kept.shrinks or topic is None:
             return
-        state = self.states[name] = topic.partitions[replica.partition.partition]
+        self.states[name] = topic.partitions[replica.partition.partition]
         config = node.broker.topics[replica.name].config
         terms = Terms(replica.log.config.durability is Durability.SYNC, config.min_insync_replicas)
         title = f"{replica.name}-{replica.partition.partition}"
         walk = self.walks[name] = PartitionWalk(title, self.brokers, terms, kept, self.world.count)
         self.branches.follow(walk.walk.spec)
-        walk.controls[state.partition_epoch] = control(state)
+        walk.controls = self.controls[replica.partition]
         self.partitions[name] = replica.partition
 
     def _look(self, walk: PartitionWalk, here: int, host: Host, replica: Replica, new: Sequence[Piece]) -> None:
@@ -217,23 +208,12 @@ class Replication:
             state = topic.partitions[partition.partition]
             if state is not self.states[name]:
                 self.states[name] = state
-                walk.controls[state.partition_epoch] = control(state)
                 changed[name] = None
         return changed
 
-    def _foresee(self, draft: Image, author: object) -> None:
-        """Record the controller's uncommitted states: several may be committed in one step.  Those of another
-        controller, or from before a truncation of its log, may be lost, and their epochs are used again."""
-        anew, self.author = author != self.author, author
-        for name, partition in self.partitions.items():
-            topic, walk = draft.topics_by_id.get(partition.topic_id), self.walks[name]
-            if topic is not None and walk is not None:
-                if anew:
-                    committed = self.states[name].partition_epoch
-                    walk.controls = {at: one for at, one in walk.controls.items() if at <= committed}
-                state = topic.partitions[partition.partition]
-                if state.partition_epoch > self.states[name].partition_epoch:
-                    walk.controls[state.partition_epoch] = control(state)
+    def decided(self, partition: TopicPartition, state: PartitionImage) -> None:
+        """A controller has decided this.  No image may ever show it: a step may apply several states."""
+        self.controls.setdefault(partition, {})[state.partition_epoch] = control(state)
 
     def dies(self, host: Host, power: bool) -> None:
         """A process is about to die, or power is cut where none runs."""

@@ -351,7 +351,7 @@ def test_a_leader_that_asks_for_a_follower_that_is_behind_is_found(cluster):
     [
         (1, 2, True),  # It was allowed before the change.
         (1, 1, False),  # Neither before nor after.
-        (2, 1, True),  # Perhaps between the two: nobody can say.
+        (2, 1, True),  # Between the two.
     ],
 )
 def test_a_leader_that_hears_of_another_isr_may_decide_before_that(cluster, changes, fetched, allowed):
@@ -360,6 +360,7 @@ def test_a_leader_that_hears_of_another_isr_may_decide_before_that(cluster, chan
     cluster.shows(3, sender=1, **log(fetched))
     cluster.shows(1, sender=2, ends={2: (2, EPOCH)})
     cluster.shows(1, sender=3, ends={2: (2, EPOCH), 3: (fetched, EPOCH)})
+    cluster.walk.controls[1] = control(State(isr=(1, 2), partition_epoch=1))
     cluster.go(isr=(1,), partition_epoch=changes)
 
     if allowed:
@@ -481,7 +482,8 @@ def test_a_follower_may_fetch_from_a_leader_that_it_passes_within_one_step(clust
 
 
 def test_a_leader_may_learn_a_state_that_no_other_node_showed(cluster):
-    """Seed 8300066 of three nodes: its own image is the only witness of that state."""
+    """Seed 8300066 of three nodes."""
+    cluster.walk.controls[1] = control(State(isr=(1, 3), partition_epoch=1))
     cluster.go(isr=(1,), partition_epoch=2)
     cluster.shows(1, ctl=State(isr=(1, 3), partition_epoch=1), seen=seen(1, 0, (1, 3), 1))
 
@@ -497,13 +499,3 @@ def test_a_replica_that_leads_only_within_one_step_commits_if_it_is_the_whole_is
 
     with nullcontext() if allowed else pytest.raises(Violation, match=r"hw\[2\] is 1"):
         cluster.shows(2, seen=seen(cluster.state.leader, 2), high=1)
-
-
-def test_a_follower_may_have_led_in_a_state_that_was_not_observed():
-    cluster = Cluster(min_isr=1)
-    replicate(cluster, 1)
-    cluster.go(leader=NO_ONE, leader_epoch=2, isr=(), partition_epoch=2)
-
-    cluster.shows(2, seen=seen(NO_ONE, 2), high=1)
-
-    assert "spec high watermarks moved under an ISR that was not observed" in cluster.tallies
