@@ -179,7 +179,9 @@ class Replication:
         if sent is None or sent.by not in self.nodes:
             walk.moved(here, before, ctl)
         else:
-            views = dict.fromkeys(walk.past.until(sent.by, sent.step, sent.step - 1))
+            # A step that brings a response first takes the rest of the one before: either may be the cause.
+            steps = {sent.step: None} | ({self.sent.step: None} if self.sent and self.sent.by == sent.by else {})
+            views = {view: None for step in steps for view in walk.past.until(sent.by, step, step - 1)}
             walk.moved(here, before, ctl, self.nodes[sent.by], list(views))
         walk.remember(host.name, self.world.steps, before, role.shown)
 
