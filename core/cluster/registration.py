@@ -105,8 +105,8 @@ class BrokerRegistration:
             self._say(now, out)
 
     def poke(self, now: Now, out: Out) -> None:
-        """There is a new controller, this broker was fenced, or a read waits for its session: do not wait for the next
-        heartbeat."""
+        """There is a new controller, this broker was fenced, or a request waits for its session: do not wait for the
+        next heartbeat."""
         if self.place is not RegistrationState.GONE and not self._asked:
             self._say(now, out)
 

@@ -9,9 +9,9 @@ Records need no such confirmation: the same replicas commit them.  An answer fro
 client relies on the answer.  It costs one round trip to the other replicas; a leader without followers is confirmed at
 once.
 
-Without enough in-sync replicas, those that are out of sync count too, and may be down for long.  A request that only
-reads then relies on the session of this broker instead: they are elected only after the controller has fenced it.  That
-may happen at any time, when a connection is lost, so the controller too must have answered after the question.
+Without enough in-sync replicas, those that are out of sync count too, and may be down for long.  The session of this
+broker then stands in for them: they are elected only after the controller has fenced it.  That may happen at any time,
+when a connection is lost, so the controller too must have answered after the question.
 """
 
 from collections.abc import Callable, Iterable
@@ -74,23 +74,23 @@ class LeadershipQuestion:
         """The replicas that still have to answer; empty when the leader is confirmed.
 
         The next leader is elected from the maximal ISR.  If the ISR is smaller than `min.insync.replicas`, another
-        replica may be elected too (KIP-966); it commits nothing before that many replicas follow it.
+        replica may be elected too (KIP-966).  It needs none of the others to commit: a reassignment may add replicas.
         """
         followers = self.leader.followers
         if followers is None:
             return []
         silent = [node for node in followers.by_node if node not in self.heard]
-        if not self.leader.short:
-            return [node for node in silent if followers.counts(node)]
-        replicas = len(self.leader.replicas)
-        return silent if len(self.heard) < replicas - min(self.leader.min_isr, replicas) else []
+        return silent if self.leader.short else [node for node in silent if followers.counts(node)]
 
     @property
     def session_suffices(self) -> bool:
-        """Whether it is a read, and no replica that still has to answer can be elected while this broker is not
-        fenced."""
-        followers = self.leader.followers
-        return self.reads and (followers is None or not any(followers.counts(node) for node in self.missing))
+        """Whether no replica that still has to answer can be elected while this broker is not fenced.  A controller may
+        have been replaced and not know it, so a request that changes something also needs so many answers that the
+        silent replicas are too few to commit."""
+        followers, missing = self.leader.followers, self.missing
+        if followers is not None and any(followers.counts(node) for node in missing):
+            return False
+        return self.reads or len(missing) < min(self.leader.min_isr, len(self.leader.replicas))
 
 
 class Witness:
@@ -192,16 +192,20 @@ class Leadership:
         elif code in NOT_LATER:
             question.heard[node] = None
             self._judge(question, now, out)
+            self._renew(question, now, out)
 
     def session_renewed(self, now: Now, out: Out) -> None:
         """The controller has answered a heartbeat."""
         for question in list(self._open):
-            if question.open and question.reads:
+            if question.open and question.leader.short:
                 self._judge(question, now, out)
 
-    def _ask(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
+    def _renew(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
         if question.open and self.session is not None and question.session_suffices:
             self.session.poke(now, out)
+
+    def _ask(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
+        self._renew(question, now, out)
         for node in question.missing if question.open else ():
             witness = self._witnesses.get(node)
             if witness is None:

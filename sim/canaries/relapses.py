@@ -161,6 +161,18 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "time-lookup-across-a-cut": _without(
         "core.log.lookup", "self._base = -1  # The log changed during the read", "self._end(None)  #", "TimeLookup"
     ),
+    "fenced-within-its-session": _without(
+        "core.cluster.registration",
+        "heard >= since",
+        "now.mono - heard < self._broker.config.broker_session_timeout_ms * MS // 2",
+        "CommittedOffsetKept",
+    ),
+    "replaced-by-new-replicas": _without(
+        "core.replica.leadership",
+        "return silent if self.leader.short",
+        "return silent * (len(silent) >= self.leader.min_isr) if self.leader.short",
+        "CommittedOffsetKept",
+    ),
     "unfenced-before-it-knew": _without(
         "core.cluster.registration", "body.is_caught_up and ", "", "CommittedOffsetKept"
     ),

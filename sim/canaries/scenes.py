@@ -7,6 +7,7 @@ A scene repeats its attempt many times in one run, lets a fault wait for a note,
 """
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from random import Random
 from typing import Any, Final
 
@@ -14,6 +15,7 @@ import attrs
 
 from odradek.core.config.tiering import ENABLE
 from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.sim.clients.tables import TABLE
 from odradek.sim.plans.draw import changing, draw_fixed
 from odradek.sim.plans.plan import ClientPlan, FaultPlan, Options, Plan, TopicPlan, configured
@@ -455,6 +457,23 @@ def _unfenced_behind_old_metadata(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _coordinator_cut_off(plan: Plan, moves: bool) -> Plan:
+    """n1 is the coordinator, alone in the ISR, and loses its connections.  The others return and take commits.  Then
+    the client reaches only n1.  With `moves` the partition often has two replicas, and later gets the third."""
+    scene = _controlled_by_n4(plan.seed, 9000)
+    scene.configure({"offsets.topic.num.partitions": "1", "broker.session.timeout.ms": "15000"})
+    scene.client("committer", 50, steady=True, keeps_ms=0, visited=False, script=["commit", *["look"] * 7])
+    for _ in range(4 * moves):
+        scene.client("mover", 100, ops=8, topics=[[OFFSETS_TOPIC, 1]])
+    for other in ("n2", "n3"):
+        scene.fault(2500, "kill", other, down_ms=1500)
+        scene.shut_out(7500, other, 1500)
+    scene.fault(3500, "alone", ms=5500, way="both")
+    scene.fault(3500, "kill", "n4", down_ms=10)
+    scene.shut_out(3500, "n1", 4000)
+    return scene.plan
+
+
 def _elected_again_while_writing(plan: Plan) -> Plan:
     """n1 is alone in the ISR, and only its last append hangs.  It is fenced and elected again, and the others return
     and fetch, before that append is complete."""
@@ -533,6 +552,8 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "starved-without-a-session": _backlog_without_a_session,
     "stopped-before-it-was-known": _stopped_while_another_returns,
     "time-lookup-across-a-cut": _lookups_on_a_full_disk,
+    "fenced-within-its-session": partial(_coordinator_cut_off, moves=False),
+    "replaced-by-new-replicas": partial(_coordinator_cut_off, moves=True),
     "unfenced-before-it-knew": _unfenced_behind_old_metadata,
     "woken-again-and-again": _removals_on_a_slow_disk,
 }

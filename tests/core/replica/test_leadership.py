@@ -132,7 +132,9 @@ def test_where_the_isr_is_too_small_others_may_be_elected_and_are_asked() -> Non
     asked = Asked(ME, min_isr=2)
     assert asked.ask() == [SECOND, THIRD]
     asked.answers(THIRD)
-    assert asked.told == [("reached", 1)], "one that is left commits nothing alone"
+    assert asked.told == [], "the one that is left may get new replicas"
+    asked.answers(SECOND)
+    assert asked.told == [("reached", 1)]
 
 
 class Session:
@@ -156,3 +158,16 @@ def test_a_later_heartbeat_stands_in_for_replicas_out_of_sync_if_the_request_onl
     session.heard = asked.bench.now.mono
     asked.leadership.session_renewed(asked.bench.now, asked.bench.out)
     assert asked.told == [("reached", 1)] * suffices
+
+
+@pytest.mark.parametrize("replicas", [2, 3])
+def test_replicas_that_are_too_few_to_commit_need_not_answer_after_a_later_heartbeat(replicas) -> None:
+    asked = Asked(ME, min_isr=2, replicas=replicas)
+    session = asked.leadership.session = Session()
+    for node in asked.ask()[1:]:
+        asked.answers(node)
+    assert (asked.told, session.pokes) == ([], 1)
+
+    session.heard = asked.bench.now.mono
+    asked.leadership.session_renewed(asked.bench.now, asked.bench.out)
+    assert asked.told == [("reached", 1)]
