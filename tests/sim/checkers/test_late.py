@@ -48,7 +48,7 @@ COMMIT, FOLLOWERS, REPLICAS = "log.commit", "replica.followers", "replica.replic
 NEGLECTS = {
     "RetentionKept": (alone, "log.log", "retention.retain(self, now, high_watermark, out)", "pass"),
     "FilesRemoved": (alone, "log.recorder", "file_delete_delay_ms * MS", "file_delete_delay_ms * MS * 100"),
-    "WaitsForTheDisk": (alone, COMMIT, "if self.recorder.urgent:", "if False:"),
+    "WaitsForTheDisk": (alone, COMMIT, "if self.recorder.urgent and", "if False and"),
     "RoomNoticed": (alone, COMMIT, "(other := self.fullness.retry_due)", "(other := None)"),
     "ShrunkAtLast": (cluster, REPLICAS, "lag_ms * MS // 2", "lag_ms * MS * 20"),
     "LaggardsIgnored": (cluster, FOLLOWERS, "and one.caught_up >= since", ""),
