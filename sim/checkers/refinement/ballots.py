@@ -228,6 +228,7 @@ class Ballots:
             self.act("Diverge", me, leader[0], heard=[leader])
         mine = self.my("log")
         if log[: len(mine)] != mine:
+            self.cuts.append(self.parts[me])
             self.act("Undo", me, len(log))
             mine = log
         if self.my("role") == "leader":

@@ -207,6 +207,17 @@ def test_what_was_cut_may_be_back_after_a_crash(quorum):
     assert quorum.tallies["spec KRaft.Diverge"] == quorum.tallies["spec KRaft.Crash"] == 1
 
 
+def test_what_a_full_disk_undid_may_be_back_after_a_crash(quorum):
+    longer = (ONE, record(1, "undone"))
+    quorum.step(1, log=longer)
+    quorum.step(1, log=(ONE,))
+    quorum.voters.died[1] = None
+
+    quorum.step(1, role="unattached", vote=stands(1, 1), log=longer, start=0)
+
+    assert quorum.tallies["spec KRaft.Undo"] == quorum.tallies["spec KRaft.Crash"] == 1
+
+
 def test_a_candidate_whose_record_was_undone_runs_no_more(quorum):
     quorum.step(2, heard=FALSE)
     quorum.step(3, ("Follower", 1, 1), by=1, role="follower", vote=stands(1, -1, 1), log=(ONE,), heard=TRUE)
