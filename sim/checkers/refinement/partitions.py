@@ -232,10 +232,13 @@ class PartitionWalk:
         raise wrong[0]
 
     def remember(self, name: str, step: int, before: Shown, now: Shown) -> None:
-        """Keep the states in which a replica can have sent messages during this step.  If its role changed, it may have
-        flushed and committed in the old role first, and may have fetched from each leader that it passed."""
+        """Keep the states in which a replica can have sent messages during this step.  A leader may have sent new
+        records before it committed more.  If its role changed, it may have flushed and committed in the old role first,
+        and may have fetched from each leader that it passed."""
+        if before.phase == "up" and before.length < now.length and before.high < now.high:
+            self.past.keep(name, step, now.still(before, before.high))
         if before.phase == "up" and before.seen != now.seen and (before.firm < now.firm or before.high < now.high):
-            self.past.keep(name, step, now.still(before))
+            self.past.keep(name, step, now.still(before, max(before.high, now.high)))
         after, until = before.seen["epoch"], now.seen["epoch"]
         if until > after + 1:
             passed = {one["epoch"]: one["leader"] for one in self.controls.values() if after < one["epoch"] < until}

@@ -102,11 +102,11 @@ class Shown:
             self._part = first, part
         return self._part[1]
 
-    def still(self, before: "Shown") -> "Shown":
-        """This log and high watermark in the role that the replica had before."""
+    def still(self, before: "Shown", high: int) -> "Shown":
+        """This log with that high watermark, in the role that the replica had before."""
         shown = copy(before)
         shown.batches, shown.length, shown.firm, shown.uncut = self.batches, self.length, self.firm, self.uncut
-        shown.high, shown._part = max(before.high, self.high), None
+        shown.high, shown._part = high, None
         return shown
 
     def following(self, leader: int, epoch: int) -> "Shown":

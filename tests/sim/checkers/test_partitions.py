@@ -465,6 +465,20 @@ def test_a_leader_may_send_its_high_watermark_in_the_step_in_which_it_is_replace
     assert cluster.took()[-1] == "Answer"
 
 
+def test_a_leader_may_send_a_record_and_then_commit_older_ones_in_one_step(cluster):
+    replicate(cluster, 1)
+    walk, before = cluster.walk, cluster.walk.roles[1].shown
+    cluster.shows(1, **log(2), high=1)
+    walk.remember("n1", 9, before, walk.roles[1].shown)
+    follower = walk.roles[3]
+    before, follower.shown = follower.shown, copy.copy(follower.shown)
+    follower.shown.batches, follower.shown.length, follower.shown._part = log(2)["batches"], 2, None
+
+    walk.moved(3, before, control(State()), 1, list(walk.past.until("n1", 9, 8)))
+
+    assert cluster.took()[-1] == "Answer"
+
+
 def test_a_follower_may_fetch_from_a_leader_that_it_passes_within_one_step(cluster):
     walk, before = cluster.walk, cluster.walk.roles[3].shown
     cluster.go(leader=2, leader_epoch=1, partition_epoch=1)
