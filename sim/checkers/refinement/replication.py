@@ -9,6 +9,7 @@ A partition is no longer followed once records are deleted or damaged, or its to
 
 from collections.abc import Mapping, Sequence
 from time import perf_counter_ns
+from typing import Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
@@ -33,6 +34,8 @@ from odradek.sim.world.host import AMONG_NODES, Host
 from odradek.sim.world.socket import Sent
 from odradek.specs.tla.values import Value, function
 
+RETURNED: Final = "removals of replicas that a crash undid"
+
 
 class Replication:
     """All partitions that clients of one run use, in a cluster within its fault budget."""
@@ -53,6 +56,8 @@ class Replication:
         """By log, what the newest image says."""
         self.controls: dict[TopicPartition, dict[int, Value]] = {}
         """By partition epoch, all that was decided."""
+        self.removed: dict[tuple[str, int], Role] = {}
+        """By log and node: replicas that were moved away.  A crash may undo their removal."""
         self.newest = -1
         self.image: Image | None = None
         """The newest image of any node."""
@@ -124,7 +129,7 @@ class Replication:
         for name, walk in self.walks.items():
             if walk is not None and walk.roles[here].shown is not ABSENT and name not in known:
                 walk.past.keep(host.name, self.world.steps, walk.roles[here].before_removal())
-                walk.roles[here] = Role()
+                self.removed[name, here], walk.roles[here] = walk.roles[here], Role()
                 walk.past.keep(host.name, self.world.steps, ABSENT)
                 gone[name] = None
         return gone
@@ -166,6 +171,11 @@ class Replication:
         if log.start or log.quarantined:
             self._leave(log.name, "records were deleted, or damaged")
             return
+        removed = self.removed.pop((log.name, here), None)
+        if removed is not None and removed.deaths and log.end and not new:
+            self.world.count(RETURNED)
+            role = walk.roles[here] = removed
+            role.has_changed(replica)
         if role.kept is not None and role.kept is not log:
             # It was removed and added again within one step: it is a new replica.
             role = walk.roles[here] = Role()
@@ -222,6 +232,9 @@ class Replication:
         self.written.dies(host.name)
         self.untaken.dies(host.name)
         node = self.nodes.get(host.name, NO_ONE)
+        for (_, owner), role in self.removed.items():
+            if owner == node:
+                role.dies(power)
         for walk in self.walks.values():
             if walk is not None and node in walk.roles:
                 walk.roles[node].dies(power)
