@@ -316,11 +316,13 @@ class Node:
         if fact.name == METADATA_LOG:
             self.broker.metadata.undone(fact.to, now, out)
             return
-        leader = self.broker.replicas.by_log.get(fact.name)
-        if not isinstance(leader, Leader):
-            return  # A follower fetches them again.
-        leader.cut(fact.to, out)
-        host = self.broker.host_at(leader)
+        replica = self.broker.replicas.by_log.get(fact.name)
+        if not isinstance(replica, Leader):
+            if replica is not None and not replica.log.closed:
+                replica.undone(now, out)
+            return
+        replica.cut(fact.to, out)
+        host = self.broker.host_at(replica)
         if host is not None:
             host.undone(fact.to, now, out)
 

@@ -231,10 +231,15 @@ class Follower:
                 number = self.partition.partition
                 out.note("records of the leader not appended", topic=self.name, partition=number, why=str(refused))
             self._rest(now)
-            if log.end < self.high:
-                self._begin_at(self.high, now, out)  # The log was emptied for this batch.
+            self.undone(now, out)
             return False
         return True
+
+    def undone(self, now: Now, out: Out) -> None:
+        """Records of the leader were not written, and are fetched again.  If the log was emptied for a batch in whose
+        middle it starts, it begins at that start again."""
+        if self.log.end < self.high:
+            self._begin_at(self.high, now, out)
 
     # Errors ------------------------------------------------------------------------------------------------------
 

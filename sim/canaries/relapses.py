@@ -173,6 +173,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "return silent * (len(silent) >= self.leader.min_isr) if self.leader.short",
         "CommittedOffsetKept",
     ),
+    "undone-below-the-start": _without("core.node", "replica.undone(now, out)", "pass", "HighWithinLog"),
     "unfenced-before-it-knew": _without(
         "core.cluster.registration", "body.is_caught_up and ", "", "CommittedOffsetKept"
     ),

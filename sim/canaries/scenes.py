@@ -278,6 +278,17 @@ def _start_beyond_the_files(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _full_behind_a_deletion(plan: Plan) -> Plan:
+    """A follower returns after the leader's start has moved into a batch, and its disk has no room for that batch."""
+    scene = Scene(plan.seed, 3, 7000, 3, {"retention.bytes": "1048576"})
+    scene.client("plain", 50, ops=30, start_ms=2000, records_max=20, pad_max=100)
+    scene.client("consumer", 100, ops=40)
+    scene.client("admin", 100, ops=20, start_ms=3000, acts=["delete_records"])
+    scene.fault(1500, "kill", chosen(scene.rng, scene.names), down_ms=4000)
+    scene.aimed(5000, "log of a replica reset", 0, "full", ms=500, room=400)
+    return scene.plan
+
+
 # Reads -------------------------------------------------------------------------------------------------------------
 
 
@@ -554,6 +565,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "time-lookup-across-a-cut": _lookups_on_a_full_disk,
     "fenced-within-its-session": partial(_coordinator_cut_off, moves=False),
     "replaced-by-new-replicas": partial(_coordinator_cut_off, moves=True),
+    "undone-below-the-start": _full_behind_a_deletion,
     "unfenced-before-it-knew": _unfenced_behind_old_metadata,
     "woken-again-and-again": _removals_on_a_slow_disk,
 }
