@@ -60,7 +60,7 @@ class Ballots:
         self.told: Speaker | None = None
         """Its leader, with the state in which it sent its high watermark."""
         self.cuts: list[Part] = []
-        """Its state before each truncation by this process."""
+        """Its state before each truncation.  One may outlive a kill, and still not be durable."""
         self.meanwhile: Part | None = None
         """Its state in the middle of the last step, if it changed its role afterwards."""
 
@@ -134,7 +134,7 @@ class Ballots:
         if died:
             self._comes_back()
             self.act("Crash", me, len(self.seen["log"]))
-            self.votes, self.cuts = [self.my("vote")], []
+            self.votes = [self.my("vote")]
         if self.seen["disk"] > self.my("disk"):
             self.act("Flush", me, self.seen["disk"])
 

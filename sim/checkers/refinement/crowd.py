@@ -38,7 +38,7 @@ class Crowd:
         self.views = {name: self.view(self.walk.state, name) for name in sorted(domain(self.walk["log"]))}
         self._blank = next(iter(self.views.values()))
         self.uncut: dict[str, list[Value]] = {}
-        """By replica: its log before each truncation by its present process."""
+        """By replica: its log before each truncation."""
 
     def view(self, state: State, name: str) -> View:
         """What a state says of one replica."""
@@ -110,15 +110,16 @@ class Replica:
 
     def does(self, action: str, *witnesses: Any, others: Others | None = None) -> None:
         """Take an action with this replica as its first witness (see `Crowd.does`)."""
-        if action == "Diverge":
+        if action in ("Diverge", "Undo"):
             self.crowd.uncut.setdefault(self.name, []).append(self.here["log"])
         self.crowd.does(self.name, action, (self.name, *witnesses), others)
 
     def recovers(self, log: Value, agreed: Callable[[Value, Value], int]) -> None:
         """A new process found this log.  If a truncation was not durable, the replica is as it was before it; nothing
-        durable may be lost by that.  `agreed` returns the position up to which two logs are equal."""
+        durable may be lost by that.  A truncation may outlive a kill, and still not be durable.  `agreed` returns the
+        position up to which two logs are equal."""
         end = agreed(log, log)
-        for before in self.crowd.uncut.pop(self.name, []):
+        for before in self.crowd.uncut.get(self.name, []):
             if self.here["disk"] <= agreed(self.here["log"], log) < end == agreed(before, log):
                 self.crowd.views[self.name] = self.here | {"log": before}
 

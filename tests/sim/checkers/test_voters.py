@@ -207,15 +207,17 @@ def test_what_was_cut_may_be_back_after_a_crash(quorum):
     assert quorum.tallies["spec KRaft.Diverge"] == quorum.tallies["spec KRaft.Crash"] == 1
 
 
-def test_what_a_full_disk_undid_may_be_back_after_a_crash(quorum):
+@pytest.mark.parametrize("kills", [0, 1])
+def test_what_a_full_disk_undid_may_be_back_after_a_crash(quorum, kills):
     longer = (ONE, record(1, "undone"))
     quorum.step(1, log=longer)
     quorum.step(1, log=(ONE,))
-    quorum.voters.died[1] = None
 
-    quorum.step(1, role="unattached", vote=stands(1, 1), log=longer, start=0)
+    for found in [(ONE,)] * kills + [longer]:
+        quorum.voters.died[1] = None
+        quorum.step(1, role="unattached", vote=stands(1, 1), log=found, start=0)
 
-    assert quorum.tallies["spec KRaft.Undo"] == quorum.tallies["spec KRaft.Crash"] == 1
+    assert (quorum.tallies["spec KRaft.Undo"], quorum.tallies["spec KRaft.Crash"]) == (1, 1 + kills)
 
 
 def test_a_candidate_whose_record_was_undone_runs_no_more(quorum):
