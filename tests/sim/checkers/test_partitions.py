@@ -326,7 +326,7 @@ def test_what_became_firm_was_told_in_the_role_before():
     before.seen, now.seen = seen(1, 0), seen(2, 1, NODES)
     now.length, now.firm = 2, 2
 
-    still = now.still(before)
+    still = now.still(before, 0)
 
     assert (still.seen, still.length, still.firm) == (before.seen, 2, 2)
     assert (before.length, before.firm) == (0, 0)
