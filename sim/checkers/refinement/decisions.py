@@ -18,6 +18,7 @@ from typing import NamedTuple, Protocol
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.configs import BrokerConfig, with_dynamic
+from odradek.core.life import Stage
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.node import Node
@@ -143,8 +144,9 @@ class Decisions:
     def dies(self, host: Host, power: bool) -> None:
         """A process ended.  The metadata that it had applied is committed, and so is not lost."""
         broker = self.hosts[host.name]
-        if host.node is None and self.brokers[broker].end is End.STOPPED:
-            return  # All that it had is on its disk.
+        untouched = host.node is None or host.node.stage is Stage.OPENING
+        if untouched and self.brokers[broker].end is End.STOPPED:
+            return  # All that it had is on its disk, which may still say that it has stopped.
         end = End.DARK if power else End.STOPPED if host.halted == "" else End.KILLED
         ended = None if host.node is None else host.node.life.incarnation
         self.brokers[broker] = self.brokers[broker]._replace(end=end, ended=ended)

@@ -10,7 +10,7 @@ from odradek.core.log.epochs import Epochs
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.records import FeatureLevelRecord, ProducerIdsRecord
-from odradek.sim.checkers.refinement.decisions import Decisions
+from odradek.sim.checkers.refinement.decisions import Decisions, End
 from odradek.sim.world import Violation, World
 
 
@@ -82,3 +82,16 @@ def test_a_controller_that_decides_on_more_than_its_log_is_found():
 
     with pytest.raises(Violation, match="decides on other metadata"):
         node.drafts(block(1000))
+
+
+@pytest.mark.parametrize(("stage", "end"), [(Stage.OPENING, End.STOPPED), (Stage.SERVING, End.DARK)])
+def test_a_power_cut_takes_nothing_from_a_stopped_node_before_its_next_process_has_opened_the_disk(stage, end):
+    node = Deciding()
+    node.host.halted, node.host.node.life = "", SimpleNamespace(incarnation=b"one")
+    node.decisions.dies(node.host, power=False)
+    node.host.halted, node.host.node.stage = None, stage
+    node.decisions.began(node.host)
+
+    node.decisions.dies(node.host, power=True)
+
+    assert node.decisions.brokers[1].end is end
