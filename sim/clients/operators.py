@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
+from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.wire import configs, placement, topics
@@ -19,8 +20,6 @@ from odradek.sim.clients.contents import codes
 from odradek.sim.world import Violation
 from odradek.sim.world.host import Host
 
-TOPIC, BROKER = 2, 4
-"""The types of resources that have settings."""
 SET, DELETE = 0, 1
 SIDES: Final = ("leader", "follower")
 RATE, THROTTLED = "{}.replication.throttled.rate", "{}.replication.throttled.replicas"
@@ -63,9 +62,9 @@ def number_of(node: str) -> int:
 
 def altered(client: Client, kind: int, name: str, settings: Settings) -> Generator[Wish, Any, bool]:
     """Whether valid settings of a topic, or of the node with this name, were acknowledged."""
-    if kind == BROKER and not (yield from client.reached(name)):
+    if kind == BROKER_RESOURCE and not (yield from client.reached(name)):
         return False
-    at, name = (name, str(number_of(name))) if kind == BROKER else ("", name)
+    at, name = (name, str(number_of(name))) if kind == BROKER_RESOURCE else ("", name)
     told = yield from client.one(alteration(kind, name, settings), at=at)
     if told is not None and codes(told) & {ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_REQUEST}:
         raise Violation("SettingsAccepted", f"{settings} for {name}: {told.responses[0].error_message}")
@@ -161,7 +160,9 @@ class Operator:
             if (running := self.hosts[node].node) is None:
                 return False
             for (kind, name), settings in self.made.items():
-                known = running.broker.metadata.image.settings(kind, str(number_of(name)) if kind == BROKER else name)
+                known = running.broker.metadata.image.settings(
+                    kind, str(number_of(name)) if kind == BROKER_RESOURCE else name
+                )
                 if any(known.get(key) != value for key, value in settings.items()):
                     return False
         return True
@@ -179,7 +180,7 @@ class Operator:
         """Remove the topic, and the settings of brokers."""
         client = self.client
         for (kind, name), settings in self.made.items():
-            while kind == BROKER and not (yield from altered(client, kind, name, dict.fromkeys(settings))):
+            while kind == BROKER_RESOURCE and not (yield from altered(client, kind, name, dict.fromkeys(settings))):
                 yield client.pause()
         request = topics.DeleteTopicsRequest(topics=(topics.DeleteTopicState(name=self.topic),), timeout_ms=5000)
         unsure = RETRIABLE - {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}

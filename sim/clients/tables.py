@@ -12,15 +12,11 @@ from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS
-from odradek.core.wire.configs import (
-    IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsRequestAlterableConfig,
-    IncrementalAlterConfigsRequestAlterConfigsResource,
-)
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.sim.checkers.model import Place
 from odradek.sim.clients import words
 from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients.operators import alteration
 from odradek.sim.world import Violation
 from odradek.sim.world.chance import between, chosen
 from odradek.sim.world.host import EPOCH_WALL_MS
@@ -188,11 +184,7 @@ def tuner(client: Client) -> Program:
 
 def set_topic(client: Client, topic: str, name: str, value: str) -> Program:
     """Try once to change a setting of a topic."""
-    setting = IncrementalAlterConfigsRequestAlterableConfig(name=name, config_operation=0, value=value)
-    resource = IncrementalAlterConfigsRequestAlterConfigsResource(
-        resource_type=TOPIC_RESOURCE, resource_name=topic, configs=(setting,)
-    )
-    yield from client.one(IncrementalAlterConfigsRequest(resources=(resource,)), PATIENCE_MS)
+    yield from client.one(alteration(TOPIC_RESOURCE, topic, {name: value}), PATIENCE_MS)
 
 
 def _name(record: Record) -> str:

@@ -13,11 +13,12 @@ from typing import TYPE_CHECKING, Final
 import attrs
 
 from odradek.core.errors import ErrorCode
+from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import words
 from odradek.sim.clients.admins import setup
 from odradek.sim.clients.client import Client, Program, Sleep
-from odradek.sim.clients.operators import BROKER, RATE, THROTTLED, TOPIC, Abandoned, Answer, Operator, altered, staged
+from odradek.sim.clients.operators import RATE, THROTTLED, Abandoned, Answer, Operator, altered, staged
 from odradek.sim.plans.plan import REPLICAS_MAX, ClientPlan, Plan, TopicPlan
 from odradek.sim.world import Violation
 from odradek.sim.world.chance import between, chosen
@@ -61,7 +62,9 @@ def tuner(client: Client) -> Program:
     """The values go beyond the number of replicas."""
     while client.more() and not client.final:
         yield client.gap()
-        done = yield from altered(client, TOPIC, PLACE[0], {MIN_ISR: str(between(client.rng, 1, REPLICAS_MAX + 1))})
+        done = yield from altered(
+            client, TOPIC_RESOURCE, PLACE[0], {MIN_ISR: str(between(client.rng, 1, REPLICAS_MAX + 1))}
+        )
         client.world.count(CHANGED, done)
 
 
@@ -96,7 +99,7 @@ def reader(client: Client, acked: dict[int, str]) -> Program:
             offset += 1
         if not found:
             client.guide.forget(PLACE)
-            yield from altered(client, TOPIC, PLACE[0], {MIN_ISR: "1"})
+            yield from altered(client, TOPIC_RESOURCE, PLACE[0], {MIN_ISR: "1"})
             yield client.pause()
 
 
@@ -106,18 +109,18 @@ def short(operator: Operator) -> Program:
     inside = between(rng, 1, min(REPLICAS_MAX, len(operator.nodes)) - 1)
     yield from operator.create(operator.nodes[:inside], {THROTTLED.format("leader"): "*"})
     yield from operator.fill(BATCHES)
-    yield from operator.set(BROKER, operator.nodes[0], {RATE.format("leader"): "1"})
+    yield from operator.set(BROKER_RESOURCE, operator.nodes[0], {RATE.format("leader"): "1"})
     yield from operator.reassign(operator.nodes[: inside + 1])
     for value in (inside + chosen(rng, (1, 2)), between(rng, 1, inside)):
         yield from _changed(operator, value)
-    yield from operator.set(BROKER, operator.nodes[0], {RATE.format("leader"): None})
+    yield from operator.set(BROKER_RESOURCE, operator.nodes[0], {RATE.format("leader"): None})
     yield from operator.until(lambda: len(operator.leader.isr) > inside)
     yield from _changed(operator, inside + 2)
 
 
 def _changed(operator: Operator, value: int) -> Program:
     """Set the value, and write.  That a lower value commits what has waited is a rule of `standstill`."""
-    yield from operator.set(TOPIC, operator.topic, {MIN_ISR: str(value)})
+    yield from operator.set(TOPIC_RESOURCE, operator.topic, {MIN_ISR: str(value)})
     leader = operator.leader
     epoch, had = leader.partition_epoch, leader.log.end
     enough = len(leader.isr) >= min(value, len(leader.replicas))

@@ -13,16 +13,15 @@ from typing import TYPE_CHECKING, Final
 import attrs
 
 from odradek.core.errors import ErrorCode
+from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.types import MS
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.clients.operators import (
-    BROKER,
     LOOK_MS,
     RATE,
     SEGMENT_BYTES,
     SIDES,
     THROTTLED,
-    TOPIC,
     Abandoned,
     Operator,
     Settings,
@@ -81,15 +80,17 @@ def throttler(client: Client) -> Program:
         side, (topic, count) = chosen(rng, SIDES), chosen(rng, topics)
         if rng.random() < 0.5:
             rate = chosen(rng, (None, "2000", "5000", "50000"))
-            done = yield from altered(client, BROKER, chosen(rng, client.nodes), {RATE.format(side): rate})
+            done = yield from altered(client, BROKER_RESOURCE, chosen(rng, client.nodes), {RATE.format(side): rate})
         else:
             some = [f"{at}:{number_of(node)}" for at in range(count) for node in client.nodes if rng.random() < 0.6]
             named = chosen(rng, (None, "*", ",".join(some) or None))
-            done = yield from altered(client, TOPIC, topic, {THROTTLED.format(side): named})
+            done = yield from altered(client, TOPIC_RESOURCE, topic, {THROTTLED.format(side): named})
         client.world.count(CHANGED, done)
         yield client.gap()
     client.doing = "removing throttles"
-    resources = [(TOPIC, topic, THROTTLED) for topic, _ in topics] + [(BROKER, node, RATE) for node in client.nodes]
+    resources = [(TOPIC_RESOURCE, topic, THROTTLED) for topic, _ in topics] + [
+        (BROKER_RESOURCE, node, RATE) for node in client.nodes
+    ]
     for kind, name, setting in resources:
         while not (yield from altered(client, kind, name, {setting.format(side): None for side in SIDES})):
             yield client.pause()
@@ -113,7 +114,7 @@ class Copy:
         named = chosen(operator.client.rng, ("*", f"0:{number_of(self.node)}", f"1:9,0:{number_of(self.node)}"))
         yield from operator.create(self.pair[:1], {THROTTLED.format(self.side): named})
         yield from operator.fill(BATCHES)
-        yield from operator.set(BROKER, self.node, {RATE.format(self.side): str(rate)})
+        yield from operator.set(BROKER_RESOURCE, self.node, {RATE.format(self.side): str(rate)})
         self.began = self.world.now
         yield from operator.reassign(self.pair)
 
@@ -156,7 +157,7 @@ def paced(operator: Operator) -> Program:
     copy.world.count(PACED)
 
     yield from operator.until(lambda: len(operator.leader.isr) == 2)
-    yield from operator.set(BROKER, copy.node, {RATE.format(copy.side): "1"})
+    yield from operator.set(BROKER_RESOURCE, copy.node, {RATE.format(copy.side): "1"})
     epoch, in_sync = operator.leader.partition_epoch, len(operator.leader.isr) == 2
     for _ in range(3 if in_sync else 0):
         code = yield from operator.produce(-1, ACK_MS)
@@ -175,10 +176,10 @@ def lifted(operator: Operator) -> Program:
 
     rate, named, own = RATE.format(copy.side), THROTTLED.format(copy.side), number_of(copy.node)
     ways: list[tuple[int, str, Settings]] = [
-        (BROKER, copy.node, {rate: None}),
-        (BROKER, copy.node, {rate: "1000000"}),
-        (TOPIC, operator.topic, {named: None}),
-        (TOPIC, operator.topic, {named: f"1:{own},0:{own + 1}"}),
+        (BROKER_RESOURCE, copy.node, {rate: None}),
+        (BROKER_RESOURCE, copy.node, {rate: "1000000"}),
+        (TOPIC_RESOURCE, operator.topic, {named: None}),
+        (TOPIC_RESOURCE, operator.topic, {named: f"1:{own},0:{own + 1}"}),
     ]
     yield from operator.set(*chosen(operator.client.rng, ways))
     yield from copy.finish(None)
