@@ -180,8 +180,6 @@ class Catalog:
         if topic is None:
             internal = described.name in INTERNAL_TOPICS
             topic = Topic(described.name, described.topic_id, internal, config, broker.limits)
-        elif changed is None:
-            self._reconfigure(topic, now, out, assigned=False)
         self.compacts |= topic.rules.keys_required
         topic.leaders += [None] * (len(described.partitions) - len(topic.leaders))
         of_logs = self._log_config(config, described.name)
@@ -199,6 +197,8 @@ class Catalog:
                     hosts.leaderless(index, now, out)
                 else:
                     hosts.led(leads, now, out)
+        if changed is None:
+            self._reconfigure(topic, now, out)  # Only now: `Replicas.assign` orders a new ISR and a new minimum.
         if config.leader_replication_throttled_replicas or config.follower_replication_throttled_replicas:
             self._throttle(topic)
         broker.topics[topic.name] = topic
@@ -317,8 +317,7 @@ class Catalog:
         replicas.leader_throttle.limit(config.leader_replication_throttled_rate)
         replicas.follower_throttle.limit(config.follower_replication_throttled_rate)
 
-    def _reconfigure(self, topic: Topic, now: Now, out: Out, assigned: bool = True) -> None:
-        """Unless the replicas are `assigned` as the image says, a lower min.insync.replicas waits for that."""
+    def _reconfigure(self, topic: Topic, now: Now, out: Out) -> None:
         config = self.config_of(topic.name)
         if config == topic.config:
             return
@@ -330,7 +329,7 @@ class Catalog:
             if replica is not None:
                 self._configure_log(replica.log, of_logs, now)
             if isinstance(replica, Leader):
-                replica.configure(max(config.min_insync_replicas, 0 if assigned else replica.min_isr), out)
+                replica.configure(config.min_insync_replicas, out)
         self._throttle(topic)
 
     def _throttle(self, topic: Topic) -> None:

@@ -7,7 +7,7 @@ from typing import Final
 
 import attrs
 
-from odradek.core.limits import MIB
+from odradek.core.limits import MIB, Limits
 from odradek.core.types import MS, Instant
 
 FIRST_REST_MS: Final = 20
@@ -33,8 +33,7 @@ class ReplicaConfig:
     response."""
     timeout_ms: int = 30_000
     """`replica.socket.timeout.ms`: a response that takes longer counts as lost."""
-    batches_per_step: int = 2_000
-    """`Limits.replica_batches_per_step`."""
+    batches_per_step: int = Limits().replica_batches_per_step
 
     def rest(self, errors: int) -> Instant:
         """How long to pause after this many errors in a row, in nanoseconds.  The first pauses are short, since a new

@@ -59,9 +59,9 @@ class Follower:
         "member",
         "name",
         "partition",
-        "promised",
         "rests_until",
         "throttle",
+        "unanswered",
     )
 
     def __init__(
@@ -82,7 +82,7 @@ class Follower:
         """The leader has a newer epoch: nothing more is fetched in this one."""
         self.electable = True
         """Whether the metadata has this replica in the ISR or the ELR."""
-        self.promised = True
+        self.unanswered = True
         """The leader has not answered a report of damage in this epoch.  It may have asked for an ISR with this
         replica, or may never serve: a broker that has lost its disk stays eligible until it registers."""
         self.rests_until: Instant = 0
@@ -152,7 +152,7 @@ class Follower:
             self.fenced = data.error_code == ErrorCode.FENCED_LEADER_EPOCH
             self._rest(now)
             if not data.error_code and reports_loss(asked):
-                self.promised = False
+                self.unanswered = False
             if self.may_mend and not self.log.closed:
                 self.mend(now, out)
             return
@@ -281,11 +281,11 @@ class Follower:
     @property
     def may_mend(self) -> bool:
         """Whether the log is damaged, and neither the controller nor the leader counts on it."""
-        return bool(self.log.quarantined) and not self.electable and not self.promised
+        return bool(self.log.quarantined) and not self.electable and not self.unanswered
 
     def mend(self, now: Now, out: Out) -> None:
         """No other replica depends on the damaged log any more: delete it, and replicate from the leader's start."""
-        self.promised = True
+        self.unanswered = True
         self.failure = None
         self.cut_to = None
         self._errors = 0

@@ -217,9 +217,10 @@ class Leadership:
         session = self.session
         if question.leader.failure is not None:
             self._end(question, question.leader.failure, out)
-        elif not question.missing or (
-            session is not None and question.session_suffices and session.in_session(question.since, now)
-        ):
+        elif not question.missing:
+            self._end(question, None, out)
+        elif session is not None and question.session_suffices and session.in_session(question.since, now):
+            out.note("leadership confirmed by the controller", level="debug", missing=question.missing)
             self._end(question, None, out)
         elif question.due <= now.mono:
             out.note("leadership not confirmed", topic=question.leader.name, missing=question.missing)

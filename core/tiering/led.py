@@ -107,6 +107,8 @@ class LedTier:
                 retained = self._retained_from(tier, now)
                 if retained <= self.leader.high:  # A new leader's high watermark may lie before the tiered end.
                     self.start = max(self.start, retained)
+                else:
+                    out.note("tiered retention waits for the high watermark", level="debug", log=self.log.name)
                 resize = self._sized < tier.start and self.tiering.live_size(tier) != (tier.size, tier.segments)
                 self._sized = self._sized if resize else tier.start
             except Awaited as awaited:

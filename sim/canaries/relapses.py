@@ -79,7 +79,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "emptied-for-a-lost-disk": _without(
         "core.replica.follower",
         "self.log.written))\n\n",
-        "self.log.written)); self.promised = not self.log.quarantined\n\n",
+        "self.log.written)); self.unanswered = not self.log.quarantined\n\n",
         "CandidateCompleteness",
     ),
     "emptied-while-eligible": _without(
@@ -88,7 +88,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if lost and _followers(leader).counts(self.node):",
         "CandidateCompleteness",
     ),
-    "emptied-while-it-joined": _without("core.replica.follower", " and not self.promised", "", "QuorumSuperset"),
+    "emptied-while-it-joined": _without("core.replica.follower", " and not self.unanswered", "", "QuorumSuperset"),
     "epoch-that-never-began": _without(
         "core.replica.replicas", "if log.latest_epoch > state.leader_epoch:", "if False:", "EpochMonotone"
     ),

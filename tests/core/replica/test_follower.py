@@ -184,6 +184,18 @@ def test_a_log_that_was_emptied_for_a_batch_that_is_refused_stands_where_it_stoo
     assert (place.log.start, place.log.end, place.follower.high) == (5, 5, 5)
 
 
+def test_a_log_that_was_emptied_for_a_batch_that_a_full_disk_undoes_stands_where_it_stood() -> None:
+    place = Place()
+    place.log.reset(5, place.now, Out())
+    place.run()
+    place.answer(log_start_offset=5, high_watermark=5)
+    place.log.reset(4, place.now, Out())
+    place.run()
+    place.follower.undone(place.now, Out())
+    place.run()
+    assert (place.log.start, place.log.end, place.follower.high) == (5, 5, 5)
+
+
 def test_what_the_leader_has_deleted_goes_before_the_batch_in_whose_middle_it_begins() -> None:
     place = Place(epochs=(1, 1))
     place.answer(records=records(3), log_start_offset=4, high_watermark=5)
