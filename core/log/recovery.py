@@ -171,12 +171,15 @@ def _read_journal(
         if not part:
             break
         data += part
+    number = _journal_id(file)
+    after_gap = number > 1 and number - 1 not in map(_journal_id, directory.journals)
+    directory.pictures.next_journal(after_gap)
     parsed = journal.parse(data, int(match[2], 16), directory.pictures.fold)
     directory.rotten |= parsed.rotten
     # No power cut has happened since the newest journal began if the directory is whole.
     garbled = parsed.garbled and directory.whole and file == directory.journals[-1]
-    # The journals before this one were removed only when its first frame was durable.
-    beheaded = parsed.headless and directory.journals == [file] and _journal_id(file) > 1
+    # The journal before the newest was removed only when the first frame of the newest was durable.
+    beheaded = parsed.headless and after_gap and file == directory.journals[-1]
     if parsed.damaged or garbled or beheaded:
         directory.rotten, directory.damaged = True, file
         out.note("the commit journal is damaged: frames are missing", level="error", file=file)

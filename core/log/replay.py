@@ -168,11 +168,18 @@ def _reaches(known: LogState, base: Offset, position: int) -> bool:
 class Pictures:
     """All logs of a data directory, as the journals describe them."""
 
-    __slots__ = ("dropped", "logs")
+    __slots__ = ("dropped", "logs", "outdated")
 
     def __init__(self) -> None:
         self.logs: dict[str, LogPicture] = {}
         self.dropped: dict[str, None] = {}
+        self.outdated: set[str] = set()
+        """Logs whose pictures the next entry about them replaces."""
+
+    def next_journal(self, after_gap: bool) -> None:
+        """`after_gap`: the journal before it is removed, with its truncations.  This one then describes the logs that
+        were open anew, and the older ones count only for the others."""
+        self.outdated = set(self.logs) if after_gap else set()
 
     def log(self, name: str) -> LogPicture:
         self.dropped.pop(name, None)
@@ -184,6 +191,9 @@ class Pictures:
     def fold(self, entries: list[JournalEntry]) -> None:
         """Apply the entries of one journal.  Begin with the oldest journal."""
         for entry in entries:
+            if entry.name in self.outdated:
+                self.outdated.remove(entry.name)
+                del self.logs[entry.name]
             if entry.kind == journal.DROP:
                 self.logs.pop(entry.name, None)
                 self.dropped[entry.name] = None

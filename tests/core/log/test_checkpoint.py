@@ -71,6 +71,28 @@ def test_a_crash_between_two_pieces_loses_nothing() -> None:
             assert (log.end, log.quarantined, list(log.producers.by_id)) == (2, "", [9])
 
 
+def test_a_journal_that_stays_for_a_log_that_is_not_open_counts_only_for_that_log() -> None:
+    world = filled()
+    config = world.create("closed").config
+    world.append("closed", batch(2))
+    world.run()
+    world.rest()
+    kept = world.store.committer.recorder.file
+    del world.configs["closed"]
+    world = world.power()
+    world.cut("t", 4)
+    world.run()
+    world.rest()
+    begin(world)
+    world.rest()
+    assert kept in world.disk.names()
+
+    world.configs["closed"] = config
+    world = world.power()
+
+    assert [(log.end, log.quarantined) for log in map(world.log, ("t", "closed"))] == [(4, ""), (2, "")]
+
+
 def test_commits_go_on_meanwhile_and_logs_may_go() -> None:
     world = crowded()
     begin(world)
