@@ -18,7 +18,6 @@ from typing import NamedTuple, Protocol
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.configs import BrokerConfig, with_dynamic
-from odradek.core.life import Stage
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.node import Node
@@ -121,6 +120,8 @@ class Decisions:
         """Where in the log a topic was deleted."""
         self.brokers = dict.fromkeys(sorted(brokers), Known())
         self.hosts: dict[str, int] = {}
+        self.joined: set[int] = set()
+        """The brokers whose process has come far enough to take records."""
         self.high = 0
         self.epoch = 0
         self.controller: Controller | None = None
@@ -144,10 +145,12 @@ class Decisions:
     def dies(self, host: Host, power: bool) -> None:
         """A process ended.  The metadata that it had applied is committed, and so is not lost."""
         broker = self.hosts[host.name]
-        untouched = host.node is None or host.node.stage is Stage.OPENING
-        if untouched and self.brokers[broker].end is End.STOPPED:
+        if broker not in self.joined and self.brokers[broker].end is End.STOPPED:
             return  # All that it had is on its disk, which may still say that it has stopped.
-        end = End.DARK if power else End.STOPPED if host.halted == "" else End.KILLED
+        self.joined.discard(broker)
+        # Then all is durable, and the disk may say so.
+        marks = host.node is not None and host.node.broker.store.committer.closing == "marking"
+        end = End.STOPPED if marks else End.DARK if power else End.STOPPED if host.halted == "" else End.KILLED
         ended = None if host.node is None else host.node.life.incarnation
         self.brokers[broker] = self.brokers[broker]._replace(end=end, ended=ended)
         for case in self._cases():
@@ -160,6 +163,7 @@ class Decisions:
             return
         metadata = node.broker.metadata
         if metadata.written is None:
+            self.joined.add(node.broker.config.node_id)
             metadata.written = []
             self.config = node.broker.config
             if not self.log and not metadata.applied and (metadata.image.features or not self.first.cluster_id):

@@ -25,7 +25,9 @@ class Deciding:
         for record in first:
             self.metadata.image.apply(record)
         broker = SimpleNamespace(metadata=self.metadata, config=SimpleNamespace(node_id=1))
-        self.host = SimpleNamespace(name="n1", node=SimpleNamespace(broker=broker, stage=Stage.SERVING))
+        broker.store = SimpleNamespace(committer=SimpleNamespace(closing=""))
+        node = SimpleNamespace(broker=broker, stage=Stage.SERVING, life=SimpleNamespace(incarnation=b"one"))
+        self.host = SimpleNamespace(name="n1", node=node, halted=None)
         self.decisions = Decisions(World("a seed"), [1])
         self.decisions.began(self.host)
         self.steps()
@@ -85,12 +87,23 @@ def test_a_controller_that_decides_on_more_than_its_log_is_found():
 
 
 @pytest.mark.parametrize(("stage", "end"), [(Stage.OPENING, End.STOPPED), (Stage.SERVING, End.DARK)])
-def test_a_power_cut_takes_nothing_from_a_stopped_node_before_its_next_process_has_opened_the_disk(stage, end):
+def test_a_power_cut_takes_nothing_from_a_stopped_node_before_its_next_process_has_joined(stage, end):
     node = Deciding()
-    node.host.halted, node.host.node.life = "", SimpleNamespace(incarnation=b"one")
+    node.host.halted = ""
     node.decisions.dies(node.host, power=False)
-    node.host.halted, node.host.node.stage = None, stage
+    node.host.halted, node.host.node.stage, node.metadata.written = None, stage, None
     node.decisions.began(node.host)
+    node.steps()
+
+    node.decisions.dies(node.host, power=True)
+
+    assert node.decisions.brokers[1].end is end
+
+
+@pytest.mark.parametrize(("closing", "end"), [("syncing", End.DARK), ("marking", End.STOPPED)])
+def test_a_power_cut_takes_nothing_from_a_node_that_writes_the_mark_of_its_stop(closing, end):
+    node = Deciding()
+    node.host.node.broker.store.committer.closing = closing
 
     node.decisions.dies(node.host, power=True)
 
