@@ -28,7 +28,7 @@ from odradek.sim.checkers.refinement.eligible import Eligible
 from odradek.sim.checkers.refinement.replication import Replication
 from odradek.sim.checkers.refinement.tied import Tied
 from odradek.sim.checkers.refinement.voters import Voters
-from odradek.sim.checkers.settled import unsettled
+from odradek.sim.checkers.settled import lagging, unsettled
 from odradek.sim.checkers.waits import Waits
 from odradek.sim.checkers.watch import Watch
 from odradek.sim.clients.admins import admin, setup
@@ -61,6 +61,8 @@ HAPPENINGS_MAX = 6_000_000
 FINAL_MS = 60_000
 """For each final program, counted from when it last read further."""
 SETTLING_MS = 60_000
+COPYING_MS = 5_000
+"""A replica that takes no record for this long does not count as copying."""
 STALLED_MS = 20_000
 """Beyond the fault budget a partition may never serve again.  After the faults, clients then back off, and a phase ends
 after a period of this length in which no client completed an operation."""
@@ -279,12 +281,12 @@ class Run:
             client.finish()
         self._until(lambda: all(map(is_done, self.disturbers)), SETTLING_MS, "ending moves and overload", STUCK)
         if self.plan.dead:
-            self._until(lambda: not self._unsettled(), SETTLING_MS, "settling", STUCK, poll_from=0)
+            self._settle()
             self.faults.bury()
         for client in self.clients:
             client.finish()
         self._until(lambda: all(map(is_done, self.clients)), self.plan.liveness_ms, "finishing", STUCK)
-        self._until(lambda: not self._unsettled(), SETTLING_MS, "settling", STUCK, poll_from=0)
+        self._settle()
         for name, program in (*self.finals.items(), *self.lasts):
             self._read(name, program)
         self._judge()
@@ -303,6 +305,19 @@ class Run:
             self.world.count("runs without topics until the faults ended")
             self.faults.heal()
             self._until(lambda: self.setup.done, SETTLING_MS, "the topics of the plan", STUCK)
+
+    def _settle(self) -> None:
+        """It may take longer than `SETTLING_MS` only while every replica that is out of sync copies."""
+        began, hosts = self.world.now, self.hosts.values()
+        self._until(lambda: not self._unsettled(), SETTLING_MS - COPYING_MS, "", OK, poll_from=0)
+        while self._unsettled():
+            before = lagging(hosts)
+            self._until(lambda: not self._unsettled(), COPYING_MS, "", OK, poll_from=0)
+            after = lagging(hosts)
+            copies = after and all(end > before.get(replica, end) for replica, end in after.items())
+            if self._unsettled() and not copies:
+                seconds = (self.world.now - began) / MS / 1000
+                raise Stuck(f"settling took longer than {seconds:.0f} s: {self._unfinished()}")
 
     def _read(self, name: str, program: Callable[[Client], Program]) -> None:
         reader = self._client(_plain_plan(name, self.world.now // MS))

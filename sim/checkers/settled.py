@@ -8,6 +8,7 @@ from collections.abc import Container, Iterable
 
 from odradek.core.life import Stage
 from odradek.core.quorum.image import Image
+from odradek.core.types import Offset, TopicPartition
 from odradek.sim.world.host import Host
 
 
@@ -26,6 +27,19 @@ def unsettled(hosts: Iterable[Host], dead: Container[str]) -> str:
     assert one.node is not None
     brokers = [host.node.broker.config.node_id for host in living if host.node and host.plan.is_broker]
     return missing(one.node.broker.metadata.image, brokers)
+
+
+def lagging(hosts: Iterable[Host]) -> dict[tuple[str, str], Offset]:
+    """Where the logs end that are not in their ISR, by node and log."""
+    found = {}
+    for host in hosts:
+        if host.node is not None and host.ready:
+            broker = host.node.broker
+            for topic, index, partition in broker.metadata.image.partitions():
+                replica = broker.replicas.by_partition.get(TopicPartition(topic.topic_id, index))
+                if replica is not None and broker.config.node_id not in partition.isr:
+                    found[host.name, replica.log.name] = replica.log.end
+    return found
 
 
 def level(hosts: Iterable[Host]) -> bool:
@@ -59,7 +73,7 @@ def missing(image: Image, living: list[int]) -> str:
         for index, partition in enumerate(topic.partitions):
             if partition.leader not in living:
                 return f"{topic.name}-{index} is led by {partition.leader}"
-            lagging = [node for node in partition.replicas if node in living and node not in partition.isr]
-            if lagging:
-                return f"{topic.name}-{index} has {lagging} out of sync"
+            behind = [node for node in partition.replicas if node in living and node not in partition.isr]
+            if behind:
+                return f"{topic.name}-{index} has {behind} out of sync"
     return ""

@@ -5,6 +5,7 @@ import pytest
 
 from odradek.core.node import Node
 from odradek.core.types import MS
+from odradek.sim.canaries.scenes import Scene
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.report.box import box
 from odradek.sim.report.fleet import run_one
@@ -110,3 +111,15 @@ def test_the_box_has_all_that_is_needed_to_see_it_again(monkeypatch, wanted):
     spoiled(monkeypatch, Violation("HwMonotone", "it went back"))
 
     assert wanted in box(perform(SHORT), "7", "sim run --seed 7")
+
+
+@pytest.mark.parametrize(("copying_ms", "code"), [(1000, OK), (1, STUCK)])
+def test_settling_may_take_longer_only_while_a_replica_copies(monkeypatch, copying_ms, code):
+    scene = Scene("1", 3, 5000, topic={"segment.bytes": "1024"})
+    scene.change(net={"delay_us_min": 20_000, "delay_us_max": 21_000, "cuts": False})
+    scene.client("plain", 1, ops=150, acks=1, pad_max=1500)
+    scene.fault(1500, "kill", "n1", down_ms=3500)
+    monkeypatch.setattr("odradek.sim.run.SETTLING_MS", 1000)
+    monkeypatch.setattr("odradek.sim.run.COPYING_MS", copying_ms)
+
+    assert perform(scene.plan).code == code
