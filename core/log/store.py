@@ -96,6 +96,7 @@ class Store:
         "_script",
         "_step",
         "_values",
+        "_vouches",
         "boot_id",
         "committer",
         "directory",
@@ -112,6 +113,8 @@ class Store:
         self.directory: Directory | None = None
         """What recovery found; None before and after the boot."""
         self.boot_id = ""
+        self._vouches = False
+        """Whether `vouch` waits."""
         self._jobs: deque[tuple[Callable[[Now, Out], Script], Callable[[Any, Now, Out], None]]] = deque()
         self._script: Script | None = None
         self._ending: Callable[[Any, Now, Out], None] | None = None
@@ -309,8 +312,12 @@ class Store:
     def vouch(self, out: Out) -> None:
         """The cluster now knows that the logs may lack records that an earlier run lost.  Record this boot in the
         marker: while the system stays up, no record is lost even if this process is killed, and the next run can tell
-        so by the marker."""
-        if self.boot_id and not self.committer.refusal:
+        so by the marker.
+
+        It waits for the first frame of this run's journal: with this marker, recovery takes a torn frame in the newest
+        journal for damage."""
+        self._vouches = self.committer.recorder.synced == 0
+        if self.boot_id and not self.committer.refusal and not self._vouches:
             out.do(Replace(MARKER, open_marker(self.boot_id), Vouched()))
 
     def close(self, now: Now, out: Out, whole: bool = True) -> None:
@@ -337,6 +344,8 @@ class Store:
             committer.frame_written(token, now, out)
         elif type(token) is FrameSynced:
             committer.frame_synced(token, now, out)
+            if self._vouches:
+                self.vouch(out)
         elif type(token) is Rolled:
             committer.rolled(token, now, out)
         elif type(token) is FlushedBehind:

@@ -92,6 +92,26 @@ def test_logs_are_whole_after_a_kill_and_not_after_a_power_cut() -> None:
     assert again.store.directory.whole
 
 
+@pytest.mark.parametrize("room", [False, True], ids=["the disk stays full", "room returns"])
+def test_a_torn_journal_is_not_taken_for_damaged_when_the_next_one_finds_no_room(room: bool) -> None:
+    world, out = filled(1), Out()
+    world.disk.files[world.store.committer.recorder.file].cache += bytes(100)
+    world.disk.capacity = world.disk.used
+    world = world.reborn(boots=1)
+    world.store.vouch(out)
+    world.take(out)
+    world.run()
+    world.disk.capacity = 1 << 40
+    if room:
+        world.pass_time(200)
+        world.run()
+
+    directory = world.kill().store.directory
+
+    assert directory is not None
+    assert (directory.damaged, directory.whole) == ("", room)
+
+
 def test_the_store_works_on_when_a_full_disk_refuses_the_new_marker() -> None:
     world, out = filled(1), Out()
     world.store.vouch(out)
