@@ -217,8 +217,13 @@ class Zombie(Actor):
         old = Membership(group, "m", chosen(self.client.rng, (epochs[1], epochs[2], epochs[3] + 9)))
         look, why = words.fetch_offsets(group, [PLACE]), f"epoch {old.generation} of {epochs[1:]}"
         look.groups[0].member_id, look.groups[0].member_epoch = old.member, old.generation
-        requests = [(group, words.commit(old, {PLACE: 1}), BY_NAME), (group, look, BY_NAME)]
-        yield from self._refused("CommitFencedByMemberEpoch", why, requests)
+        yield from self._refused("CommitFencedByMemberEpoch", why, [(group, words.commit(old, {PLACE: 1}), BY_NAME)])
+        told = yield from self.ask(group, look, BY_NAME)
+        if self.acked_by[group] == self.node:
+            if not codes(told):  # A group that has expired tells anyone that it has no offsets.
+                beat.member_epoch = epochs[3]
+                yield from self.done(group, beat)
+            self._judge("CommitFencedByMemberEpoch", why, look, told)
         yield from self._in_transaction(why, old)
         beat.member_epoch = chosen(self.client.rng, (epochs[1], epochs[3] + 9))
         yield from self._refused(
