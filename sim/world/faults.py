@@ -66,6 +66,8 @@ class Faults:
         """Whether a fault beyond the budget has struck.  Until then every rule holds, in any plan."""
         self.damaged: list[Callable[[], None]] = []
         """Called before the first such fault."""
+        self.was_cut = False
+        """Whether a machine of a cluster has lost power."""
         self.lossy: list[Callable[[bool], None]] = []
         """Called at each power cut, with whether every replica was in sync and has a copy elsewhere."""
         self.wiped: list[Callable[[Host], None]] = []
@@ -163,6 +165,7 @@ class Faults:
 
     def cut_power(self, host: Host, mood: int) -> None:
         elsewhere = len(self.hosts) > 1 and not unsettled(self.hosts.values(), ())
+        self.was_cut |= len(self.hosts) > 1
         host.power(mood)
         self.world.count("power cuts of a cluster in sync" if elsewhere else "power cuts")
         for tell in self.lossy:
@@ -193,6 +196,10 @@ class Faults:
             # A failed fsync leaves pages that are clean and not on the platter: a restart would trust them, so the
             # machine is rebooted.
             self.cut_power(host, between(self.rng, 0, 9))
+        elif host.timed_disk.failed and self.was_cut:
+            # It will not vouch for its logs, so a replica that lost records in an earlier power cut may succeed it.
+            for tell in self.lossy:
+                tell(False)
         host.start()
 
     def _halted(self, host: Host, why: str) -> None:
