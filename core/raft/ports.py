@@ -143,7 +143,7 @@ class SendAnswer(NamedTuple):
 
 
 class LeaderKnown(NamedTuple):
-    """`leader` leads `epoch` from now on; -1: no leader is known."""
+    """`leader` leads `epoch` from now on; -1: no leader is known.  Told again when its address becomes known."""
 
     leader: NodeId
     epoch: int

@@ -415,7 +415,7 @@ class Raft:
 
     def _become(self, role: Role, election: VoteState, out: Out) -> None:
         was = self.role
-        known = self.ballot.election
+        known = self.standing
         assert type(role) in MAY_BECOME[type(was)], (was, role)
         self.role = role
         self.peers.reset()
@@ -425,8 +425,9 @@ class Raft:
             leading.close(self, was, out)
             if was.announced:
                 out.tell(LeadingEnded(was.epoch))
-        if (known.leader, known.epoch) != (election.leader, election.epoch):
-            out.tell(LeaderKnown(election.leader, election.epoch, self.standing.endpoints))
+        endpoints = self.standing.endpoints
+        if (known.leader, known.epoch) != (election.leader, election.epoch) or (endpoints and not known.endpoints):
+            out.tell(LeaderKnown(election.leader, election.epoch, endpoints))
         out.note("quorum role", role=role.name, epoch=election.epoch, leader=election.leader)
 
     def back_itself(self, poll: Poll) -> None:

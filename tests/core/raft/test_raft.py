@@ -5,9 +5,10 @@ import pytest
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
 from odradek.core.raft.leader import RaftLeader
-from odradek.core.raft.ports import LeadingEnded, SendRequest
+from odradek.core.raft.ports import LeaderKnown, LeadingEnded, SendRequest
 from odradek.core.raft.roles import MAY_BECOME, Candidate, RaftFollower, Resigned, Unattached
 from odradek.core.records.build import Record, build
+from odradek.core.types import Now
 from tests.core.raft.raft_world import Plan, World, drawn
 
 CALM = dict.fromkeys(("drop", "double", "crashes", "partitions", "snapshots", "resigns"), 0)
@@ -50,6 +51,19 @@ def test_every_role_occurs_under_some_faults():
     for seed in range(4):
         seen |= World(seed, drawn(seed, seconds=3, crashes=1, resigns=0.5)).run().roles_seen.keys()
     assert seen == {kind.__name__ for kind in MAY_BECOME}
+
+
+def test_a_leader_is_told_again_when_its_address_becomes_known():
+    world = calm()
+    raft = next(node.raft for node in world.all() if isinstance(node.raft.role, RaftFollower))
+    endpoints, stranger, epoch, now = raft.role.endpoints, 77, raft.epoch + 1, Now(world.mono, 0)
+    raft.follow(stranger, epoch, (), now, Out())
+    raft.unattach(epoch, now, Out())
+    out = Out()
+
+    raft.follow(stranger, epoch, endpoints, now, out)
+
+    assert LeaderKnown(stranger, epoch, endpoints) in out.facts
 
 
 def test_a_single_voter_leads_by_itself():
