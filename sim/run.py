@@ -15,6 +15,7 @@ from typing import Protocol
 import attrs
 
 from odradek.core.types import MS, Instant
+from odradek.sim.checkers.amnesia import LastFrame
 from odradek.sim.checkers.cluster import ClusterChecks
 from odradek.sim.checkers.early import Early
 from odradek.sim.checkers.late import Late
@@ -141,6 +142,8 @@ class Run:
             self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped, self._untied]
             self.faults.wiped.append(cluster.amnesia.wiped)
             self.model.in_sync = cluster.in_sync.has
+        elif plan.beyond:
+            self.watch.others.append(LastFrame(self.faults.give_up))
         self.watch.others.append(Early(world, plan, self.watch.marks, self.model.deletions))
         self.watch.others.append(Late(self.watch))
         if any(fault.options.get(AFTER_NOTE, "").startswith(CUES) for fault in plan.faults):

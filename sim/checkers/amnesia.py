@@ -5,15 +5,19 @@ Invariant: it reports only a log that is shorter than it was, on a disk with sil
 
 Damage to the newest bytes looks like a write that a crash has torn.  And of a log without files only the journal knows
 the end (`docs/reference/limits.md`).  No protocol of replication survives either, so the nodes of such a run are no
-longer compared.
+longer compared.  A single node is excused for less: see `LastFrame`.
 """
 
+from collections.abc import Callable
 from typing import Final
 
 from odradek.core import effects as ef
+from odradek.core import events as ev
 from odradek.sim.world.host import AMONG_NODES, Host
 
-TORN: Final = frozenset({"torn frame at the end of the commit journal dropped", "torn tail dropped"})
+TORN_FRAME: Final = "torn frame at the end of the commit journal dropped"
+TORN_TAIL: Final = "torn tail dropped"
+TORN: Final = frozenset({TORN_FRAME, TORN_TAIL})
 DAMAGED: Final = "the commit journal is damaged: frames are missing"
 
 
@@ -54,3 +58,32 @@ class Amnesia:
             log = host.node.store.logs.get(name)
             shorter = durable > 0 if log is None else log.end < durable and not log.quarantined
             self.happened |= shorter and (bool(said & TORN) or (DAMAGED in said and not had_files))
+
+
+class LastFrame:
+    """Calls `lost` when a node takes the damaged last frame of its journal for torn, and then cuts a damaged log.  That
+    frame may have been the only proof of the log's records.  Damage to the first frame is no excuse."""
+
+    def __init__(self, lost: Callable[[], None]) -> None:
+        self.lost = lost
+        self.dropped = False
+        """Whether the recovery of this process has dropped such a frame."""
+        self.scarred: set[str] = set()
+        """The logs that had damage when this process started."""
+
+    def began(self, host: Host) -> None:
+        self.dropped = False
+        self.scarred = {name.partition("/")[0] for name, file in host.disk.files.items() if file.scars}
+
+    def dies(self, host: Host, power: bool) -> None:
+        """The next process shows what was lost."""
+
+    def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        if host.ready:
+            return
+        for note in [one for one in effects if type(one) is ef.Note]:
+            if note.text == TORN_FRAME:
+                at, file = note.fields["at"], host.disk.files[note.fields["file"]]
+                self.dropped |= at > 0 and any(place >= at for place in file.scars)
+            elif note.text == TORN_TAIL and self.dropped and note.fields["log"] in self.scarred:
+                self.lost()

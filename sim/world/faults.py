@@ -66,6 +66,7 @@ class Faults:
         """Whether a fault beyond the budget has struck.  Until then every rule holds, in any plan."""
         self.damaged: list[Callable[[], None]] = []
         """Called before the first such fault."""
+        self.forgot = False
         self.was_cut = False
         """Whether a machine of a cluster has lost power."""
         self.lossy: list[Callable[[bool], None]] = []
@@ -214,9 +215,17 @@ class Faults:
                 return
         self.world.after(between(self.rng, 50, 2000) * MS, "fault", lambda: self.up(host))
 
+    def give_up(self) -> None:
+        """End the run: a node has lost records by damage, and cannot know it."""
+        self.forgot = True
+        self.world.interrupt()
+        self.world.count("nodes that lost records unawares beyond the budget")
+
     @property
     def given_up(self) -> bool:
-        """Whether no node will ever serve again."""
+        """Whether no node will ever serve again, or nothing can be demanded of it."""
+        if self.forgot:
+            return True
         if not self.beyond or len(self.refusals) < len(self.hosts):
             return False
         return all(self.refusals.get(name, 0) >= REFUSALS_MAX for name in self.hosts)

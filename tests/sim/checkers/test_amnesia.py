@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.life import Stage
 from odradek.core.machine import Out
-from odradek.sim.checkers.amnesia import DAMAGED, TORN, Amnesia
+from odradek.sim.checkers.amnesia import DAMAGED, TORN, TORN_FRAME, TORN_TAIL, Amnesia, LastFrame
 
 
 @pytest.mark.parametrize(
@@ -35,3 +35,21 @@ def test_all_conditions_must_meet(change, happened):
         amnesia.stepped(host, out.effects)
 
     assert (amnesia.happened, amnesia.recovering) == (happened, {})
+
+
+@pytest.mark.parametrize(
+    ("at", "in_journal", "in_log", "excused"),
+    [(50, [60], [1], True), (0, [60], [1], False), (50, [], [1], False), (50, [60], [], False)],
+    ids=["both are damaged", "the first frame", "a frame that is only torn", "a log that is only torn"],
+)
+def test_a_single_node_is_excused_for_a_damaged_log_behind_a_damaged_last_frame(at, in_journal, in_log, excused):
+    files = {"journal/1": Fake(scars=dict.fromkeys(in_journal)), "t-0/0.log": Fake(scars=dict.fromkeys(in_log))}
+    host, told, out = Fake(ready=False, disk=Fake(files=files)), [], Out()
+    watcher = LastFrame(lambda: told.append(True))
+    watcher.began(host)
+    out.note(TORN_FRAME, file="journal/1", at=at)
+    out.note(TORN_TAIL, log="t-0")
+
+    watcher.stepped(host, None, out.effects)
+
+    assert bool(told) == excused
