@@ -116,6 +116,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "indexes-evict-each-other": _without(
         "core.log.reader", "at = reached if ", "at = reached if False and ", "LsoReachesHw", "LoopsProgress"
     ),
+    "leader-without-an-address": _without(
+        "core.raft.raft", " or (endpoints and not known.endpoints)", "", "EveryoneFinishes"
+    ),
     "new-journal-too-soon": _without(
         "core.log.recorder",
         "self.settled < self.sequence",

@@ -533,6 +533,15 @@ def _killed_while_voters_change(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _killed_before_its_first_fetch(plan: Plan) -> Plan:
+    """n3 has stored who leads the quorum, but nothing of the log, and so no voter."""
+    scene = _voters(plan.seed, 4000)
+    scene.change(clients=(), voters=("n1",))
+    scene.fault(0, "kill", "n3", down_ms=2500)
+    scene.aimed(2400, "quorum role", between(scene.rng, 100, 3000), "kill", "n3", down_ms=100)
+    return scene.plan
+
+
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "ahead-of-a-deposed-leader": _leaders_cut_off,
     "alone-with-a-damaged-journal": _damaged_new_journal_and_log,
@@ -554,6 +563,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "found-in-the-wrong-place": _misplaced_while_a_follower_is_away,
     "gone-before-committed": _hung_until_the_power_fails,
     "indexes-evict-each-other": _starts_far_from_the_index,
+    "leader-without-an-address": _killed_before_its_first_fetch,
     "new-journal-too-soon": _removals_behind_a_slow_sync,
     "old-copy-behind-a-torn-frame": _torn_before_a_swap,
     "raised-while-shrinking": _raised_while_the_isr_shrinks,
