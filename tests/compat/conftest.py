@@ -18,6 +18,7 @@ def pytest_generate_tests(metafunc):
     wanted = metafunc.fixturenames
     needed = getattr(metafunc.function, "needs_verbs", ())
     able = [client for client in ALL_CLIENTS if not client.cannot_do & set(needed)]
+    able = [client for client in able if client.name not in getattr(metafunc.function, "not_with", ())]
     if "client" in wanted and "codec" in wanted:
         pairs = [(client, codec) for client in able for codec in client.codecs]
         metafunc.parametrize(("client", "codec"), pairs, ids=[f"{client.name}-{codec}" for client, codec in pairs])

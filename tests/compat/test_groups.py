@@ -114,6 +114,9 @@ def test_three_members_share_survive_a_crash_and_take_the_third_back(client, wor
     eventually(lambda: helper.group(group="g"), lambda g: g == {"state": "EMPTY", "members": 0}, READ_S, "group")
 
 
+test_three_members_share_survive_a_crash_and_take_the_third_back.not_with = ("kcat",)  # Its members are librdkafka's.
+
+
 def test_a_group_goes_on_where_it_committed_and_can_be_deleted_only_without_members(client, worker, helper):
     deleter = helper if "delete_group" in client.cannot_do else worker(client)
     helper.create_topic(topic="t", partitions=PARTITIONS, configs={})
