@@ -146,6 +146,8 @@ class GroupWalk:
         self.outlived: frozenset[Value] = frozenset()
         """Answers that were under way when offsets or the group expired, or the shard was loaded again.  The
         specification forgets them then, but they can still arrive."""
+        self.overwritten: set[Value] = set()
+        """Answers under way to commits that a commit of a lower offset has followed: they promise nothing."""
 
     def go(self, labels: list[Label], ends: list[int], high: int, shard: Shard) -> None:
         """These actions were taken; the records they wrote end at `ends`; `high` is the high watermark."""
@@ -160,7 +162,20 @@ class GroupWalk:
             labels = [*labels, ("CommitTail", (done,))]
         if any(action in ("Expire", "ExpireGroup") for action, _ in labels):
             self._outlive(len(self.walk["tail"]))
+        self._go_back([given for action, given in labels if action == "CommitOffset"])
         self.walk.take(self._with_drops(labels, shard), self._seen(shard))
+
+    def _go_back(self, commits: list[Any]) -> None:
+        """The specification's clients commit rising offsets.  A real one may go back, also by a request that it gave
+        up and that arrives late.  The last commit holds, so the promises about higher offsets end."""
+        answers = [Fn({**one, "upto": 0}) for one in self.walk["commits"]] if commits else []
+        for member, _, place, offset in commits:
+            self.overwritten.update([one for one in answers if one["part"] == place and one["offset"] > offset])
+            answers.append(from_python({"by": member, "part": place, "offset": offset, "upto": 0}))
+            self.overwritten.discard(answers[-1])
+            acked = dict(self.walk["ackedOffset"])
+            if acked.get(place, 0) > offset:
+                self.walk.stand({"ackedOffset": function(acked | {place: offset})})
 
     def undone(self, to: int) -> None:
         """A full disk undid the records from this offset on.  Answers that wait for earlier ones are still sent."""
@@ -199,6 +214,8 @@ class GroupWalk:
 
     def _receives(self, action: str, fields: dict[str, Any]) -> None:
         answer = from_python(fields | {"upto": 0})
+        if answer in self.overwritten and self.walk.could(action, (answer,)):
+            return
         if answer not in self.outlived or self.walk.could(action, (answer,)):
             self.walk.take([(action, (answer,))], {})
 

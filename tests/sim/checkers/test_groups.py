@@ -1,4 +1,4 @@
-"""The tie between a shard and GroupClassic, where a group is removed from memory."""
+"""The tie between a shard and GroupClassic, where a group is removed from memory, and where commits go back."""
 
 from types import SimpleNamespace
 
@@ -12,6 +12,8 @@ from odradek.sim.world import Violation
 EMPTIED = [("Join", ("a", "")), ("Leave", ("a", "")), ("CompleteEmpty", ())]
 STABLE = [EMPTIED[0], ("Complete", ("a",)), ("Assign", ("a", 1, {"a": frozenset()}))]
 REFUSED = ("Refused", (1,))
+PLACE = ("t", 0)
+GROUP = Group("g", 0, 0, Room(0))
 
 
 def shard(generation=None, stored=None):
@@ -66,3 +68,34 @@ def test_an_answer_may_arrive_after_its_group_expired_if_it_was_given(group):
 
     with pytest.raises(Violation, match="ReceiveSync"):
         group.assigned("a", 2, b"")
+
+
+def holding(offset):
+    """A shard whose ledger has this offset of `PLACE`."""
+    found = shard()
+    found.groups["g"] = GROUP
+    found.ledger.offsets_of = lambda _: {PLACE: SimpleNamespace(offset=offset)}
+    return found
+
+
+def commit(offset):
+    return ("CommitOffset", ("", -1, PLACE, offset))
+
+
+@pytest.mark.parametrize("answered_first", [True, False])
+def test_a_late_commit_of_a_lower_offset_holds(group, answered_first):
+    group.go([commit(13)], [1], 1, holding(13))
+    if answered_first:
+        group.committed("", {PLACE: 13})
+    group.go([commit(12)], [2], 2, holding(12))
+    if not answered_first:
+        group.committed("", {PLACE: 13})
+
+    assert dict(group.walk["ackedOffset"]) == ({PLACE: 12} if answered_first else {})
+
+
+def test_the_answer_to_an_overwritten_commit_still_waits_for_the_log(group):
+    group.go([commit(13), commit(12)], [1, 2], 0, holding(12))
+
+    with pytest.raises(Violation, match="ReceiveCommit"):
+        group.committed("", {PLACE: 13})
