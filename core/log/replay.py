@@ -94,7 +94,7 @@ class LogPicture:
         """Take a recorded state: the log had exactly these segments."""
         revisions = dict(found.revisions)
         if revisions != self.revisions:
-            # The journal with the swap was removed before an older one, which describes other files.
+            # The frame with the swap is lost to damage: the earlier entries describe other files.
             for base in {**revisions, **self.revisions}:
                 if revisions.get(base) != self.revisions.get(base):
                     self.files.pop(base, None)

@@ -34,6 +34,7 @@ class ReplicaConfig:
     timeout_ms: int = 30_000
     """`replica.socket.timeout.ms`: a response that takes longer counts as lost."""
     batches_per_step: int = Limits().replica_batches_per_step
+    """Batches of a response after which a follower leaves its other partitions to the next step."""
 
     def rest(self, errors: int) -> Instant:
         """How long to pause after this many errors in a row, in nanoseconds.  The first pauses are short, since a new

@@ -1,11 +1,11 @@
 """Notices that a node has lost a durable part of a log, and cannot know it.
 
 Knows: how far the logs of each node were durable, and what its recovery has said.  Does not know: the records.
-Invariant: it reports only a log that is shorter than it was, on a disk with silent damage, in one of two cases.
+Invariant: it reports only a log that recovery has shortened, on a disk with silent damage.
 
 Damage to the newest bytes looks like a write that a crash has torn.  And of a log without files only the journal knows
-the end (`docs/reference/limits.md`).  No protocol of replication survives either, so the nodes of such a run are no
-longer compared.  A single node is excused for less: see `LastFrame`.
+the end (`docs/reference/limits.md`).  No protocol of replication survives either: `Amnesia` notices both, and the nodes
+of such a run are no longer compared.  A single node is excused only for the case of `LastFrame`.
 """
 
 from collections.abc import Callable

@@ -13,6 +13,7 @@ from odradek.core.log.tokens import Appended
 from odradek.core.node import Node
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import MS
+from odradek.sim.checkers.amnesia import DAMAGED
 from odradek.sim.checkers.invariants import Marks, check_step
 from odradek.sim.checkers.rebalances import Rebalances
 from odradek.sim.checkers.recovery import Recovery, check_derived
@@ -117,6 +118,10 @@ class Watch:
             self.marks[host.name].logs.pop(note.fields["log"], None)
         elif note.text == "journal frame refused, the disk is full":
             self.marks[host.name].paced = 0  # It tries again after `certificate_ms`, which may be 1.
+        elif note.text == DAMAGED and not self.beyond:
+            raise Violation(
+                "DamageIsReal", f"{host.name} takes {note.fields['file']} for damaged, but only crashes struck"
+            )
         elif note.text in REPORTED:
             self.reports[host.name].noted(note, host.mono)
         elif note.text == "group removed":

@@ -148,9 +148,7 @@ class Decisions:
         if broker not in self.joined and self.brokers[broker].end is End.STOPPED:
             return  # All that it had is on its disk, which may still say that it has stopped.
         self.joined.discard(broker)
-        # Then all is durable, and the disk may say so.
-        marks = host.node is not None and host.node.broker.store.committer.closing == "marking"
-        end = End.STOPPED if marks else End.DARK if power else End.STOPPED if host.halted == "" else End.KILLED
+        end = _end_of(host, power)
         ended = None if host.node is None else host.node.life.incarnation
         self.brokers[broker] = self.brokers[broker]._replace(end=end, ended=ended)
         for case in self._cases():
@@ -322,3 +320,11 @@ class Decisions:
                 for case in self.files[TopicPartition(topic.topic_id, number)].cases:
                     case.asks(terms)
                     self.branches.follow(case.walk.spec)
+
+
+def _end_of(host: Host, power: bool) -> End:
+    if host.node is not None and host.node.broker.store.committer.closing == "marking":
+        return End.STOPPED  # All is durable, and the disk may say so.
+    if power:
+        return End.DARK
+    return End.STOPPED if host.halted == "" else End.KILLED
