@@ -164,6 +164,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "time-lookup-across-a-cut": _without(
         "core.log.lookup", "self._base = -1  # The log changed during the read", "self._end(None)  #", "TimeLookup"
     ),
+    "torn-taken-for-damaged": _without(
+        "core.log.store", "self.committer.recorder.synced == 0", "False", "DamageIsReal"
+    ),
     "fenced-within-its-session": _without(
         "core.cluster.registration",
         "heard >= since",

@@ -278,6 +278,19 @@ def _start_beyond_the_files(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _torn_and_then_full(plan: Plan) -> Plan:
+    """The power tears a frame, the next process finds no room for its journal, and is killed."""
+    scene = Scene(plan.seed, 1, 9000, partitions=40)
+    scene.change(disk={"sector": 512, "append_us_max": 50, "sync_us_max": 30_000})
+    scene.configure(direct_sync_files=0, journal_range_bytes_max=1 << 20)
+    scene.client("plain", 10, records_max=20, pad_max=100)
+    for at_ms in scene.times(1500, 2500):
+        scene.fault(at_ms, "power", down_ms=500, mood=2, pending=True, lag_us=between(scene.rng, 50, 2000))
+        scene.fault(at_ms + 300, "full", ms=1200, room=between(scene.rng, 1500, 4000))
+        scene.fault(at_ms + 1400, "kill")
+    return scene.plan
+
+
 def _full_behind_a_deletion(plan: Plan) -> Plan:
     """A follower returns after the leader's start has moved into a batch, and its disk has no room for that batch."""
     scene = Scene(plan.seed, 3, 7000, 3, {"retention.bytes": "1048576"})
@@ -573,6 +586,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "starved-without-a-session": _backlog_without_a_session,
     "stopped-before-it-was-known": _stopped_while_another_returns,
     "time-lookup-across-a-cut": _lookups_on_a_full_disk,
+    "torn-taken-for-damaged": _torn_and_then_full,
     "fenced-within-its-session": partial(_coordinator_cut_off, moves=False),
     "replaced-by-new-replicas": partial(_coordinator_cut_off, moves=True),
     "undone-below-the-start": _full_behind_a_deletion,
