@@ -1,6 +1,7 @@
 """A log after a crash, when the last run's description of it is older than its files."""
 
 import re
+from copy import deepcopy
 
 import attrs
 import pytest
@@ -229,14 +230,24 @@ def test_a_quarantined_log_keeps_its_start_and_end_over_restarts() -> None:
     assert again.log("t").extent == (1, 6)
 
 
-def test_a_journal_that_has_replaced_others_is_damaged_if_only_its_first_frame_is_not_whole() -> None:
-    world = journaled().stop()
-    world.rest()
+@pytest.mark.parametrize("kept", [False, True], ids=["it is the only one", "a much older one stays"])
+def test_a_journal_that_has_replaced_others_is_damaged_if_only_its_first_frame_is_not_whole(kept: bool) -> None:
+    world = journaled()
+    oldest = {name: deepcopy(file) for name, file in world.disk.files.items() if name.startswith("journal/")}
+    for _ in range(2):
+        world = world.stop()
+        world.rest()
     [file] = [name for name in world.disk.names() if name.startswith("journal/")]
     salt = int(file.rpartition("-")[2], 16)
     frames = [b"".join(journal.frame(salt, number, []).chunks) for number in (1, 2)]  # Neither proves the other.
     stored = world.disk.files[file]
     stored.cache, stored.platter = bytearray(b"".join(frames)), b"".join(frames)
     world.disk.flip(file, 0)
+    if kept:
+        world.disk.files.update(oldest)
 
-    assert "journal" in world.power().log("a").quarantined
+    directory = world.power().store.directory
+
+    assert directory is not None
+    assert directory.damaged == file
+    assert kept or "journal" in world.power().log("a").quarantined

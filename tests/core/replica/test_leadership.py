@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.replica import leadership
 from odradek.core.replica.leadership import Leadership
@@ -158,6 +159,8 @@ def test_a_later_heartbeat_stands_in_for_replicas_out_of_sync_if_the_request_onl
     session.heard = asked.bench.now.mono
     asked.leadership.session_renewed(asked.bench.now, asked.bench.out)
     assert asked.told == [("reached", 1)] * suffices
+    notes = [one.text for one in asked.bench.out.effects if type(one) is Note]
+    assert ("leadership confirmed by the controller" in notes) == suffices
 
 
 @pytest.mark.parametrize("replicas", [2, 3])

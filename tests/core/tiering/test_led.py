@@ -103,6 +103,7 @@ def test_retention_waits_for_the_high_watermark_of_a_new_leader():
     lab.act(led.visit)
     lab.sleep(1)
     assert led.log.earliest == led.start == 0
+    assert lab.noted("tiered retention waits for the high watermark")
 
     led.leader.high = high
     lab.sleep(2 * CHECK_MS)

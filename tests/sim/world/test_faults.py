@@ -1,6 +1,7 @@
 """Which faults the budget grants, and what they do to a host."""
 
 import attrs
+import pytest
 
 from odradek.sim.checkers.settled import unsettled
 from odradek.sim.plans.draw import draw_plan
@@ -123,3 +124,17 @@ def test_a_node_that_is_gone_for_good_does_not_come_back_and_the_others_go_on():
 
     assert [host.ready for host in run.hosts.values()] == [True, False, True]
     assert run.hosts["n2"].lives == 1
+
+
+@pytest.mark.parametrize(("cut", "failed"), [(True, True), (True, False), (False, True)])
+def test_a_restart_after_a_failed_write_may_lose_records_only_if_a_machine_has_lost_power(cut, failed):
+    run, told = Run(draw_plan("1", within=True, nodes=3)), []
+    if cut:
+        run.faults.up(run.hosts["n2"])
+        run.faults.cut_power(run.hosts["n2"], 1)
+    run.faults.lossy[:] = [told.append]
+    run.hosts["n1"].timed_disk.failed = failed
+
+    run.faults.up(run.hosts["n1"])
+
+    assert told == [False] * (cut and failed)
