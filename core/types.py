@@ -7,7 +7,7 @@ from typing import NamedTuple, NewType
 
 import attrs
 
-VERSION = "0.3.0.dev0"
+VERSION = "0.4.0.dev0"
 """The version of this software, as in `pyproject.toml`."""
 
 NODE_STATE = "odradek.node.state"
