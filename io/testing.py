@@ -21,7 +21,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING
 
 from odradek.io.base.system_support import UNIX, USE_WSL
-from odradek.io.broker.process import SERVE, STOP_TIMEOUT_S, escaped
+from odradek.io.broker.process import ERROR_LOG_VARIABLE, SERVE, STOP_TIMEOUT_S, escaped
 
 if TYPE_CHECKING:
     from odradek.io.faults.control import Faults
@@ -125,6 +125,8 @@ class Broker:
         with open(os.path.join(self.home, "server.properties"), "w", encoding="utf-8") as file:
             file.writelines(f"{escaped(name)}={escaped(value)}\n" for name, value in self.config.items())
         environment = {k: v for k, v in os.environ.items() if not k.startswith("ODRADEK_") and k != "PYTHONOPTIMIZE"}
+        if ERROR_LOG_VARIABLE in os.environ:
+            environment[ERROR_LOG_VARIABLE] = os.environ[ERROR_LOG_VARIABLE]
         with open(os.path.join(self.home, "stderr"), "ab") as stderr:
             self._process = subprocess.Popen(
                 [*self.command, *self._options()],

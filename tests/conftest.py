@@ -1,7 +1,9 @@
 """What every test shares: how Hypothesis draws, and what the report says of a leg that was left out.
 
-In CI (CI=true) it draws the same examples in every run, so that a commit is judged for itself; elsewhere it draws new
-ones.
+An ERROR line of a real node fails the test that did not declare it: see `support/node_errors.py`.
+
+In CI (CI=true) Hypothesis draws the same examples in every run, so that a commit is judged for itself; elsewhere it
+draws new ones.
 """
 
 import gc
@@ -54,6 +56,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.import_plugin("tests.support.node_errors")
     if config.getoption("--quick"):
         settings.register_profile("quick", settings(), max_examples=10)
         settings.load_profile("quick")

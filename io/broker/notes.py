@@ -5,10 +5,15 @@ Invariant: one note is one line of printable characters, whatever a client sent;
 """
 
 import math
+import os
 import time
+import weakref
+from contextlib import suppress
 from typing import Any, TextIO
 
 from odradek.core.config.operating import LEVELS
+from odradek.io.base.errors import Failed
+from odradek.io.broker.process import ERROR_LOG_VARIABLE
 
 VALUE_CHARS_MAX = 500
 ITEMS_MAX = 50
@@ -28,21 +33,47 @@ class Notes:
         self.shown = _from(level)
         self.line = _json_line if form == "json" else _text_line
         self.counts: dict[str, int] = {}
+        self._error_log: int | None = None
+        """The descriptor of the file that gets a copy of each ERROR line."""
+        self._source = ""
+        """Which of the processes that share the error log this is, such as "node 1"."""
+
+    def open_error_log(self, source: str) -> None:
+        """If ODRADEK_ERROR_LOG names a file, append each later ERROR line to it too, as JSON.  Raises `Failed`.
+
+        The file is opened now, because one of the errors is that no descriptor is left.
+        """
+        path = os.environ.get(ERROR_LOG_VARIABLE)
+        if not path:
+            return
+        try:
+            self._error_log = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o666)
+        except OSError as error:
+            raise Failed(f"{ERROR_LOG_VARIABLE}: cannot open {path}: {error.strerror}") from None
+        weakref.finalize(self, os.close, self._error_log)
+        self._source = source
 
     def tell(self, text: str, *, level: str = "info", **fields: Any) -> None:
         """Write one line.  If the stream cannot be written to, logging stops and the node continues."""
         self.counts[text] = self.counts.get(text, 0) + 1
+        if level == "error" and self._error_log is not None:
+            line = _json_line(_time_stamp(), level, text, {"source": self._source} | fields)
+            with suppress(OSError):  # A single write, so that the lines of several processes do not mix.
+                os.write(self._error_log, f"{line}\n".encode())
         if text == LEVEL_CHANGED:
             self.shown = _from(fields["to"])
         elif level not in self.shown:
             return
-        now = time.time()
-        stamp = f"{time.strftime('%Y-%m-%dT%H:%M:%S', time.gmtime(now))}.{int(now * 1000) % 1000:03}Z"
         try:
-            self.stream.write(self.line(stamp, level, text, fields) + "\n")
+            self.stream.write(self.line(_time_stamp(), level, text, fields) + "\n")
             self.stream.flush()
         except (OSError, ValueError):
             self.shown = frozenset()
+
+
+def _time_stamp() -> str:
+    now = time.time()
+    return f"{time.strftime('%Y-%m-%dT%H:%M:%S', time.gmtime(now))}.{int(now * 1000) % 1000:03}Z"
 
 
 def _from(level: str) -> frozenset[str]:

@@ -5,6 +5,10 @@ import sys
 SERVE = (sys.executable, "-P", "-m", "odradek.io.main", "serve")
 STOP_TIMEOUT_S = 35.0
 
+ERROR_LOG_VARIABLE = "ODRADEK_ERROR_LOG"
+"""Names a file to which a node also appends its ERROR lines.  Unlike the other variables of Odradek, it is passed on to
+the nodes that a supervisor or a test starts."""
+
 
 def escaped(text: str) -> str:
     """The text as a key or value of a properties file."""

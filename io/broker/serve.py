@@ -175,10 +175,11 @@ def serve(chosen: argparse.Namespace, create: Callable[[str, bool], None] | None
         end_with_parent()
     busy_poll_us = _number(chosen.busy_poll_us, "--busy-poll-us", 10_000)
     config = _configuration(chosen)
+    notes = Notes(sys.stderr, config.logger_level, config.logger_format)
+    notes.open_error_log(f"node {config.node_id}")
     clients = [_bind(listener, config.alone) for listener in config.listeners]
     quorum = [_bind(listener, config.alone) for listener in config.controller_listeners]
     http = _bind_http(config.http_listener, [*clients, *quorum]) if config.http_listener else None
-    notes = Notes(sys.stderr, config.logger_level, config.logger_format)
     beside = _beside(config.listeners, clients, config.alone, notes)
     config = placed(config, clients, quorum)
     path = tempfile.mkdtemp(prefix="odradek-") if chosen.ephemeral else config.log_dirs[0]

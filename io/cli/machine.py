@@ -88,6 +88,8 @@ def _run(nodes: list[NodeSettings], cluster_id: str, chosen: argparse.Namespace)
                 flush=True,
             )
 
-    failure = trio.run(Supervisor(commands, Notes(sys.stderr, first.logger_level, first.logger_format), ready).run)
+    notes = Notes(sys.stderr, first.logger_level, first.logger_format)
+    notes.open_error_log("supervisor")
+    failure = trio.run(Supervisor(commands, notes, ready).run)
     if failure:
         raise Failed(failure)

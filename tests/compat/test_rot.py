@@ -45,6 +45,7 @@ def read(servers, seconds):
         consumer.close()
 
 
+@pytest.mark.expects_errors("a replica is damaged")
 def test_another_replica_leads_and_the_damaged_one_is_made_anew():
     with Cluster(3) as cluster:
         leader = cluster.nodes[written(cluster.bootstrap_servers, 3) - 1]
@@ -60,6 +61,7 @@ def test_another_replica_leads_and_the_damaged_one_is_made_anew():
         assert log.count("a replica is damaged") == log.count("a damaged replica is copied again") == 1
 
 
+@pytest.mark.expects_errors("a replica is damaged")
 def test_the_scrub_repairs_a_follower_that_no_client_reads():
     with Cluster(3, config={"log.scrub.interval.ms": "200"}) as cluster:
         follower = cluster.nodes[written(cluster.bootstrap_servers, 3) % 3]
@@ -78,6 +80,7 @@ def holds_the_record(broker):
         return False
 
 
+@pytest.mark.expects_errors("a partition is damaged")
 def test_where_there_is_no_other_replica_nothing_is_served_and_the_log_tells_why():
     with Broker() as broker:
         written(broker.bootstrap_servers, 1)

@@ -16,6 +16,7 @@ from tests.support.processes import descendants, survivors
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.expects_errors("the bucket fails")
 def test_consumers_read_from_the_bucket_through_kills_and_after_all_disks_are_lost():
     for name in tiering.READERS:
         present(CLIENTS[name])

@@ -30,6 +30,7 @@ def lines(broker):
     return broker.log().splitlines()
 
 
+@pytest.mark.expects_errors("replication.factor is larger than the number of brokers")
 def test_too_few_brokers_for_consumer_groups():
     with Broker(config={"offsets.topic.replication.factor": "3"}) as broker:
         consumer = confluent_kafka.Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "g"})
@@ -61,6 +62,7 @@ def test_one_node_of_three_alone():
         assert len(lines(one)) == before + 2
 
 
+@pytest.mark.expects_errors("a controller belongs to another cluster")
 def test_a_node_of_another_cluster():
     with Cluster(3) as cluster:
         cluster.stop()

@@ -98,6 +98,7 @@ class Session:
             "no_proxy": "*",
             "ODRADEK_BROKERS": self.broker,
             "ODRADEK_REGISTRY": self.local("http://127.0.0.1:8081"),
+            "ODRADEK_ERROR_LOG": os.environ.get("ODRADEK_ERROR_LOG", ""),
             "PORT_SHIFT": str(self.shift),
             "SERVERS_LOG": str(self._log),
         }

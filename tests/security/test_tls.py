@@ -142,6 +142,7 @@ def test_handshakes_that_stall_are_bounded_and_keep_no_client_out(broker, ca):
         assert resident(broker) - before < most * 128 * KIB
 
 
+@pytest.mark.expects_errors("not renewed")
 def test_a_certificate_is_renewed_without_a_restart_and_a_bad_one_is_not_taken(broker, ca):
     old = connect(broker, ca)
     Path(broker.config["ssl.keystore.location"]).write_text("half a file")

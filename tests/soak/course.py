@@ -6,6 +6,7 @@ Invariant: it ends in bounded time, with every process that it started ended and
 
 import contextlib
 import os
+import re
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -236,11 +237,14 @@ def died_alone(brokers: Sequence[Broker], nemeses: Sequence[Nemesis]) -> list[st
 
 
 def cries(brokers: Sequence[Broker]) -> list[str]:
-    """The logs that contain a traceback."""
-    return [f"broker {number}: {broker.log()[-4000:]}" for number, broker in enumerate(brokers) if BAD in broker.log()]
+    """The first traceback or ERROR line of each log, with what follows it.  No fault of the soak justifies either."""
+    logs = [broker.log() for broker in brokers]
+    return [
+        f"broker {number}: {log[bad.start() :][:4000]}" for number, log in enumerate(logs) if (bad := BAD.search(log))
+    ]
 
 
-BAD = "Traceback (most recent call last)"
+BAD = re.compile(r"Traceback \(most recent call last\)|^\S+Z ERROR ", re.MULTILINE)
 
 
 def slowest_return(struck: Sequence[Struck], acks: Sequence[int]) -> float | None:

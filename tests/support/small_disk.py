@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from odradek.io.testing import SERVE
+from tests.support.node_errors import expect_errors
 
 INSIDE = ("unshare", "--user", "--map-root-user", "--mount", "sh", "-c")
 
@@ -16,6 +17,7 @@ def on_a_small_disk(broker):
     probe = [*INSIDE, "mount -t tmpfs tmpfs /mnt"]
     if not shutil.which(INSIDE[0]) or subprocess.run(probe, capture_output=True, check=False).returncode:
         pytest.skip("no small file system can be mounted here")
+    expect_errors("the disk is full")
     os.makedirs(broker.data_dir)
     mount = f'mount -t tmpfs -o size=30m tmpfs "{broker.data_dir}" && exec "$@"'
     broker.command = (*INSIDE, mount, "sh", *SERVE)

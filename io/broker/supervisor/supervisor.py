@@ -16,7 +16,7 @@ import trio
 
 from odradek.io.base.signals import endings
 from odradek.io.broker.notes import Notes
-from odradek.io.broker.process import STOP_TIMEOUT_S
+from odradek.io.broker.process import ERROR_LOG_VARIABLE, STOP_TIMEOUT_S
 
 PAUSE_S_FIRST = 0.25
 PAUSE_S_MAX = 30.0
@@ -108,7 +108,7 @@ class Supervisor:
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             start_new_session=True,
-            env={name: value for name, value in os.environ.items() if not name.startswith(NOT_INHERITED)},
+            env={name: value for name, value in os.environ.items() if _is_inherited(name)},
         )
         assert process.stdin and process.stdout and process.stderr
         if self._stopping.is_set():
@@ -154,3 +154,7 @@ def labelled(node: int, line: str) -> str:
 def _pass_on(node: int, line: str) -> None:
     with suppress(OSError):
         print(labelled(node, line), file=sys.stderr, flush=True)
+
+
+def _is_inherited(variable: str) -> bool:
+    return variable == ERROR_LOG_VARIABLE or not variable.startswith(NOT_INHERITED)

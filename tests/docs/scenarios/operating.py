@@ -8,6 +8,7 @@ import yaml
 from odradek.io.base.properties import read_properties
 from odradek.io.testing import Broker
 from tests.docs.scenarios.records import AWKWARD, read, values, write
+from tests.support.node_errors import expect_errors
 from tests.support.small_disk import fill, on_a_small_disk
 
 
@@ -267,6 +268,7 @@ def disk_full(page):
 
 
 def damage(page):
+    expect_errors("a partition is damaged")
     page.serve()
     page.shell("for n in 1 2 3; do seq ${n}00 ${n}99 | odradek produce events; done; echo fine | odradek produce other")
     page.stop_servers()

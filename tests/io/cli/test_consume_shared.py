@@ -105,6 +105,7 @@ def test_a_new_group_is_told_how_to_read_the_records_that_it_skips(odradek):
     assert odradek("consume NAME --share NAME -n 1")[0] == "0\n"
 
 
+@pytest.mark.expects_errors("replication.factor is larger than the number of brokers")
 def test_a_group_whose_state_cannot_be_stored_is_an_error_and_no_empty_queue(monkeypatch):
     monkeypatch.setattr(share_member, "UNASSIGNED_S", 2)
     with (

@@ -40,6 +40,7 @@ def container(stack, capfdbinary):
         assert image.install(root) == 0
         capfdbinary.readouterr()
         outer = {name: value for name, value in os.environ.items() if not name.startswith(("KAFKA_", "ODRADEK_"))}
+        outer["ODRADEK_ERROR_LOG"] = os.environ["ODRADEK_ERROR_LOG"]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
         process = stack.enter_context(subprocess.Popen([root / command, *arguments], env=outer | given, **pipes))
         stack.callback(process.kill)

@@ -272,6 +272,7 @@ def test_a_wrong_command_is_explained(odradek, tmp_path, words, complaint):
     assert complaint in ran.err
 
 
+@pytest.mark.expects_errors("the bucket fails")
 def test_refused_keys_are_reported_everywhere_and_shown_nowhere(odradek, tmp_path):
     with seaweed.Proxy(behind=0) as refusing:
         refusing.shares = {"deny": 1}

@@ -10,6 +10,7 @@ import time
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+import pytest
 from confluent_kafka.admin import AdminClient
 
 from odradek.io.broker.datadir import DataDir, Unusable
@@ -70,6 +71,7 @@ def is_free(path, node):
     return True
 
 
+@pytest.mark.expects_errors("a node ended and is started again")
 def test_a_single_node_grows_to_two_that_share_partitions_and_are_started_again(tmp_path):
     with Broker(home=str(tmp_path)) as single:
         odradek("topic", "create", "old", "-b", single.bootstrap_servers)

@@ -140,6 +140,7 @@ def test_the_outages_of_a_cluster(odradek, witness):
         wait_until(lambda: "voters 2 and 3 cannot" in odradek("cluster", "health", *at_controller).out, "no answer")
 
 
+@pytest.mark.expects_errors("a partition is damaged")
 def test_the_outages_of_one_node(odradek, witness, tmp_path):
     with Broker(config=SMALL, command=MADE_UP) as broker:
         expect = witness([broker])
