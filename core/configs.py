@@ -16,7 +16,7 @@ from odradek.core.config.connections import OVERRIDES, limits_by_address
 from odradek.core.config.groups import POLICIES
 from odradek.core.config.node import Listener, NodeTopology, QuorumVoter, place
 from odradek.core.config.operating import http_address
-from odradek.core.config.remote import KEYS, check_store
+from odradek.core.config.remote import OF_THE_DRIVER, check_store
 from odradek.core.config.setting import (
     ConfigError,
     ConfigType,
@@ -470,7 +470,7 @@ _FROM_THE_START = (*NodeTopology._fields, "without_effect", "ignored", "warnings
 
 _ABSORBED = frozenset(name for row in BROKER.values() for name, _ in row.synonyms) | {
     *AUTHENTICATION,
-    *KEYS,
+    *OF_THE_DRIVER,
     "broker.id",
     "listener.security.protocol.map",
 }

@@ -29,7 +29,8 @@ Objects are in the store that `remote.storage.url` names (`tests/test_object_con
     bounds how many are in flight, and the node retries: the driver does not.
 12. Every failure is retriable, and says nothing about the data directory.
 13. An object appears whole or not at all, and is never changed: the node puts a name again only with the same bytes.
-    After `ObjectDone(put.then)` it is durable, and all nodes can get it.
+    After `ObjectDone(put.then)` it is durable, and the driver has read it back with the checksum of what it sent.
+    A put that failed may leave other bytes under its name, until the node puts that name again.
 14. A put or a delete that failed, or whose process died, may still take effect at any later time: also after a delete
     of that name.  So the node never refers to an object whose put was not done, and never uses a deleted name again.
 15. The bytes of a `FileSlice` in a put were appended, and that append is done.  If its file is truncated or removed

@@ -100,7 +100,7 @@ class ObjectDone(NamedTuple):
 
 
 class ObjectFailed(NamedTuple):
-    """An effect on objects failed (contract, clauses 12 and 14).  `why` is one of the five words below.  `detail` is
+    """An effect on objects failed (contract, clauses 12 and 14).  `why` is one of the words below.  `detail` is
     one short line for the log, without keys."""
 
     then: Any
@@ -115,6 +115,10 @@ DENIED: Final = "denied"
 """The store refuses the keys, or this operation."""
 UNAVAILABLE: Final = "unavailable"
 """Any other failure of the store or of the way to it."""
+DAMAGED: Final = "damaged"
+"""The store accepted a put, and then returned other bytes for the object, or none."""
+ARCHIVED: Final = "archived"
+"""A get found the object in a storage class from which a person must restore it first."""
 LOCAL: Final = "local"
 """A `FileSlice` of a put cannot be read."""
 

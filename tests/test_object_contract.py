@@ -4,13 +4,16 @@ import json
 import os
 import shutil
 import socket
+import ssl
 import weakref
 from base64 import b64encode
+from datetime import timedelta
 from itertools import count
 from random import Random
 from threading import Event, Semaphore
 from unittest.mock import Mock
 
+import obstore
 import pytest
 from cryptography.hazmat.primitives import serialization as forms
 from cryptography.hazmat.primitives.asymmetric import rsa
@@ -25,6 +28,8 @@ from odradek.sim.world import World, bucket
 from odradek.sim.world.disk import Disk
 from odradek.sim.world.disk_timing import TimedDisk
 from tests.support import seaweed
+from tests.support.mock_bucket import MockBucket
+from tests.support.pki import Authority
 
 PATIENT_MS = 60_000
 PREFIXES = count()
@@ -335,3 +340,133 @@ def test_a_missing_extra_is_named(tmp_path, server, monkeypatch):
 
     with pytest.raises(ConfigError, match=r"pip install 'odradek\[tiering\]'"):
         s3(tmp_path, server)
+
+
+# Uploads that arrive damaged, and the settings of real buckets -------------------------------------------------------
+
+
+@pytest.fixture
+def mock():
+    with MockBucket() as server:
+        yield server
+
+
+def mocked(root, mock, scheme="s3", **more):
+    secret = service_account() if scheme == "gs" else b64encode(b"hush").decode()
+    return s3(root, 0, endpoint=mock.endpoint, url=f"{scheme}://bucket", **{"key_secret": secret} | more)
+
+
+@pytest.mark.parametrize("scheme", ["s3", "gs", "az"])
+def test_a_put_that_arrives_damaged_fails_although_the_server_accepts_it(tmp_path, mock, scheme):
+    driver = mocked(tmp_path, mock, scheme)
+    for damage in (bytes.upper, lambda data: data[:-1], lambda data: data + b"!", lambda data: None):
+        mock.on_the_way = damage
+        assert ask(driver, ef.PutObject, "a/b", (b"one", b"two")).why == ev.DAMAGED
+
+    mock.on_the_way = bytes
+    done(driver, ef.PutObject, "a/b", (b"one", b"two"))
+    assert list(mock.objects.values()) == [b"onetwo"]
+
+
+def test_a_directory_that_damages_the_last_range_of_an_object_fails_the_put(tmp_path, monkeypatch):
+    driver = in_directory(tmp_path)
+    monkeypatch.setattr(transfers, "READ_BACK_BYTES", 4)
+    done(driver, ef.PutObject, "a/b", (b"12345678",))
+    monkeypatch.setattr(directory.system, "sync_file", lambda fd: os.pwrite(fd, b"?", 7))
+
+    assert ask(driver, ef.PutObject, "a/c", (b"12345678",)).why == ev.DAMAGED
+
+
+def test_a_put_with_keys_that_may_not_get_fails(tmp_path, mock):
+    mock.refusal = (403, "AccessDenied")
+
+    event = ask(mocked(tmp_path, mock), ef.PutObject, "a/b", (b"x",))
+
+    assert event[1:] == (ev.DENIED, "reading it back: HTTP 403 AccessDenied")
+
+
+@pytest.mark.parametrize(("scheme", "refusal"), [("s3", (403, "InvalidObjectState")), ("az", (409, "BlobArchived"))])
+def test_an_archived_object_is_not_blamed_on_the_keys(tmp_path, mock, scheme, refusal):
+    mock.refusal = refusal
+
+    assert ask(mocked(tmp_path, mock, scheme), ef.GetObject, "a/b", 0, 1).why == ev.ARCHIVED
+
+
+def test_the_kms_key_and_the_session_token_reach_the_server(tmp_path, mock):
+    done(mocked(tmp_path, mock, kms_key_id="alias/streams", session_token="token"), ef.PutObject, "a/b", (b"x",))
+
+    put, get = (headers for _, _, headers in mock.requests)
+    assert put["x-amz-server-side-encryption"] == "aws:kms"
+    assert put["x-amz-server-side-encryption-aws-kms-key-id"] == "alias/streams"
+    assert put["x-amz-security-token"] == get["x-amz-security-token"] == "token"
+
+
+@pytest.mark.parametrize(("settings", "sent"), [({}, "AES256"), ({"encryption": "aws:kms:dsse"}, "aws:kms:dsse")])
+def test_the_variable_for_encryption_counts_unless_there_is_a_setting(tmp_path, mock, monkeypatch, settings, sent):
+    monkeypatch.setenv("AWS_SERVER_SIDE_ENCRYPTION", "AES256")
+    done(mocked(tmp_path, mock, **settings), ef.PutObject, "a/b", (b"x",))
+
+    assert mock.requests[0][2]["x-amz-server-side-encryption"] == sent
+
+
+@pytest.mark.parametrize(
+    ("scheme", "header"), [("s3", "x-amz-storage-class"), ("gs", "x-goog-storage-class"), ("az", "x-ms-access-tier")]
+)
+def test_only_records_get_the_storage_class(tmp_path, mock, scheme, header):
+    driver = mocked(tmp_path, mock, scheme, **{"class": "Cool"})
+    for name in ("a/b.0.log", "a/b.index"):
+        done(driver, ef.PutObject, name, (b"x",))
+
+    assert [headers.get(header) for method, _, headers in mock.requests if method == "PUT"] == ["Cool", None]
+
+
+@pytest.mark.parametrize("endpoint", ["https://store.invalid:9000", "https://bucket.store.invalid:9000"])
+def test_virtual_addressing_puts_the_bucket_before_the_host(endpoint):
+    settings = {"remote.storage.url": "s3://bucket", "remote.storage.endpoint": endpoint}
+    store = open_store(seaweed.settings(0, "") | settings | {"remote.storage.addressing.style": "virtual"}, 1000)
+
+    signed_without_a_request = obstore.sign(store._store, "GET", "a/b", timedelta(minutes=1))
+
+    assert signed_without_a_request.startswith("https://bucket.store.invalid:9000/a/b?")
+
+
+def with_role(root, mock, monkeypatch, **variables):
+    """A store without keys, for which every source of credentials is the mock."""
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(name)
+    for name, value in {"AWS_METADATA_ENDPOINT": mock.endpoint, "AWS_STS_ENDPOINT": mock.endpoint, **variables}.items():
+        monkeypatch.setenv(name, value)
+    return mocked(root, mock, credentials="instance", key_id="", key_secret="")
+
+
+def test_a_role_takes_its_region_from_the_environment(tmp_path, mock, monkeypatch):
+    variables = {"AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}
+    done(with_role(tmp_path, mock, monkeypatch, **variables), ef.PutObject, "a/b", (b"x",))
+
+    assert "/eu-west-1/s3/" in mock.requests[0][2]["authorization"]
+
+
+@pytest.mark.parametrize("file", ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"])
+def test_a_missing_token_file_is_named_as_the_cause(tmp_path, mock, monkeypatch, file):
+    variables = {"AWS_ROLE_ARN": "arn", "AWS_CONTAINER_CREDENTIALS_FULL_URI": mock.endpoint, file: f"{tmp_path}/none"}
+
+    event = ask(with_role(tmp_path, mock, monkeypatch, **variables), ef.GetObject, "a/b", 0, 1)
+
+    assert event.detail == "the token file of the role cannot be read"
+
+
+def test_a_server_with_a_private_authority_is_trusted_only_with_its_ca_file(tmp_path):
+    authority, context = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(authority.issue("store"))
+    with MockBucket(context) as mock:
+        assert "certificate" in ask(mocked(tmp_path, mock), ef.PutObject, "a/b", (b"x",)).detail
+        done(mocked(tmp_path, mock, ca_file=authority.file), ef.PutObject, "a/b", (b"x",))
+
+
+@pytest.mark.parametrize(("content", "message"), [(None, "cannot read"), ("", "no valid"), ("text", "no valid")])
+def test_a_ca_file_without_certificates_is_refused(tmp_path, content, message):
+    if content is not None:
+        (tmp_path / "ca.pem").write_text(content)
+
+    with pytest.raises(ConfigError, match=message):
+        s3(tmp_path, 0, endpoint="https://127.0.0.1:1", ca_file=str(tmp_path / "ca.pem"))

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.effects import DeleteObject, GetObject, ListObjects, PutObject
-from odradek.core.events import DENIED, LOCAL, MISSING, ObjectDone, ObjectFailed
+from odradek.core.events import ARCHIVED, DAMAGED, DENIED, LOCAL, MISSING, ObjectDone, ObjectFailed
 from odradek.core.log.tier import untiered_bytes
 from odradek.core.machine import Out
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
@@ -35,6 +35,7 @@ YIELD_SPACE_FACTOR: Final = 10
 """Uploads yield to clients only while the free space is so many times what waits for them."""
 
 FAILS: Final = "the bucket fails: records stay on the local disk, and those in the bucket may be unreadable"
+DAMAGED_UPLOAD: Final = "an upload arrived damaged in the bucket: it does not count, and is repeated"
 WORKS: Final = "the bucket works again"
 BEHIND: Final = "uploads to the bucket are behind: records stay on the local disk until they are uploaded"
 CAUGHT_UP: Final = "uploads to the bucket have caught up"
@@ -77,7 +78,9 @@ class StoreCondition:
         self.spent_ns[operation] = self.spent_ns.get(operation, 0) + now.mono - began
         if result == LOCAL:
             return
-        if isinstance(event, ObjectFailed) and result != MISSING:
+        if isinstance(event, ObjectFailed) and result == DAMAGED:
+            out.note(DAMAGED_UPLOAD, level="warning", detail=event.detail)
+        if isinstance(event, ObjectFailed) and result not in (MISSING, ARCHIVED):
             before = self.streaks.get(operation)
             since = began if before is None else before.since
             self.streaks[operation] = FailureStreak(since, now.mono, event.why, event.detail)

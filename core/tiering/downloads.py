@@ -14,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.effects import GetObject
-from odradek.core.events import MISSING, ObjectFailed
+from odradek.core.events import ARCHIVED, MISSING, ObjectFailed
 from odradek.core.log.tier import ObjectWaiter
 from odradek.core.machine import Out
 from odradek.core.replica.throttle import Throttle
@@ -113,7 +113,7 @@ class Downloads:
 
     def _got(self, download: ChunkDownload, event: Completion, now: Now, out: Out) -> None:
         if isinstance(event, ObjectFailed):
-            download.broken, why = event.why == MISSING, event.why
+            download.broken, why = event.why in (MISSING, ARCHIVED), event.why
         else:
             try:
                 download.take(download, event.value, now, out)

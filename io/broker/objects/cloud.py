@@ -7,6 +7,7 @@ our own words, because the library quotes requests and responses.
 
 import os
 import re
+import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from datetime import timedelta
@@ -16,9 +17,10 @@ import obstore
 from obstore.exceptions import BaseError, PermissionDeniedError, UnauthenticatedError
 from obstore.store import AzureStore, GCSStore, S3Store
 
+from odradek.core.config import remote
 from odradek.core.config.remote import CREDENTIALS, ENDPOINT, KEY_ID, KEY_SECRET, KEYS, REGION, BucketAddress
 from odradek.core.config.setting import ConfigError
-from odradek.core.events import DENIED, MISSING, TIMED_OUT, UNAVAILABLE
+from odradek.core.events import ARCHIVED, DENIED, MISSING, TIMED_OUT, UNAVAILABLE
 from odradek.core.types import Buffer
 from odradek.io.broker.objects.store import StoreFailure
 
@@ -30,11 +32,20 @@ PARTS_AT_ONCE = 3
 IDLE_CONNECTIONS = 8
 PAGE_NAMES = 1000
 VARIABLES = ("AWS_", "AZURE_", "GOOGLE_", "SERVICE_ACCOUNT", "IDENTITY_", "MSI_")
+ENCRYPTION_VARIABLES = {"AWS_SERVER_SIDE_ENCRYPTION": remote.ENCRYPTION, "AWS_SSE_KMS_KEY_ID": remote.KMS_KEY_ID}
+"""These stand in for their settings if neither is set: ignoring them would leave objects less protected."""
 
+CA_BYTES_MAX = 4 << 20
+TIERED_RECORDS = re.compile(r".*\.[0-9]+\.log")
+"""The names of the objects with the records of tiered topics.  Only these get the configured storage class: the others
+are small or soon replaced, and the cheaper classes charge for a minimum size and time."""
+
+IN_ARCHIVE = ("InvalidObjectState", "BlobArchived", "BlobBeingRehydrated")
 BEYOND_THE_END = "HTTP 416"
 NO_BUCKET = ("NoSuchBucket", "ContainerNotFound")
 REFUSALS = ("InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken", "AuthenticationFailed")
 CAUSES = (
+    ("failed to read.{0,40}token.?file", "the token file of the role cannot be read"),
     ("connection ?refused", "connection refused"),
     ("dns error|failed to lookup", "the host name is not found"),
     ("certificate", "the certificate of the server is not accepted"),
@@ -54,7 +65,10 @@ class CloudStore:
         given = {name: text.strip() for name, text in properties.items() if text.strip()}
         by_role = given.get(CREDENTIALS) == "instance"
         assert by_role or KEY_SECRET in given, "the library would search for credentials"
-        self._keys = [given[name] for name in KEYS if name in given]
+        self._keys = [given[name] for name in (*KEYS, remote.SESSION_TOKEN) if name in given]
+        self._storage_class = given.get(remote.STORAGE_CLASS)
+        if address.scheme == "s3":
+            given |= _encryption_from_variables(given)
         if address.scheme != "gs" and not all(key.isascii() and key.isprintable() for key in self._keys):
             raise ConfigError(KEY_SECRET, f"{KEY_ID} and {KEY_SECRET} must be printable ASCII")
         try:
@@ -75,12 +89,16 @@ class CloudStore:
                 unread.append(failure)
                 raise
 
+        options: dict[str, Any] = {}
+        if self._storage_class and TIERED_RECORDS.fullmatch(name):
+            options["attributes"] = {"Storage-Class": self._storage_class}
         try:
             with self._failures():
                 if size <= PART_BYTES:
-                    obstore.put(self._store, name, b"".join(pieces), use_multipart=False)
+                    obstore.put(self._store, name, b"".join(pieces), use_multipart=False, **options)
                 else:
-                    obstore.put(self._store, name, watched(), chunk_size=PART_BYTES, max_concurrency=PARTS_AT_ONCE)
+                    options |= {"chunk_size": PART_BYTES, "max_concurrency": PARTS_AT_ONCE}
+                    obstore.put(self._store, name, watched(), **options)
         except StoreFailure:
             if unread:
                 raise unread[0] from None
@@ -134,13 +152,12 @@ def _library_store(
     kind: Any
     config: dict[str, str | None]
     if address.scheme == "s3":
-        kind = S3Store
-        config = {"endpoint": endpoint, "region": given.get(REGION, "us-east-1"), "disable_bulk_delete": "true"}
-        config |= {"access_key_id": key_id, "secret_access_key": secret} if secret else {}
+        kind, config = S3Store, _s3_config(address.bucket, endpoint, given)
     elif address.scheme == "gs":
         kind, config = GCSStore, {"base_url": endpoint, "service_account_key": secret}
     else:
         kind, config = AzureStore, {"endpoint": endpoint, "account_name": key_id, "account_key": secret}
+    trusted = {"root_certificate": _certificates(given[remote.CA_FILE])} if remote.CA_FILE in given else {}
     store: S3Store | GCSStore | AzureStore = kind(
         address.bucket,
         prefix=address.prefix or None,
@@ -149,10 +166,58 @@ def _library_store(
             "allow_http": endpoint.startswith("http://"),
             "timeout": timedelta(milliseconds=timeout_ms),
             "pool_max_idle_per_host": str(IDLE_CONNECTIONS),
+            **trusted,
         },
         retry_config={"max_retries": 0},
     )
     return store
+
+
+def _s3_config(bucket: str, endpoint: str, given: Mapping[str, str]) -> dict[str, str | None]:
+    """The library's options for S3.  With a role, it fills those without a value from the environment."""
+    style = given.get(remote.ADDRESSING_STYLE)
+    if style == "virtual" and endpoint:
+        scheme, _, host = endpoint.partition("://")
+        endpoint = endpoint if host.startswith(f"{bucket}.") else f"{scheme}://{bucket}.{host}"
+    kms_key_id = given.get(remote.KMS_KEY_ID)
+    config = {
+        "endpoint": endpoint,
+        "region": given.get(REGION),
+        "disable_bulk_delete": "true",
+        "virtual_hosted_style_request": None if style is None else str(style == "virtual").lower(),
+        "aws_server_side_encryption": given.get(remote.ENCRYPTION, "aws:kms" if kms_key_id else None),
+        "aws_sse_kms_key_id": kms_key_id,
+    }
+    if KEY_SECRET in given:
+        config["access_key_id"] = given[KEY_ID]
+        config["secret_access_key"] = given[KEY_SECRET]
+        config["session_token"] = given.get(remote.SESSION_TOKEN)
+    return config
+
+
+def _encryption_from_variables(given: Mapping[str, str]) -> dict[str, str]:
+    """The settings for which `ENCRYPTION_VARIABLES` stand in.  With a role, the library reads them itself."""
+    if KEY_SECRET not in given or any(name in given for name in ENCRYPTION_VARIABLES.values()):
+        return {}
+    found = {name: os.environ[variable] for variable, name in ENCRYPTION_VARIABLES.items() if os.environ.get(variable)}
+    try:
+        remote.check_store({**given, **found})
+    except ConfigError as error:
+        raise ConfigError(error.name, f"{error.message} (from {' or '.join(ENCRYPTION_VARIABLES)})") from None
+    return found
+
+
+def _certificates(path: str) -> str:
+    """The certificates of a PEM file.  The library would accept a file without any, and trust nothing more."""
+    try:
+        with open(path, encoding="ascii", errors="ignore") as file:
+            text = file.read(CA_BYTES_MAX)
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
+    except (ssl.SSLError, ValueError):
+        raise ConfigError(remote.CA_FILE, f"{path} has no valid certificate in PEM format") from None
+    except OSError as error:
+        raise ConfigError(remote.CA_FILE, f"cannot read {path}: {error.strerror}") from None
+    return text
 
 
 @contextmanager
@@ -170,10 +235,12 @@ def _classified(error: Exception, not_found: str) -> tuple[str, str]:
     """`why` and `detail` of a failure."""
     text = str(error)
     status = re.search(r"status(?: code)?: (\d{3})\b", text)
-    code = re.search(r"<Code>([A-Za-z]{1,40})</Code>", text)
+    code = re.search(r"<Code>([A-Za-z.]{1,40})</Code>", text)
     detail = " ".join((*(("HTTP", status[1]) if status else ()), *(code.groups() if code else ())))
     if code and code[1] in NO_BUCKET:
         return UNAVAILABLE, "the bucket does not exist"
+    if code and code[1] in IN_ARCHIVE:
+        return ARCHIVED, detail
     if isinstance(error, FileNotFoundError):
         return not_found, detail
     refused = (status and status[1] in ("401", "403")) or (code and code[1] in REFUSALS)

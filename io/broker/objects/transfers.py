@@ -2,6 +2,9 @@
 
 Knows: clauses 11 to 17 of the contract in `core/effects.py`.  Does not know: which store it is, what an object means.
 Invariant: the hub never waits for the store.  Each effect has one completion, even if its thread never returns.
+
+A put succeeds only after the object was read back with the size and the checksum of what was sent.  Checksum headers
+would be cheaper, but some S3 servers ignore them, and an ETag is no checksum on Azure or under a KMS key.
 """
 
 import os
@@ -11,8 +14,10 @@ from collections.abc import Callable, Iterator
 from threading import Condition, RLock, Thread
 from typing import Any
 
+from crc32c import crc32c
+
 from odradek.core import effects as ef
-from odradek.core.events import LOCAL, TIMED_OUT, UNAVAILABLE, Event, ObjectDone, ObjectFailed
+from odradek.core.events import DAMAGED, LOCAL, MISSING, TIMED_OUT, UNAVAILABLE, Event, ObjectDone, ObjectFailed
 from odradek.core.types import Buffer, FileName
 from odradek.io.broker.objects.pacing import Pacing
 from odradek.io.broker.objects.store import ObjectStore, StoreFailure
@@ -22,6 +27,8 @@ OTHERS = 16
 """Threads for puts, and for all else: uploads never delay a read."""
 
 PIECE_BYTES = 1 << 20
+READ_BACK_BYTES = 16 << 20
+"""A stored object is read back in ranges of this size."""
 LINGER_S = 30.0
 """An idle thread ends after this time."""
 
@@ -33,12 +40,14 @@ class Transfer:
     """An effect in flight.  `moved_at` is in the future while it is delayed.  `spoiled`: a file of its slices was cut
     or removed."""
 
-    __slots__ = ("effect", "moved_at", "spoiled")
+    __slots__ = ("effect", "moved_at", "sent_crc", "spoiled")
 
     def __init__(self, effect: ef.ObjectEffect, delay_s: float) -> None:
         self.effect = effect
         self.moved_at = time.monotonic() + delay_s
         self.spoiled = False
+        self.sent_crc = 0
+        """The CRC-32C of the bytes of a put that the store has taken so far."""
 
 
 class Crew:
@@ -178,6 +187,7 @@ class Transfers:
         match transfer.effect:
             case ef.PutObject(name, chunks) as put:
                 self._store.put(name, self._pieces(transfer, chunks), _size(put))
+                self._read_back(transfer, name, _size(put))
             case ef.GetObject(name, at, size):
                 return self._store.get(name, at, size)
             case ef.DeleteObject(name):
@@ -186,6 +196,23 @@ class Transfers:
                 return self._store.listing(folder, after, most)
         return None
 
+    def _read_back(self, transfer: Transfer, name: str, size: int) -> None:
+        """Raise `StoreFailure` unless the store returns the bytes that were put, and no more."""
+        stored_crc = stored_size = 0
+        for at in range(0, size, READ_BACK_BYTES):
+            transfer.moved_at = time.monotonic()
+            is_last = at + READ_BACK_BYTES >= size
+            try:
+                data = self._store.get(name, at, READ_BACK_BYTES + is_last)
+            except StoreFailure as failure:
+                if failure.why == MISSING:
+                    raise StoreFailure(DAMAGED, "the object is missing after its upload") from None
+                raise StoreFailure(failure.why, f"reading it back: {failure.detail or failure.why}") from None
+            stored_crc = crc32c(data, stored_crc)
+            stored_size += len(data)
+        if (stored_size, stored_crc) != (size, transfer.sent_crc):
+            raise StoreFailure(DAMAGED, "the stored bytes differ from those that were sent")
+
     def _pieces(self, transfer: Transfer, chunks: ef.Chunks) -> Iterator[Buffer]:
         """A store takes the next piece when it has room for it, so each piece counts as progress."""
         for chunk in chunks:
@@ -193,6 +220,7 @@ class Transfers:
                 if transfer.spoiled or transfer not in self._flying:
                     raise StoreFailure(LOCAL, "the put was abandoned")
                 transfer.moved_at = time.monotonic()
+                transfer.sent_crc = crc32c(piece, transfer.sent_crc)
                 yield piece
 
     def _read(self, part: ef.FileSlice) -> Iterator[bytes]:

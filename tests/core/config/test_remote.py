@@ -46,6 +46,35 @@ def test_a_store_that_cannot_be_used_is_refused_without_showing_a_key(settings, 
     assert "hush" not in refused.value.message
 
 
+@pytest.mark.parametrize(
+    ("scheme", "settings"),
+    [
+        ("s3", {"encryption": "yes"}),
+        ("s3", {"kms.key.id": "alias/a", "encryption": "AES256"}),
+        ("s3", {"kms.key.id": "two words"}),
+        ("s3", {"class": "deep_archive"}),
+        ("s3", {"class": "A\nB"}),
+        ("s3", {"session.token": "hush hush"}),
+        ("s3", {"addressing.style": "dns"}),
+        ("s3", {"addressing.style": "virtual", "endpoint": "https://127.0.0.1:9000"}),
+        ("s3", {"ca.file": "/ca.pem", "endpoint": "http://127.0.0.1:9000"}),
+        ("az", {"class": "Archive"}),
+        ("az", {"session.token": "hush"}),
+        ("gs", {"kms.key.id": "key"}),
+        ("file", {"class": "STANDARD"}),
+    ],
+)
+def test_a_setting_that_is_wrong_or_would_have_no_effect_is_refused(scheme, settings):
+    named = {f"remote.storage.{name}": text for name, text in settings.items()}
+    url = "file:///bucket" if scheme == "file" else f"{scheme}://bucket"
+
+    with pytest.raises(ConfigError) as refused:
+        parse_broker({"remote.storage.url": url, **KEYS, **named})
+
+    assert refused.value.name == next(iter(named))
+    assert "hush" not in refused.value.message
+
+
 def test_a_directory_needs_no_keys():
     assert parse_broker({"remote.storage.url": "file:///objects"}).remote_storage_url == "file:///objects"
 
