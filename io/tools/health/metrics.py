@@ -7,8 +7,10 @@ Invariant: every kind of finding has a series, so that an alert ends by a 0 and 
 from collections import Counter
 
 from odradek.io.tools.health.findings import KINDS, Health, Status
+from odradek.io.tools.prometheus import family, labels
 
 PATH = "/health/metrics"
+PREFIX = "odradek_health_"
 
 
 def exposition(health: Health) -> str:
@@ -16,21 +18,16 @@ def exposition(health: Health) -> str:
     counts = Counter[str]()
     for one in health.findings:
         counts[one.kind.name] += one.amount
-    gauges: dict[tuple[str, str], dict[str, float]] = {
-        ("status", "1 for the status of the cluster."): {
-            f'{{status="{one}"}}': int(one is health.status) for one in Status
-        },
-        ("findings", "How many nodes, partitions or certificates have a finding."): {
-            f'{{finding="{kind.name}",severity="{kind.severity}"}}': counts[kind.name] for kind in KINDS
-        },
-        ("gaps", "Essential things that could not be checked."): {"": sum(gap.essential for gap in health.gaps)},
-        ("node_answers", "1 if the node answered."): {
-            f'{{node="{one.id}"}}': int(not one.failure) for one in health.nodes
-        },
-        ("timestamp_seconds", "When the cluster was examined."): {"": round(health.at, 3)},
-    }
-    lines = []
-    for (name, text), samples in gauges.items():
-        lines += [f"# HELP odradek_health_{name} {text}\n", f"# TYPE odradek_health_{name} gauge\n"]
-        lines += [f"odradek_health_{name}{labels} {value}\n" for labels, value in samples.items()]
-    return "".join(lines)
+    statuses = [(labels(status=status), int(status is health.status)) for status in Status]
+    findings = [(labels(finding=kind.name, severity=kind.severity), counts[kind.name]) for kind in KINDS]
+    answers = [(labels(node=node.id), int(not node.failure)) for node in health.nodes]
+    gaps = sum(gap.essential for gap in health.gaps)
+    return "".join(
+        [
+            family(f"{PREFIX}status", "1 for the status of the cluster.", statuses),
+            family(f"{PREFIX}findings", "How many nodes, partitions or certificates have a finding.", findings),
+            family(f"{PREFIX}gaps", "Essential things that could not be checked.", [("", gaps)]),
+            family(f"{PREFIX}node_answers", "1 if the node answered.", answers),
+            family(f"{PREFIX}timestamp_seconds", "When the cluster was examined.", [("", round(health.at, 3))]),
+        ]
+    )

@@ -7,10 +7,10 @@ Invariant: a value that is unknown has no series, except where kafka_exporter wr
 from collections.abc import Iterator
 
 from odradek.core.types import VERSION
-from odradek.io.broker.metrics.exposition import ESCAPES
 from odradek.io.client import TopicPartition
 from odradek.io.tools.lag.monitor import GroupLag, Report
 from odradek.io.tools.lag.reading import Reading
+from odradek.io.tools.prometheus import Sample, family, labels
 
 GAUGES = {
     "kafka_brokers": "Live brokers.",
@@ -46,51 +46,45 @@ _Samples = Iterator[tuple[str, str, float | None]]
 
 def exposition(report: Report, cluster: str = "local") -> str:
     """The page /metrics.  `cluster` is the value of that label in Burrow's metrics."""
-    lines: dict[str, list[str]] = {name: [] for name in GAUGES}
+    by_name: dict[str, list[Sample]] = {name: [] for name in GAUGES}
     reading = report.reading
     for samples in (_cluster(reading, cluster), *(_group(one, reading, cluster) for one in report.groups.values())):
-        for name, labels, value in samples:
+        for name, labelled, value in samples:
             if value is not None:
-                lines[name].append(f"{name}{{{labels}}} {value}\n" if labels else f"{name} {value}\n")
-    return "".join(
-        f"# HELP {name} {GAUGES[name]}\n# TYPE {name} gauge\n{''.join(some)}" for name, some in lines.items() if some
-    )
-
-
-def _labels(**values: object) -> str:
-    return ",".join(f'{name}="{str(value).translate(ESCAPES)}"' for name, value in values.items())
+                by_name[name].append((labelled, value))
+    return "".join([family(name, GAUGES[name], found) for name, found in by_name.items()])
 
 
 def _cluster(reading: Reading, cluster: str) -> _Samples:
     yield "odradek_lag_reading_timestamp_seconds", "", reading.at_ms / 1000
     yield "odradek_lag_reading_problems", "", len(reading.problems)
-    yield "kafka_exporter_build_info", _labels(version=VERSION), 1
+    yield "kafka_exporter_build_info", labels(version=VERSION), 1
     yield "kafka_brokers", "", len(reading.cluster.nodes)
     for node, address in reading.cluster.nodes.items():
-        yield "kafka_broker_info", _labels(address=address, id=node), 1
-    burrow = _labels(cluster=cluster)
+        yield "kafka_broker_info", labels(address=address, id=node), 1
+    burrow = labels(cluster=cluster)
     for name, topic in reading.cluster.topics.items():
-        yield "kafka_topic_partitions", _labels(topic=name), len(topic.partitions)
+        yield "kafka_topic_partitions", labels(topic=name), len(topic.partitions)
         for one in topic.partitions:
-            place, labels = TopicPartition(name, one.number), _labels(partition=one.number, topic=name)
-            yield "kafka_topic_partition_current_offset", labels, reading.ends.get(place)
-            yield "kafka_topic_partition_oldest_offset", labels, reading.starts.get(place)
-            yield "kafka_topic_partition_in_sync_replica", labels, len(one.isr)
-            yield "kafka_topic_partition_leader", labels, one.leader
-            yield "kafka_topic_partition_leader_is_preferred", labels, int(one.replicas[:1] == (one.leader,))
-            yield "kafka_topic_partition_replicas", labels, len(one.replicas)
-            yield "kafka_topic_partition_under_replicated_partition", labels, int(one.is_under_replicated())
-            yield "burrow_kafka_topic_partition_offset", f"{burrow},{labels}", reading.ends.get(place)
+            place, labelled = TopicPartition(name, one.number), labels(partition=one.number, topic=name)
+            yield "kafka_topic_partition_current_offset", labelled, reading.ends.get(place)
+            yield "kafka_topic_partition_oldest_offset", labelled, reading.starts.get(place)
+            yield "kafka_topic_partition_in_sync_replica", labelled, len(one.isr)
+            yield "kafka_topic_partition_leader", labelled, one.leader
+            yield "kafka_topic_partition_leader_is_preferred", labelled, int(one.replicas[:1] == (one.leader,))
+            yield "kafka_topic_partition_replicas", labelled, len(one.replicas)
+            yield "kafka_topic_partition_under_replicated_partition", labelled, int(one.is_under_replicated())
+            yield "burrow_kafka_topic_partition_offset", f"{burrow},{labelled}", reading.ends.get(place)
 
 
 def _group(group: GroupLag, reading: Reading, cluster: str) -> _Samples:
-    own, burrow = _labels(consumergroup=group.group.name), _labels(cluster=cluster, consumer_group=group.group.name)
+    own, burrow = labels(consumergroup=group.group.name), labels(cluster=cluster, consumer_group=group.group.name)
     yield "kafka_consumergroup_members", own, len(group.group.members)
     yield "burrow_kafka_consumer_lag_total", burrow, group.lag
     yield "burrow_kafka_consumer_status", burrow, int(group.status)
     topics = reading.cluster.topics
     for name in dict.fromkeys(place.topic for place in group.partitions if place.topic in topics):
-        topic = _labels(topic=name)
+        topic = labels(topic=name)
         rows = {one.number: group.partitions.get(TopicPartition(name, one.number)) for one in topics[name].partitions}
         offsets = {number: one.offset if one and one.committed else -1 for number, one in rows.items()}
         yield "kafka_consumergroup_current_offset_sum", f"{own},{topic}", sum(offsets.values())

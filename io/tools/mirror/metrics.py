@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from odradek.core.mirror.clusters import NamedPartition
 from odradek.core.mirror.machine import Mirror
+from odradek.io.tools.prometheus import family, labels
 
 PREFIX = "odradek_mirror_run_"
 
@@ -60,15 +61,13 @@ def figures(mirror: Mirror) -> Figures:
 
 
 def exposition(found: Figures) -> str:
-    """The page /metrics.  The name of a topic has no character that needs an escape."""
+    """The page /metrics."""
     samples = {name: [("", value)] for name, value in found.totals.items()}
     for (topic, number), lags in found.lags.items():
         for name, value in zip(("lag_offsets", "lag_seconds"), lags, strict=True):
             if value is not None:
-                samples.setdefault(name, []).append((f'{{topic="{topic}",partition="{number}"}}', value))
-    lines = []
-    for name, some in samples.items():
-        text, kind = (COUNTERS[name], "counter") if name in COUNTERS else (GAUGES[name], "gauge")
-        lines += [f"# HELP {PREFIX}{name} {text}\n# TYPE {PREFIX}{name} {kind}\n"]
-        lines += [f"{PREFIX}{name}{labels} {value}\n" for labels, value in some]
-    return "".join(lines)
+                samples.setdefault(name, []).append((labels(topic=topic, partition=number), value))
+    return "".join(
+        family(PREFIX + name, COUNTERS.get(name) or GAUGES[name], some, "counter" if name in COUNTERS else "gauge")
+        for name, some in samples.items()
+    )
