@@ -6,10 +6,11 @@ Invariant: the exit code is 0 only for a healthy cluster.
 
 from time import monotonic, sleep
 
+from odradek.io.base.advice import recommended_commands
 from odradek.io.base.text import shown
 from odradek.io.cli.listings import output_option, show_result
 from odradek.io.cli.progress import StatusLine
-from odradek.io.cli.terminal import Parser, client, positive, reaching
+from odradek.io.cli.terminal import Parser, client, connection_options, positive, reaching
 from odradek.io.tools.health.findings import KINDS, Health, Status
 from odradek.io.tools.health.watch import HealthWatch
 
@@ -47,7 +48,8 @@ def health(argv: list[str]) -> int:
     output_option(parser, "one object")
     reaching(parser, controllers=True, timeout_s=TIMEOUT_S)
     chosen = parser.parse_args(argv)
-    found = _awaited(HealthWatch(client(chosen), chosen.timeout), chosen.wait, chosen.ignore)
+    watch = HealthWatch(client(chosen), chosen.timeout, connection_options(chosen))
+    found = _awaited(watch, chosen.wait, chosen.ignore)
     show_result(chosen.output, _text(found), **_object(found))
     return found.status.value
 
@@ -87,6 +89,7 @@ def _object(found: Health) -> dict[str, object]:
                 "severity": str(one.kind.severity),
                 "text": one.text,
                 "advice": one.advice,
+                "commands": recommended_commands(one.advice),
                 "page": f"docs/operating/{one.kind.page}",
                 "nodes": list(one.nodes),
                 "count": one.amount,

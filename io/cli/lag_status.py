@@ -9,6 +9,7 @@ from collections.abc import Collection
 from time import sleep
 
 from odradek.io.cli.progress import StatusLine
+from odradek.io.cli.terminal import with_connection
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.lag import lag_of
 from odradek.io.tools.lag.monitor import Monitor, PartitionLag, Report
@@ -84,7 +85,7 @@ def _committed(one: PartitionLag) -> int | None:
 
 
 def _why(one: PartitionLag) -> str | None:
-    parts = [] if one.status is Status.OK else [one.meaning]
+    parts = [] if one.status is Status.OK else [with_connection(one.meaning)]
     if one.lost:
         parts.append(f"{one.lost} records were deleted before they were read")
     return "; ".join(parts) or None

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterable, Sequence
 
 from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import put, warn
+from odradek.io.cli.terminal import put, warn, with_connection
 from odradek.io.client.errors import ClientError, Unsupported, is_denied
 from odradek.io.tools.jsonlines import row_line
 
@@ -48,7 +48,7 @@ def show_errors(errors: Iterable[object]) -> int:
     texts = dict.fromkeys(map(str, errors))
     sys.stdout.flush()
     for text in texts:
-        print(f"odradek: {text}", file=sys.stderr)
+        print(f"odradek: {with_connection(text)}", file=sys.stderr)
     return 1 if texts else 0
 
 

@@ -41,6 +41,9 @@ WAIT_S_MIN = 2.0
 _clients: deque[Client] = deque(maxlen=8)
 """The last clients that the running command has made, in any thread."""
 
+_command_lines: deque[argparse.Namespace] = deque(maxlen=1)
+"""The parsed command line from which the last of these clients was made."""
+
 
 class _DefaultBrokers(str):
     """The value of `-b` if the command line has none."""
@@ -81,7 +84,7 @@ def _apply_profile(chosen: argparse.Namespace) -> None:
     if name is not None:
         chosen.profile_properties = profile_files.load(name)
         if unnamed:
-            chosen.brokers = chosen.profile_properties[profile_files.SERVERS]
+            chosen.brokers = _DefaultBrokers(chosen.profile_properties[profile_files.SERVERS])
 
 
 def reaching(
@@ -184,7 +187,32 @@ def client(chosen: argparse.Namespace) -> Client:
     if chosen.streams:
         found.deadline.wait_s_max = max(chosen.timeout, WAIT_S_MIN)
     _clients.append(found)
+    _command_lines.append(chosen)
     return found
+
+
+def connection_options(chosen: argparse.Namespace) -> list[tuple[str, str]]:
+    """The options of this command line that another command needs to reach the same cluster as the same user.  What the
+    environment or the current profile provides applies to that command too.  A secret is replaced by a placeholder."""
+    options = [] if isinstance(chosen.brokers, _DefaultBrokers) else [("-b", chosen.brokers)]
+    if getattr(chosen, "profile", None) is not None:
+        options.append(("--profile", chosen.profile))
+    if chosen.command_config and chosen.command_config != os.environ.get(CONFIG_VARIABLE):
+        options.append(("--command-config", chosen.command_config))
+    for name, value in chosen.client_properties:
+        if name.startswith(SECURITY):
+            options.append(("-X", f"{name}={'SECRET' if profile_files.SECRET.search(name) else value}"))
+    return options
+
+
+def with_connection(message: str) -> str:
+    """The message, with the connection options of the running command in each command that it recommends.  The
+    errors of a command with two clusters may concern either, and stay as they are."""
+    if not _command_lines or "from_profile" in _command_lines[0]:
+        return message
+    from odradek.io.base.advice import with_connection_options  # noqa: PLC0415 - start-up time
+
+    return with_connection_options(message, connection_options(_command_lines[0]))
 
 
 def _cause() -> str:
@@ -276,6 +304,7 @@ def _terminated(number: int, frame: object) -> NoReturn:
 def _explained(command: Callable[[list[str]], int], argv: Sequence[str]) -> int:
     """Run the command; if it fails because the cluster does, add the cause to its error."""
     _clients.clear()
+    _command_lines.clear()
     try:
         code = command(list(argv))
     except (ClientError, Failed) as error:
@@ -340,7 +369,7 @@ def warn(warnings: Iterable[str]) -> None:
 def _say(error: object, code: int) -> int:
     _flush_quietly()
     try:
-        print(f"odradek: {error}", file=sys.stderr)
+        print(f"odradek: {with_connection(str(error))}", file=sys.stderr)
     except OSError:
         return code  # Standard error is closed too.
     return code

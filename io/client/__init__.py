@@ -174,7 +174,7 @@ class Client(AdminMethods):
         text = "; ".join(dict.fromkeys(whys))
         if self._met:
             raise Unreachable(text)
-        raise Unreachable(f"{text}: is a broker running there? Use -b to name another", retriable=False)
+        raise Unreachable(text, retriable=False, advice="is a broker running there? Use -b to name another")
 
     def node(self, number: int) -> Link:
         """A connection to the broker with this id."""

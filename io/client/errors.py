@@ -54,8 +54,10 @@ class ClientError(Exception):
 class Unreachable(ClientError):
     """There is no connection, it closed, or no response arrived in time."""
 
-    def __init__(self, text: str, *, retriable: bool = True, uncertain: bool = False) -> None:
-        super().__init__(text)
+    def __init__(self, text: str, *, retriable: bool = True, uncertain: bool = False, advice: str = "") -> None:
+        super().__init__(f"{text}: {advice}" if advice else text)
+        self.reason = text
+        """What failed, without the advice for a user of the command line."""
         self.retriable = retriable
         self.uncertain = uncertain
 

@@ -238,26 +238,44 @@ class Fetcher:
         return True
 
 
+class FirstRecord(NamedTuple):
+    """The result of one small fetch."""
+
+    record: Record | None
+    offset: int
+    """The offset of the record; without one, the offset up to which there is none."""
+    fetched_bytes: int
+    open_transaction: int | None = None
+    """The first offset of the partition's oldest open transaction, if it has one: its last stable offset."""
+
+
 def first_record(
     link: Link, place: TopicPartition, offset: int, record_bytes_max: int = RECORD_BYTES_MAX
 ) -> tuple[Record | None, int, int]:
-    """One small fetch from the leader, without retries.  Returns the first committed record from `offset` on, if the
-    response has one; the offset up to which there is none; and the number of bytes that were fetched.  A record
-    above `record_bytes_max` is `Omitted`."""
+    """The first three fields of `fetch_first_record`, for committed records."""
+    return fetch_first_record(link, place, offset, record_bytes_max)[:3]
+
+
+def fetch_first_record(
+    link: Link, place: TopicPartition, offset: int, record_bytes_max: int, *, read_committed: bool = True
+) -> FirstRecord:
+    """One small fetch from the leader, without retries, for the first record from `offset` on.  A record above
+    `record_bytes_max` is `Omitted`."""
     asked = FetchPartition(partition=place.partition, fetch_offset=offset, partition_max_bytes=GLIMPSE_BYTES)
     topics = (FetchTopic(topic=place.topic, partitions=(asked,)),)
-    request = FetchRequest(replica_id=-1, max_bytes=GLIMPSE_BYTES, isolation_level=1, topics=topics)
+    request = FetchRequest(replica_id=-1, max_bytes=GLIMPSE_BYTES, isolation_level=int(read_committed), topics=topics)
     answer = link.ask(request, highest=BY_NAME)
     check(answer.error_code, "fetch")
     row = next((row for topic in answer.responses for row in topic.partitions), None)
     if row is None:  # The client is throttled.
-        return None, offset, 0
+        return FirstRecord(None, offset, 0)
     check(row.error_code, f"fetch from {place}")
     data = _data(row)
     batches, after = _readable(place, data, offset, row.aborted_transactions or ())
     each = (unpacked(place, batch, offset, record_bytes_max=record_bytes_max, omit=True) for batch in batches)
     found = next((record for records in each for record in records), None)
-    return found, after if found is None else found.offset, len(data)
+    open_transaction = row.last_stable_offset if 0 <= row.last_stable_offset < row.high_watermark else None
+    return FirstRecord(found, after if found is None else found.offset, len(data), open_transaction)
 
 
 def _data(row: PartitionData) -> memoryview:

@@ -54,7 +54,7 @@ def examine(client: Client, seconds: float, *, partitions: bool = True, also: It
         if not isinstance(answer, ClientError):
             first = address, answer
             break
-        failures.append(str(answer).partition(": is a broker running there?")[0])
+        failures.append(answer.reason if isinstance(answer, Unreachable) else str(answer))
     if first is None:
         return Evidence(at, gaps=[Gap("the cluster", "; ".join(sorted(set(failures))))])
 
@@ -186,8 +186,11 @@ class _Examination:
 
     def _ask_replicas(self, client: Client, topics: Mapping[str, Topic]) -> None:
         short = [name for name, one in topics.items() if any(p.is_under_replicated() for p in one.partitions)]
+        # Without a quorum the ISRs in the metadata still have the failed nodes, so any topic may lack replicas.
+        damaged = [partition.topic for state in self._states for partition in state.quarantined]
+        suspects = list(topics) if self.found.leaderless else sorted({*short, *damaged} & topics.keys())
         with _noting(self.gaps, f"{ISR_MIN} of topics"):
-            configs = read_configs(client, TOPIC, short, keys=(ISR_MIN,))
+            configs = read_configs(client, TOPIC, suspects, keys=(ISR_MIN,))
             least = {name: int(one.value) for name, rows in configs.succeeded.items() for one in rows if one.value}
             self.found = self.found._replace(isr_min=least)
             configs.checked()

@@ -4,10 +4,12 @@ Knows: how severe each kind is, and which page of the manual has its steps.  Doe
 Invariant: the names of the kinds are stable: scripts, metrics and alert rules use them.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from enum import Enum
+from types import MappingProxyType
 from typing import NamedTuple
 
+from odradek.io.client import Partition, TopicPartition
 from odradek.io.tools.health.evidence import Gap, NodeEvidence
 
 
@@ -72,13 +74,22 @@ KINDS = (
 
 class Finding(NamedTuple):
     """`text` says what is wrong and `advice` what to do.  `amount` is the number of partitions, for a finding about
-    several."""
+    several.  `advice` has each command between backticks, and without the options for the cluster's address and the
+    login, which `HealthWatch` adds."""
 
     kind: Kind
     text: str
     advice: str
     nodes: Sequence[int] = ()
     amount: int = 1
+
+
+class TroubledPartition(NamedTuple):
+    """A partition that a finding counts."""
+
+    kind: Kind
+    state: Partition
+    """Its metadata, without the leader and the in-sync replicas that are known not to serve it."""
 
 
 class Health(NamedTuple):
@@ -90,6 +101,15 @@ class Health(NamedTuple):
     gaps: Sequence[Gap] = ()
     nodes: Sequence[NodeEvidence] = ()
     summary: str = ""
+    troubled: Mapping[TopicPartition, TroubledPartition] = MappingProxyType({})
+
+    def has(self, kind: Kind) -> bool:
+        """Whether there is a finding of this kind."""
+        return any(finding.kind is kind for finding in self.findings)
+
+    def nodes_with(self, kind: Kind) -> set[int]:
+        """The nodes that the findings of this kind name."""
+        return {node for finding in self.findings if finding.kind is kind for node in finding.nodes}
 
     @property
     def status(self) -> Status:

@@ -4,7 +4,8 @@ Knows: the rules, and the advice for each finding.  Does not know: any cluster, 
 Invariant: `judge` is pure.  What is not known gives a gap, never a finding and never health.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+import shlex
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 
 from odradek.core.events import DENIED
@@ -15,13 +16,17 @@ from odradek.io.client import Partition, TopicPartition
 from odradek.io.client.admin.cluster import Quorum, Replica
 from odradek.io.tools.health import findings as kinds
 from odradek.io.tools.health.evidence import Evidence, Gap, NodeEvidence
-from odradek.io.tools.health.findings import KINDS, Finding, Health, Kind
+from odradek.io.tools.health.findings import KINDS, Finding, Health, Kind, TroubledPartition
 from odradek.io.tools.mirror.status import STOPPED
 
 FETCH_GAP_MS = 5000
 """A member of the quorum that has not fetched for so long is not counted.  An idle one fetches twice a second."""
 
 NEARLY_FULL = 0.95
+FULL_BYTES = 1 << 20
+FULL_SHARE = 0.01
+"""A disk with less free space than both of these has no room for a batch, even if no write has failed on it yet."""
+
 CERTIFICATE_SHARE = 0.1
 """A certificate is about to expire in this last share of its life, as in the log of its node."""
 
@@ -32,7 +37,8 @@ UPGRADED_FEATURES = (FEATURE, "metadata.version")
 def judge(evidence: Evidence) -> Health:
     """The findings, the most urgent first, and what could not be checked."""
     nodes = [evidence.nodes[node] for node in sorted(evidence.nodes)]
-    found = [*_quorum(evidence), *_nodes_down(evidence), *_partitions(evidence), *_upgrade(nodes)]
+    troubled = _troubled_partitions(evidence)
+    found = [*_quorum(evidence), *_nodes_down(evidence), *_partitions(evidence, troubled), *_upgrade(nodes)]
     for node in nodes:
         found += [*_disks(node), *_certificates(node, evidence.at), *_quarantine(node), *_bucket(node)]
     for one in evidence.shortfalls:
@@ -40,7 +46,7 @@ def judge(evidence: Evidence) -> Health:
         found.append(Finding(kinds.INTERNAL_TOPIC, text, f"Run `{one.command}`."))
     found += [*_hanging(evidence), *_mirrors(evidence)]
     found.sort(key=lambda one: KINDS.index(one.kind))
-    return Health(evidence.at, evidence.cluster_id, found, _gaps(evidence, nodes), nodes, _summary(evidence))
+    return Health(evidence.at, evidence.cluster_id, found, _gaps(evidence, nodes), nodes, _summary(evidence), troubled)
 
 
 def partition_trouble(one: Partition, adding: Collection[int], isr_min: int) -> Kind | None:
@@ -64,16 +70,12 @@ def _quorum(evidence: Evidence) -> Iterator[Finding]:
     replaced = [one.id for one in quorum.voters if _is_replaced(evidence, quorum, one)]
     for node in replaced:
         text = f"voter {node} is gone: node {node} runs with another data directory, and does not vote"
-        advice = (
-            f"Run `odradek cluster remove-controller {node}`, then `odradek cluster add-controller` on its machine."
-        )
+        advice = f"Run `odradek cluster remove-controller {node}`. Then, on its machine, {_add_controller(evidence)}."
         yield Finding(kinds.VOTER_LOST, text, advice, [node])
     voters = [one.id for one in quorum.voters]
     if idle := [node for node in _controllers(evidence, quorum) if node not in voters]:
         text = f"{_named('controller', idle)} {'does' if len(idle) == 1 else 'do'} not vote"
-        advice = (
-            "Run `odradek cluster add-controller --config FILE` on the machine of each, or stop one that was removed."
-        )
+        advice = f"Stop a controller that was removed. On the machine of each other one, {_add_controller(evidence)}."
         yield Finding(kinds.NOT_A_VOTER, text, advice, idle)
     lost = [one.id for one in quorum.voters if one.id in replaced or not _votes(evidence, quorum, one)]
     alive = len(voters) - len(lost)
@@ -81,6 +83,13 @@ def _quorum(evidence: Evidence) -> Iterator[Finding]:
         text = f"one more loss stops the quorum: {alive} of {_some(len(voters), 'voter')} in contact with the leader"
         advice = f"Bring back {_named('voter', lost)}" if lost else "Use three voters on three machines"
         yield Finding(kinds.QUORUM_AT_RISK, text, f"{advice}, and stop no voter until then.", lost)
+
+
+def _add_controller(evidence: Evidence) -> str:
+    """The command runs on another machine, so it names a node even if the reader's shell knows the cluster."""
+    answered = [node for node in evidence.nodes.values() if node.address and not node.failure and not node.fenced]
+    brokers = "".join(f" -b {shlex.quote(str(node.address))}" for node in answered[:1])
+    return f"run `odradek cluster add-controller --config FILE{brokers}`, where FILE has the settings of that node"
 
 
 def _no_quorum(evidence: Evidence) -> Finding:
@@ -92,13 +101,15 @@ def _no_quorum(evidence: Evidence) -> Finding:
     advice = (
         "Start the controllers that are down" if silent else "Read the logs of the controllers, and check their network"
     )
-    return Finding(
-        kinds.NO_QUORUM,
-        text,
-        f"{advice}: until a majority runs, no leader is elected and no topic changes. "
-        "If it is lost for good, see `odradek log recover-quorum`.",
-        silent,
+    advice += ": until a majority runs, no leader is elected and no topic changes."
+    survivors = [node.state for node in evidence.nodes.values() if node.state and node.state.controller]
+    directory = shlex.quote(survivors[0].disk.path) if survivors else "DIR"
+    survivor = f"node {survivors[0].node}" if survivors else "a surviving controller"
+    advice += (
+        f" If it is lost for good, stop {survivor}: on its machine, `odradek log recover-quorum {directory} "
+        "--config FILE` shows what a recovery would keep, and changes nothing."
     )
+    return Finding(kinds.NO_QUORUM, text, advice, silent)
 
 
 def _fetches(quorum: Quorum, member: Replica) -> bool:
@@ -169,13 +180,15 @@ def _is_hidden(evidence: Evidence, node: NodeEvidence) -> bool:
 
 
 def _disks(node: NodeEvidence) -> Iterator[Finding]:
-    room = "Free space on it, enlarge it, or lower the retention of large topics."
+    room = "Free space on it, enlarge it, or delete records: `odradek topic size` lists the largest topics."
     for disk in node.disks:
         name = f"the disk of node {node.id} ({disk.path})"
         if disk.failed:
             yield Finding(kinds.DISK_FAILED, f"{name} has failed", "Read the node's log; replace the disk.", [node.id])
         elif disk.full or (disk.total > 0 and disk.usable == 0):
             yield Finding(kinds.DISK_FULL, f"{name} is full: it takes no records", room, [node.id])
+        elif 0 < disk.usable < min(FULL_BYTES, FULL_SHARE * disk.total):
+            yield Finding(kinds.DISK_FULL, f"{name} is full: only {sized(disk.usable)} are free", room, [node.id])
         elif disk.total > 0 and 0 < disk.usable <= (1 - NEARLY_FULL) * disk.total:
             text = f"{name} is nearly full: {disk.usable >> 20} of {disk.total >> 20} MiB are free"
             yield Finding(kinds.DISK_NEARLY_FULL, text, room, [node.id])
@@ -195,7 +208,10 @@ def _certificates(node: NodeEvidence, now: float) -> Iterator[Finding]:
 def _quarantine(node: NodeEvidence) -> Iterator[Finding]:
     if node.state is not None and (places := node.state.quarantined):
         text = f"node {node.id} does not serve {_some(len(places), 'damaged log')}: {_first(places)}"
-        advice = "Check its disk. A log is copied again from another replica; else see `odradek log repair`."
+        advice = (
+            "Check its disk. A log is copied again from another replica. If there is none, stop the node: on its "
+            f"machine, `odradek log repair {shlex.quote(node.state.disk.path)}` shows what a repair would lose."
+        )
         yield Finding(kinds.QUARANTINE, text, advice, [node.id], len(places))
 
 
@@ -267,21 +283,35 @@ def _all_partitions(evidence: Evidence) -> Iterator[tuple[TopicPartition, Partit
         yield from ((TopicPartition(name, one.number), one) for one in topic.partitions)
 
 
-def _partitions(evidence: Evidence) -> Iterator[Finding]:
+def _troubled_partitions(evidence: Evidence) -> dict[TopicPartition, TroubledPartition]:
     """Without a quorum the metadata does not change, and still lists the nodes that have failed since."""
     failed = {one.id for one in evidence.nodes.values() if one.failure and evidence.leaderless}
-    damaged = {(one.id, place) for one in evidence.nodes.values() if one.state for place in one.state.quarantined}
-    troubled: dict[Kind, list[TopicPartition]] = {}
+    damaged = _damaged_replicas(evidence)
+    troubled = {}
     for place, one in _all_partitions(evidence):
         if failed or damaged:
             isr = tuple(node for node in one.isr if node not in failed and (node, place) not in damaged)
             one = one._replace(isr=isr, leader=one.leader if one.leader in isr else -1)
         if kind := partition_trouble(one, evidence.adding.get(place, ()), evidence.isr_min.get(place.topic, 0)):
-            troubled.setdefault(kind, []).append(place)
-    for kind, places in troubled.items():
-        what, advice = _TROUBLES[kind]
+            troubled[place] = TroubledPartition(kind, one)
+    return troubled
+
+
+def _damaged_replicas(evidence: Evidence) -> set[tuple[int, TopicPartition]]:
+    return {(node.id, place) for node in evidence.nodes.values() if node.state for place in node.state.quarantined}
+
+
+def _partitions(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledPartition]) -> Iterator[Finding]:
+    """`partition list` prints the metadata, so it is recommended only where the metadata shows the trouble."""
+    damaged = {place for _, place in _damaged_replicas(evidence)}
+    for kind, (what, advice) in _TROUBLES.items():
+        places = [place for place, partition in troubled.items() if partition.kind is kind]
+        if not places:
+            continue
         if evidence.leaderless:
             advice = "Bring back the quorum first: until then no other replica takes over."
+        elif damaged.issuperset(places):
+            advice = f"Their logs are damaged: see the finding {kinds.QUARANTINE.name}."
         yield Finding(kind, f"{_some(len(places), 'partition')} {what}: {_first(places)}", advice, amount=len(places))
 
 
@@ -289,7 +319,9 @@ def _hanging(evidence: Evidence) -> Iterator[Finding]:
     if hanging := evidence.hanging:
         where = _first([f"{one.place} at offset {one.start_offset}" for one in hanging])
         text = f"{_some(len(hanging), 'transaction')} that no coordinator will end, where read_committed stops: {where}"
-        advice = "`odradek txn find-hanging` lists them, and `odradek txn abort` ends one."
+        (topic, partition), offset = hanging[0].place, hanging[0].start_offset
+        abort = f"odradek txn abort --topic={topic} --partition {partition} --start-offset {offset}"
+        advice = f"`odradek txn find-hanging` lists them, and `{abort}` ends the first."
         yield Finding(kinds.HANGING_TRANSACTION, text, advice, amount=len(hanging))
 
 

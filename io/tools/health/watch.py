@@ -4,12 +4,13 @@ Knows: when a result is too old, and the brokers that were seen last.  Does not 
 Invariant: a result that is too old is never returned.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from threading import Event, Lock, Thread
 from time import monotonic
 
 from odradek.core.config.address import Address
+from odradek.io.base.advice import Option, with_connection_options
 from odradek.io.client import Client
 from odradek.io.tools.health.examination import examine
 from odradek.io.tools.health.findings import Health
@@ -24,10 +25,12 @@ REST = 3
 
 
 class HealthWatch:
-    """`client` gives the addresses and the credentials.  Any thread may call the methods."""
+    """`client` gives the addresses and the credentials.  The commands that findings recommend get the
+    `connection_options`.  Any thread may call the methods."""
 
-    def __init__(self, client: Client, timeout_s: float = TIMEOUT_S) -> None:
+    def __init__(self, client: Client, timeout_s: float = TIMEOUT_S, connection_options: Sequence[Option] = ()) -> None:
         self._client = client
+        self._connection_options = connection_options
         self._timeout_s = timeout_s
         self._lock = Lock()
         self._last: Health | None = None
@@ -39,7 +42,11 @@ class HealthWatch:
         """The result of a new examination.  It also succeeds if only brokers answer that an earlier one has found."""
         found = judge(examine(self._client, self._timeout_s, also=self._brokers))
         self._brokers = [one.address for one in found.nodes if one.broker and one.address] or self._brokers
-        return found
+        findings = [
+            finding._replace(advice=with_connection_options(finding.advice, self._connection_options))
+            for finding in found.findings
+        ]
+        return found._replace(findings=findings)
 
     def current(self) -> Health:
         """The last result if it is only seconds old, or else a new one."""

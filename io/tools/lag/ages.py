@@ -1,7 +1,7 @@
 """Lag in seconds: the age of the first record that a group has not read.
 
 Knows: how to fetch that record, and which ones are known already.  Does not know: verdicts.
-Invariant: one reading fetches at most `LOOKUPS_MAX` times; the partitions take turns, and keep their last age
+Invariant: one reading looks up at most `LOOKUPS_MAX` records; the partitions take turns, and keep their last age
 meanwhile.
 """
 
@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError
-from odradek.io.client.fetcher import first_record
+from odradek.io.client.fetcher import fetch_first_record
+from odradek.io.client.link import Link
 from odradek.io.tools.lag.reading import Reading
 
 LOOKUPS_MAX = 200
@@ -26,6 +27,8 @@ class Age(NamedTuple):
 
     seconds: float | None = None
     drained: bool = False
+    open_transaction: int | None = None
+    """The first offset of an open transaction that keeps consumers with `read_committed` from the next record."""
 
 
 class _Position(NamedTuple):
@@ -39,6 +42,8 @@ class _Next(NamedTuple):
 
     offset: int
     timestamp: int | None = None
+    open_transaction: int | None = None
+    """As in `Age`.  The transaction may be aborted, so such a record is looked up again at each reading."""
 
 
 class Ages:
@@ -63,9 +68,10 @@ class Ages:
         self._ages = {key: self._ages.get(key, Age()) for key in (*self._ages, *wanted) if key in wanted}
         self._look_up(client, reading, wanted)
         for key, at in wanted.items():
-            offset, timestamp = self._next[at]
+            offset, timestamp, open_transaction = self._next[at]
             if timestamp is not None:
-                self._ages[key] = Age(max(0, reading.at_ms - timestamp) / 1000 if timestamp >= 0 else None)
+                seconds = max(0, reading.at_ms - timestamp) / 1000 if timestamp >= 0 else None
+                self._ages[key] = Age(seconds, open_transaction=open_transaction)
             elif offset >= reading.ends[at.place]:
                 self._ages[key] = Age(0.0, drained=True)
             elif self._ages[key].drained:
@@ -77,7 +83,8 @@ class Ages:
         for key in list(self._ages):
             at = wanted[key]
             known = self._next[at]
-            if known.timestamp is not None or known.offset >= reading.ends[at.place]:
+            is_final = known.timestamp is not None and known.open_transaction is None
+            if is_final or known.offset >= reading.ends[at.place]:
                 continue
             if lookups <= 0 or room <= 0 or monotonic() > by:
                 return
@@ -88,9 +95,24 @@ class Ages:
                 link = client.node(leader)
                 if link.throttled_s:  # Ages must not delay a reading.
                     continue
-                record, offset, size = first_record(link, at.place, known.offset, record_bytes_max=0)
+                self._next[at], size = _fetch_next(link, at.place, known.offset)
             except ClientError:  # For example, this client may not read the topic.
                 self._ages[key] = Age()
+                self._next[at] = _Next(known.offset)
                 continue
             room -= size
-            self._next[at] = _Next(offset, None if record is None else record.timestamp)
+
+
+def _fetch_next(link: Link, partition: TopicPartition, offset: int) -> tuple[_Next, int]:
+    """The first unread record from `offset` on, and the bytes that were fetched for it.  A fetch of committed records
+    ends at an open transaction; the record there is unread too, and needs a second fetch."""
+    found = fetch_first_record(link, partition, offset, record_bytes_max=0)
+    if found.record is not None:
+        return _Next(found.offset, found.record.timestamp), found.fetched_bytes
+    if found.open_transaction is None or found.offset < found.open_transaction:
+        return _Next(found.offset), found.fetched_bytes
+    held = fetch_first_record(link, partition, found.offset, record_bytes_max=0, read_committed=False)
+    fetched_bytes = found.fetched_bytes + held.fetched_bytes
+    if held.record is None:
+        return _Next(held.offset), fetched_bytes
+    return _Next(held.offset, held.record.timestamp, found.open_transaction), fetched_bytes

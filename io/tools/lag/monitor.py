@@ -29,11 +29,21 @@ class PartitionLag(NamedTuple):
     status: Status
     window: Window
     committed: bool = True
+    age: Age = Age()
+    """All that is known of the first unread record."""
 
     @property
     def meaning(self) -> str:
-        """The verdict in words."""
-        return MEANING[self.status] if self.committed or self.status is Status.OK else NO_COMMIT
+        """The verdict in words.  A member that waits behind an open transaction is not at fault, and is not named."""
+        usual = MEANING[self.status] if self.committed or self.status is Status.OK else NO_COMMIT
+        if self.age.open_transaction is None or self.status in (Status.OK, Status.REWIND):
+            return usual
+        command = f"odradek txn describe-producers --topic={self.place.topic} --partition {self.place.partition}"
+        transaction = (
+            f"consumers with read_committed wait for the open transaction at offset {self.age.open_transaction}: "
+            f"`{command}` names its producer"
+        )
+        return f"{usual}; {transaction}" if self.status is Status.STOP else transaction
 
 
 class GroupLag(NamedTuple):
@@ -74,6 +84,10 @@ class Report(NamedTuple):
 
     reading: Reading
     groups: dict[str, GroupLag]
+
+    def is_current(self, group: str, partition: TopicPartition) -> bool:
+        """Whether the values of a group in a partition come from the last reading."""
+        return group in self.reading.groups and partition in self.reading.ends
 
 
 class Monitor:
@@ -132,4 +146,4 @@ def _partitions(
             window = window.seen(first, 0 if age.drained or not lag else end - first, reading.at_ms)
             status = window.verdict_without_commit(end)
         lost = max(0, reading.starts.get(place, 0) - offset)
-        yield PartitionLag(place, offset, end, lag, age.seconds, lost, one.owner, status, window, committed)
+        yield PartitionLag(place, offset, end, lag, age.seconds, lost, one.owner, status, window, committed, age)

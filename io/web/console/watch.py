@@ -15,7 +15,6 @@ from attrs import evolve
 from odradek.io.client import Client
 from odradek.io.client.admin.logs import replica_sizes
 from odradek.io.client.errors import ClientError
-from odradek.io.tools.lag.ages import Age
 from odradek.io.tools.lag.monitor import Monitor, Report, judged
 from odradek.io.tools.lag.reading import read
 from odradek.io.web.console.history import History
@@ -126,7 +125,7 @@ class Watch:
         """New offsets, with the ages of the last regular reading."""
         last = self._monitor.report
         ages = {
-            (name, place): Age(one.seconds)
+            (name, place): one.age
             for name, group in (last.groups if last else {}).items()
             for place, one in group.partitions.items()
         }

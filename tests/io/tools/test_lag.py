@@ -6,7 +6,9 @@ from time import time
 from urllib.parse import quote
 
 import pytest
+from confluent_kafka import Producer
 
+from odradek.io.base.advice import recommended_commands
 from odradek.io.cli import lag_status as glance
 from odradek.io.client import Client, Place
 from odradek.io.client.admin.groups import Member, commit
@@ -203,3 +205,28 @@ def test_an_assigned_partition_without_a_commit_counts_from_the_start_of_its_log
 
     report = judged(report, arrived._replace(commits={name: {place: 2, behind: 5}}), {})
     assert (report.groups[name].lag, report.groups[name].status) == (2, Status.OK)
+
+
+def test_a_group_behind_an_open_transaction_has_an_age_and_is_not_blamed(odradek, cli_broker, client, name, behind):
+    brokers, monitor = cli_broker.bootstrap_servers, Monitor(only=[name])
+    producer = Producer({"bootstrap.servers": brokers, "transactional.id": name, "log_level": 0})
+    producer.init_transactions(30)
+    producer.begin_transaction()
+    producer.produce(name, b"open", partition=1, timestamp=6000)
+    assert producer.flush(30) == 0
+    odradek.ok("produce", name, "-p", 1, "-f", "%T %v\\n", "-b", brokers, stdin=b"7000 later\n")
+    assert monitor.poll(client).groups[name].worst.age.open_transaction is None, "committed records are unread"
+
+    commit(client, name, {behind: 5})
+    for _ in range(WINDOW):
+        report = monitor.poll(client)
+    waiting = report.groups[name].worst
+    assert waiting.seconds == (report.reading.at_ms - 6000) / 1000
+    assert waiting._replace(status=Status.STALL).meaning.startswith("consumers with read_committed wait for the open")
+    (row,) = odradek("group", "describe", name, "--status", "--watch", 0.1, "-o", "json", "-b", brokers).objects
+    (command,) = recommended_commands(row["why"])
+    assert 5 in [one["start_offset"] for one in odradek.ok(*command.split()[1:], "-o", "json").objects]
+
+    producer.abort_transaction(30)
+    wait_until(lambda: monitor.poll(client).groups[name].worst.age.open_transaction is None, "the marker")
+    assert monitor.report.groups[name].seconds == (monitor.report.reading.at_ms - 7000) / 1000

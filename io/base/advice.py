@@ -1,0 +1,40 @@
+"""Commands that a message recommends, and the options with which they reach the reader's cluster.
+
+A message writes such a command between backticks, as in "`odradek topic list` shows the topics", and leaves out the
+address and the login.  Whoever shows the message adds them, because only that code knows how the cluster was reached.
+"""
+
+import re
+import shlex
+from collections.abc import Sequence
+
+RECOMMENDED_COMMAND = re.compile(r"(?<=`)odradek [^`]+(?=`)|(?<=\(see )odradek cluster health[^)]*(?=\))")
+
+CLUSTER_COMMAND = re.compile(
+    r"odradek (?:acl|backup|broker|cluster(?! dev| serve)|consume|export|fault|group|mirror|partition|produce|quota"
+    r"|restore|sql|token|topic|txn|user)(?: |$)"
+)
+"""The beginnings of the commands that connect to brokers.  The others, such as `odradek log`, have no option `-b`."""
+
+Option = tuple[str, str]
+"""A flag and its value, such as `("-b", "node1:9092")`."""
+
+
+def recommended_commands(message: str) -> list[str]:
+    """The commands that the message recommends, in its order."""
+    return RECOMMENDED_COMMAND.findall(message)
+
+
+def with_connection_options(message: str, options: Sequence[Option]) -> str:
+    """The message, with these options at the end of each command that connects to brokers.  A command that names its
+    brokers already keeps them, and gets only the other options."""
+
+    def completed(found: re.Match[str]) -> str:
+        command = found[0]
+        if not CLUSTER_COMMAND.match(command):
+            return command
+        names_brokers = "-b" in command.split()
+        missing = [shlex.join(option) for option in options if not (names_brokers and option[0] == "-b")]
+        return " ".join([command, *missing])
+
+    return RECOMMENDED_COMMAND.sub(completed, message)
