@@ -13,7 +13,7 @@ from odradek.core.config.authentication import AUTHENTICATION, HOST_CHECK, row_o
 from odradek.core.config.broker import ALONE, BROKER
 from odradek.core.config.cleaner import STRICTER
 from odradek.core.config.connections import OVERRIDES, limits_by_address
-from odradek.core.config.groups import POLICIES
+from odradek.core.config.groups import POLICIES, assignor_warnings
 from odradek.core.config.node import Listener, NodeTopology, QuorumVoter, place
 from odradek.core.config.operating import http_address
 from odradek.core.config.remote import OF_THE_DRIVER, check_store
@@ -177,6 +177,7 @@ class BrokerConfig(NamedTuple):
     group_max_session_timeout_ms: int
     group_max_size: int
     group_min_session_timeout_ms: int
+    group_streams_acceptable_recovery_lag: int
     group_streams_assignment_interval_ms: int
     group_streams_heartbeat_interval_ms: int
     group_streams_initial_rebalance_delay_ms: int
@@ -190,6 +191,7 @@ class BrokerConfig(NamedTuple):
     group_streams_min_session_timeout_ms: int
     group_streams_min_task_offset_interval_ms: int
     group_streams_num_standby_replicas: int
+    group_streams_rack_aware_assignment_tags: tuple[str, ...]
     group_streams_session_timeout_ms: int
     group_streams_task_offset_interval_ms: int
     group_share_assignment_interval_ms: int
@@ -324,7 +326,7 @@ def parse_broker(properties: Mapping[str, str]) -> BrokerConfig:
     others = {name: properties[name] for name in sorted(properties) if name not in own}
     own = {name: text for name, text in own.items() if text.strip() or not row_of(name) or name.endswith(HOST_CHECK)}
     wrong: list[ConfigError] = []
-    warnings = access_warnings(own)
+    warnings = access_warnings(own) + assignor_warnings(properties)
     if others:
         from odradek.core.config import foreign  # noqa: PLC0415 - start-up time
 

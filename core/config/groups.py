@@ -6,10 +6,10 @@ A setting `NAME` of a group replaces the broker's `group.NAME`.  If the broker h
 `group.consumer.min.session.timeout.ms`.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from odradek.core.config.setting import INT_MAX, ConfigType, Setting
+from odradek.core.config.setting import INT_MAX, ConfigType, Setting, shown
 from odradek.core.config.shares import SHARE_TEXTS, SHARES
 
 POLICIES: Final = ("bidirectional", "upgrade", "downgrade", "disabled")
@@ -20,6 +20,17 @@ _ASSIGNORS: Final = {
     "org.apache.kafka.coordinator.group.assignor.UniformAssignor": "uniform",
     "org.apache.kafka.coordinator.group.assignor.RangeAssignor": "range",
 }
+
+_KNOWN_ASSIGNORS: Final = {
+    "group.consumer.assignors": _ASSIGNORS,
+    "group.share.assignors": dict.fromkeys(
+        ("simple", "org.apache.kafka.coordinator.group.assignor.SimpleAssignor"), "simple"
+    ),
+    "group.streams.assignors": dict.fromkeys(
+        ("sticky", "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor"), "sticky"
+    ),
+}
+"""For each setting that lists assignors: the short name of every assignor that exists here, by its spellings."""
 
 _TIMES: Final[tuple[Any, ...]] = tuple(
     (f"{kind}.{name}", *rest)
@@ -61,10 +72,25 @@ _RANGES: Final = {
 
 STANDBY_TAGS: Final = "streams.rack.aware.assignment.tags"
 
+_SENT_TO_STREAMS: Final = (
+    Setting(
+        "streams.acceptable.recovery.lag",
+        ConfigType.LONG,
+        "10000",
+        "Offsets by which a task may lag and count as caught up. Members are told this; there are no warm-up tasks.",
+        minimum=0,
+    ),
+    Setting(
+        STANDBY_TAGS,
+        ConfigType.LIST,
+        "",
+        "Client tags that every member should have: one without them is warned. The assignor does not read them.",
+    ),
+)
+"""Settings of a group, and with the prefix `group.` of the broker, that show in responses to StreamsGroupHeartbeat."""
+
 _WITHOUT_EFFECT: Final = (
     Setting("streams.num.warmup.replicas", ConfigType.INT, "2", "No effect: there are no warm-up tasks.", 0, 20),
-    Setting("streams.acceptable.recovery.lag", ConfigType.LONG, "10000", "No effect: there are no warm-up tasks.", 0),
-    Setting(STANDBY_TAGS, ConfigType.LIST, "", "No effect: the assignor does not read client tags."),
     Setting("streams.assignor.name", ConfigType.STRING, None, "No effect: there is one assignor.", choices=("sticky",)),
     Setting("streams.assignor.offload.enable", ConfigType.BOOLEAN, "true", "No effect: the coordinator assigns."),
 )
@@ -73,7 +99,7 @@ _WITHOUT_EFFECT: Final = (
 GROUP: Final = {
     name: Setting(name, ConfigType.INT, str(default), doc, least, INT_MAX, synonyms=((f"group.{name}", 1),))
     for name, least, default, _, _, doc in _NUMBERS
-} | {row.name: row for row in (*_WITHOUT_EFFECT, *SHARE_TEXTS.values())}
+} | {row.name: row for row in (*_SENT_TO_STREAMS, *_WITHOUT_EFFECT, *SHARE_TEXTS.values())}
 """The settings of one group."""
 
 
@@ -117,6 +143,7 @@ GROUPS: Final = (
         f"Whether a group with members may change between classic and consumer: {', '.join(POLICIES)}.",
     ),
     *SHARES,
+    *[row._replace(name=f"group.{row.name}", listed=row.name == STANDBY_TAGS) for row in _SENT_TO_STREAMS],
     Setting("group.streams.max.size", ConfigType.INT, str(INT_MAX), "Members of one streams group.", 1, INT_MAX),
     Setting(
         "group.coordinator.rebalance.protocols",
@@ -128,7 +155,19 @@ GROUPS: Final = (
 """The settings of the broker."""
 
 
+def assignor_warnings(properties: Mapping[str, str]) -> list[tuple[str, str]]:
+    """The settings that name an assignor which this broker does not have, each with the text of a warning."""
+    warnings = []
+    for setting, known in _KNOWN_ASSIGNORS.items():
+        named = [name.strip() for name in properties.get(setting, "").split(",") if name.strip()]
+        if unknown := [name for name in named if name not in known]:
+            usable = dict.fromkeys([known[name] for name in named if name in known] or known.values())
+            why = f"no class is loaded, so {shown(', '.join(unknown))} is left out; groups get {' or '.join(usable)}"
+            warnings.append((setting, why))
+    return warnings
+
+
 def assignors_named(names: Iterable[str]) -> tuple[str, ...]:
-    """The assignors of `group.consumer.assignors`.  No class is loaded: other names are ignored."""
+    """The assignors of `group.consumer.assignors`.  No class is loaded: see `assignor_warnings`."""
     known = dict.fromkeys([_ASSIGNORS[name] for name in names if name in _ASSIGNORS])
     return tuple(known) or ("uniform", "range")

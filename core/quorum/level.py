@@ -75,6 +75,10 @@ CONSUMER_GROUPS: Final = 3
 """The records of consumer, share and streams groups, in `__consumer_offsets` and `__share_group_state`; settings of
 groups."""
 
+STREAMS_TAGS: Final = 4
+"""The client tags in the record of a streams group's epoch.  A node of level 3 would take them for a changed setting,
+and rebalance the group after each fail-over."""
+
 
 def current(image: Image) -> int:
     """The level of the cluster.  `FIRST` is never written to the log: nodes of the first release would not start."""

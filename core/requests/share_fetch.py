@@ -54,6 +54,14 @@ LOOK_WORK, CHANGE_WORK, BATCH_WORK = 8, 40, 5
 
 WITHHELD: Final = "The leader cannot deliver now: the share coordinator, or a read of the log, does not answer."
 
+LASTING_ERRORS: Final = (
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    ErrorCode.UNKNOWN_TOPIC_ID,
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+)
+"""Errors of a partition that its next fetch will have again.  As in Kafka, the fetch still waits for records of the
+other partitions: a client that keeps the partition in its session would otherwise fetch without a pause."""
+
 _data = maker(wire.ShareFetchResponsePartitionData)
 _acquired = maker(wire.AcquiredRecords)
 _NO_LEADER: Final = wire.ShareFetchResponseLeaderIdAndEpoch()
@@ -240,11 +248,18 @@ class ShareCall:
         if self._next_page(now) is not None:
             return now.mono
         overdue = now.mono >= self.until
-        if (self.failed and not self._holds(now)) or now.mono >= self.limit or (overdue and not self.busy):
+        ends_early = self.failed or self._has_only_errors()
+        if (ends_early and not self._holds(now)) or now.mono >= self.limit or (overdue and not self.busy):
             self._name_withheld(now)
             return None
         until = self.limit if overdue else self.until
         return until if self.turn_ends is None or self.turn_ends <= now.mono else min(until, self.turn_ends)
+
+    def _has_only_errors(self) -> bool:
+        wanted = self.session.wanted
+        return len(self.results) >= len(wanted) and all(
+            partition in self.results and self.results[partition].error_code for partition in wanted
+        )
 
     def _holds(self, now: Now) -> bool:
         """Whether records wait for a proof or a read, and keep their turn.  An error waits with them: each fetch needs
@@ -269,7 +284,8 @@ class ShareCall:
         self.busy.pop(page, None)
         if busy:
             self.busy[page] = busy
-        for partition, _ in filter(None, map(self.session.used.get, places)):
+        usable = [place for place in places if place not in self.results or not self.results[place].error_code]
+        for partition, _ in filter(None, map(self.session.used.get, usable)):
             partition.waiting[self], self.registered[partition] = None, page
         for partition in busy:
             partition.expecting[self] = None
@@ -281,12 +297,13 @@ class ShareCall:
         """The partitions that have records, each with the first; and those that wait for a question."""
         offers, busy = {}, dict[SharePartition, None]()
         for place in places:
-            if self.failed and place in self.results and self.results[place].error_code:
+            if place in self.results and self.results[place].error_code:
                 continue  # A client ignores records that come with an error.
             try:
                 partition, number = self._use(place, now, out)
             except Refused as refused:
-                result, self.failed = self.result(place), True
+                result = self.result(place)
+                self.failed |= refused.code not in LASTING_ERRORS
                 result.error_code, result.error_message = refused.code, refused.message
                 continue
             pick = partition.pick(1, now, out)

@@ -40,8 +40,9 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body = call.body
     try:
         check_shares(broker)
+        if 0 < len(body.member_id) <= heartbeats.MEMBER_ID_CHARS_MAX:  # Kafka checks only this before the rights.
+            check_may_describe(broker, call, (body.subscribed_topic_names or ())[: heartbeats.NAMES_MAX], out)
         heartbeats.check(body, broker.limits)
-        check_may_describe(broker, call, body.subscribed_topic_names or (), out)
     except Refused as refused:
         broker.reply(call, _refusal(refused.code, refused.message), out)
         return
@@ -57,7 +58,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
     ask_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
     for group in accepted:
-        if group.members and not group.working and (group.initializing or group.deleting or group.doubted):
+        if group.members and not group.working and (group.initializing or group.deleting or group.needs_state_check):
             Provision(broker, group.id, None).complete(now, out)
 
 

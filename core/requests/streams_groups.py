@@ -5,7 +5,7 @@ Invariant: a client neither joins with a topology, nor sees one, that has a topi
 topics are created only with the rights and the quota of a member.
 """
 
-from functools import partial
+from functools import cache, partial
 
 from odradek.core.broker import Broker
 from odradek.core.cluster.new_topics import CREATE_MS
@@ -16,6 +16,7 @@ from odradek.core.coordinator.out import ShardOut
 from odradek.core.coordinator.streams import heartbeats, topology, viewing
 from odradek.core.coordinator.streams.creation import PATIENCE_MS
 from odradek.core.coordinator.streams.group import STREAMS, StreamsGroup
+from odradek.core.coordinator.streams.responses import StreamsBeat
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
 from odradek.core.quorum.features import STREAMS_VERSION
@@ -60,9 +61,10 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         return
     ticket = ShardCall(broker, call)
     accepted: list[StreamsGroup] = []
+    creation_obstacle = cache(partial(_creation_obstacle, broker, call, now, out))
 
     def ask(shard: Shard, step: ShardOut) -> None:
-        beat = heartbeats.StreamsBeat(body, client_of(call), ticket)
+        beat = StreamsBeat(body, call.version, client_of(call), ticket, creation_obstacle)
         try:
             shard.check_writable(body.group_id)
             accepted.append(heartbeats.heartbeat(shard.turn(now, step), beat))
@@ -70,8 +72,23 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
             refuse(step, ticket, _refusal(refused.code, refused.message), refused.code)
 
     ask_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
-    if accepted and body.member_epoch >= 0:
+    if not accepted or body.member_epoch < 0 or not accepted[0].layout.missing:
+        return
+    if obstacle := creation_obstacle(accepted[0]):
+        accepted[0].creation.not_attempted(obstacle, out)
+    else:
         _create_internal_topics(broker, call, accepted[0], now, out)
+
+
+def _creation_obstacle(broker: Broker, call: Call, now: Now, out: Out, group: StreamsGroup) -> str:
+    """Why the sender of a heartbeat cannot create the next missing topics of its group; empty if it can."""
+    missing = group.layout.missing[: broker.limits.auto_created_topics_per_request]
+    if denied := [topic.name for topic in missing if not is_creatable_by(broker, call, topic.name, out)]:
+        return f"Unauthorized to CREATE on topics {topology.summary(denied)}."
+    allowance = broker.throttler.of(MUTATION_RATE, call.session, call.client_id, now.mono)
+    if allowance is not None and allowance.paid > now.mono:
+        return "Creation waits: the client has exceeded its controller_mutation_rate."
+    return ""
 
 
 def _create_internal_topics(broker: Broker, call: Call, group: StreamsGroup, now: Now, out: Out) -> None:
@@ -80,14 +97,7 @@ def _create_internal_topics(broker: Broker, call: Call, group: StreamsGroup, now
     topics = creation.begin(group.layout, broker.limits.auto_created_topics_per_request, now)
     if not topics:
         return
-    if denied := [topic.name for topic in topics if not is_creatable_by(broker, call, topic.name, out)]:
-        creation.failed(f"Unauthorized to CREATE on topics {topology.summary(denied)}.", now, out)
-        return
     allowance = broker.throttler.of(MUTATION_RATE, call.session, call.client_id, now.mono)
-    if allowance is not None and allowance.paid > now.mono:
-        creation.failed("Creation waits: the client has exceeded its controller_mutation_rate.", now, out)
-        return
-
     if allowance is not None:
         allowance.charge(sum([topic.num_partitions for topic in topics]), now.mono)
     broker.controllers.ask(CreateTopicsRequest(topics=topics, timeout_ms=CREATE_MS), PATIENCE_MS, creation, now, out)
@@ -96,7 +106,8 @@ def _create_internal_topics(broker: Broker, call: Call, group: StreamsGroup, now
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer a StreamsGroupDescribe request (key 89)."""
-    describe_groups(_DESCRIBE, broker, call, now, out)
+    described = partial(viewing.described, with_description=call.body.include_topology_description)
+    describe_groups(_DESCRIBE._replace(described=described), broker, call, now, out)
 
 
 def _topics_in(group: DescribedGroup) -> dict[str, None]:

@@ -33,6 +33,8 @@ REJECTED: Final = "rejected"
 SKIPPED_MAX: Final = 256
 """One response is one range of the log.  It ends before so many records in a row that are not acquired."""
 
+_NO_BATCH: Final = range(0)
+
 _first_of = attrgetter("first")
 
 AckRun = tuple[Offset, Offset, int]
@@ -42,7 +44,7 @@ AckRun = tuple[Offset, Offset, int]
 class FlightSpan:
     """Records from `first` to before `after` that are alike.  `member` holds them until `due` if they are acquired."""
 
-    __slots__ = ("after", "count", "due", "first", "member", "state")
+    __slots__ = ("after", "batch", "count", "due", "first", "member", "state")
 
     def __init__(
         self, first: Offset, after: Offset, state: int, count: int, member: str = "", due: Instant = 0
@@ -53,6 +55,9 @@ class FlightSpan:
         self.count = count
         self.member = member
         self.due = due
+        self.batch = _NO_BATCH
+        """The offsets that were first delivered together with these, while they are unfinished.  A new leader knows
+        only the stored ranges, and takes each for a batch."""
 
 
 class FlightPick(NamedTuple):
@@ -77,6 +82,8 @@ class Flight:
         for first, after, state, count in ranges:
             self._extend(first, AVAILABLE, 0)
             self._extend(after, AVAILABLE if state == ACQUIRED else state, count)
+            if state in (AVAILABLE, ACQUIRED) and count and self.spans:
+                self.spans[-1].batch = range(self.spans[-1].first, after)
         self._tidy(0, len(self.spans))
 
     @property
@@ -108,23 +115,41 @@ class Flight:
             portion = _portion(span, limit)
             if span.first >= end or (first >= 0 and (portion or span.first - after > SKIPPED_MAX)):
                 return None if first < 0 else FlightPick(first, after, False)
+            if portion:
+                return self._pick_portion(span, min(most, portion), end, limit)
             first = span.first if first < 0 else first
-            after = min(span.after, span.first + min(most, portion or most), end)
+            after = min(span.after, span.first + most, end)
             most -= after - span.first
-            if portion or not most:
+            if not most:
                 return FlightPick(first, after, not span.count)
         fresh = min(most, fresh_max, end - self.end)
         if fresh > 0 and (first < 0 or self.end - after <= SKIPPED_MAX):
             return FlightPick(self.end if first < 0 else first, self.end + fresh, True)
         return None if first < 0 else FlightPick(first, after, False)
 
+    def _pick_portion(self, lowest: FlightSpan, size: int, end: Offset, limit: int) -> FlightPick:
+        """Up to `size` available records of one batch, from this span on.  It ends before a record that has its last
+        delivery ahead."""
+        after = lowest.first
+        for span in self.within(lowest.first, min(end, max(lowest.after, lowest.batch.stop))):
+            if span.state != AVAILABLE:
+                continue
+            if span is not lowest and (not size or span.count >= limit - 1 or span.first - after > SKIPPED_MAX):
+                break
+            after = min(span.after, span.first + size, end)
+            size -= after - span.first
+        return FlightPick(lowest.first, after, False)
+
     def acquire(self, first: Offset, after: Offset, member: str, due: Instant) -> list[tuple[Offset, Offset, int]]:
         """Lock the available records of a range.  Returns their ranges, each with its delivery count."""
         self._extend(after, AVAILABLE, 0)
         low, high = self._split(first), self._split(after)
         taken: list[tuple[Offset, Offset, int]] = []
+        batch = _NO_BATCH
         for span in self.spans[low:high]:
             if span.state == AVAILABLE:
+                if not span.count:
+                    span.batch = batch = batch or range(span.first, after)
                 span.count += 1
                 self._set(span, ACQUIRED, "Acquire", member, due)
                 joins = taken and taken[-1][1:] == (span.first, span.count)
@@ -132,19 +157,18 @@ class Flight:
         self._tidy(low, high)
         return taken
 
-    def skip(self, first: Offset, after: Offset) -> bool:
-        """Archive the available records of a range, because there is nothing to deliver.  Returns whether there were
-        any."""
+    def skip(self, first: Offset, after: Offset) -> int:
+        """Archive the available records of a range, because there is nothing to deliver.  Returns their number."""
         first, before = max(first, self.start), self.sizes[AVAILABLE] + max(0, after - self.end)
         if first >= after:
-            return False
+            return 0
         self._extend(after, AVAILABLE, 0)
         low, high = self._split(first), self._split(after)
         for span in self.spans[low:high]:
             if span.state == AVAILABLE:
                 self._set(span, ARCHIVED, "Skip")
         self._tidy(low, high)
-        return self.sizes[AVAILABLE] != before
+        return before - self.sizes[AVAILABLE]
 
     # Ending a delivery -------------------------------------------------------------------------------------------
 
@@ -252,6 +276,7 @@ class Flight:
         if span.first == offset:
             return at
         spans.insert(at + 1, FlightSpan(offset, span.after, span.state, span.count, span.member, span.due))
+        spans[at + 1].batch = span.batch
         span.after = offset
         return at + 1
 
@@ -261,6 +286,8 @@ class Flight:
         self.sizes[span.state] -= span.after - span.first
         self.sizes[state] += span.after - span.first
         span.state, span.member, span.due = state, member, due
+        if state not in (AVAILABLE, ACQUIRED):
+            span.batch = _NO_BATCH
 
     def _tidy(self, low: int, high: int) -> None:
         """Join equal neighbours around these indexes, and move the start over what is finished."""
@@ -268,7 +295,8 @@ class Flight:
         kept = spans[low : low + 1]
         for span in spans[low + 1 : high + 1]:
             last = kept[-1]
-            if (last.state, last.count, last.member, last.due) == (span.state, span.count, span.member, span.due):
+            alike = (last.state, last.count, last.member, last.due) == (span.state, span.count, span.member, span.due)
+            if alike and last.batch == span.batch:
                 last.after = span.after
             else:
                 kept.append(span)
@@ -282,8 +310,9 @@ class Flight:
 
 
 def _portion(span: FlightSpan, limit: int) -> int:
-    """How many records of an available span may be delivered together; 0 for any number, also with others."""
+    """How many records of an available span may be delivered together; 0 for any number, also with others.  As in
+    Kafka it is half of their batch, and is halved again with each further delivery."""
     half = max(2, (limit + 1) // 2)
     if span.count < half:
         return 0
-    return 1 if span.count >= limit - 1 else max(1, (span.after - span.first) >> (span.count - half + 1))
+    return 1 if span.count >= limit - 1 else max(1, len(span.batch) >> (span.count - half + 1))

@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 
 RETRY_MS: Final = 200
 
+DELETED_RECORDS_SKIPPED: Final = "deleted records of a share partition skipped"
+
 ACQUIRED_MAX: Final = 10_000
 """Records of one partition in one response, however large their batch is."""
 
@@ -120,15 +122,26 @@ class SharePartition:
         flight = self.flight
         if flight is None or not self.ready:
             return None
-        if self.leader.log.earliest > flight.start and flight.skip(flight.start, self.leader.log.earliest):
-            out.note("deleted records of a share partition skipped", level="debug", start=flight.start)
-            self.changed(now, out)
+        if self.leader.log.earliest > flight.start:
+            self._skip_deleted(flight, now, out)
         if not flight.sizes[AVAILABLE] and flight.end >= self.leader.high:
             return None
         room, locks = self.shares.room, self.settings.locks_max
         fresh = locks - max(flight.unfinished, len(flight.spans) // 2)
         fresh = min(fresh, max((room.bytes_max - room.used) // RECORD_BYTES, LOCKS_FREE - flight.unfinished))
         return flight.pick(min(most, ACQUIRED_MAX), fresh, self.end, self.settings.delivery_limit)
+
+    def _skip_deleted(self, flight: Flight, now: Now, out: Out) -> None:
+        """Give up the available records below the log start: retention or DeleteRecords was faster than the group."""
+        first = flight.start
+        log_start = self.leader.log.earliest
+        if count := flight.skip(first, log_start):
+            skipped = {"first": first, "last": log_start - 1, "offsets": count}
+            out.note(DELETED_RECORDS_SKIPPED, level="warning", start=flight.start, **self._log_fields(), **skipped)
+            self.changed(now, out)
+
+    def _log_fields(self) -> dict[str, Any]:
+        return {"group": self.key.group[:255], "topic": self.leader.name, "partition": self.key.partition}
 
     def deliver(self, wish: ShareWish, now: Now, out: Out) -> ShareDelivery | None:
         """Acquire records.  None if there are none, or if `reading` must end first.  Raises `Refused`."""
@@ -321,13 +334,14 @@ class SharePartition:
         if start is None:
             self.resting_until = now.mono + RETRY_MS * MS
         elif self.failure is None:
+            chosen = {"reset": self.settings.reset, "start": start, "skipped": max(0, start - self.leader.log.earliest)}
+            out.note("first offset of a share partition chosen", **self._log_fields(), **chosen)
             self._take(Flight(start), now, out)
         self.settle(now, out)
 
     def _rewind(self, start: Offset, now: Now, out: Out) -> None:
         """The log has lost its end, or the start was set beyond it.  New records at those offsets must be delivered."""
-        where = {"group": self.key.group[:255], "topic": self.leader.name, "partition": self.key.partition}
-        out.note("the state of a share partition is beyond its log", level="warning", start=start, **where)
+        out.note("the state of a share partition is beyond its log", level="warning", start=start, **self._log_fields())
         entry = wire.InitializeShareGroupStateRequestPartitionData(
             partition=self.key.partition, state_epoch=self.state_epoch, start_offset=start
         )

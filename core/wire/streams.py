@@ -70,9 +70,10 @@ class StreamsGroupHeartbeatRequestTaskOffset:
     offset: int = int64()
 
 
-@message(key=88, versions=(0, 0), flexible=0)
+@message(key=88, versions=(0, 1), flexible=0)
 class StreamsGroupHeartbeatRequest:
-    """A streams member's heartbeat: topology, tasks, join, leave."""
+    """A streams member's heartbeat: topology, tasks, join, leave.  Both versions have the same fields, but Kafka
+    Streams fills `task_offsets` and `task_end_offsets` only in version 1."""
 
     group_id: str = string()
     member_id: str = string()
@@ -138,7 +139,7 @@ class EndpointToPartitions:
     standby_partitions: tuple[TopicPartition, ...] = array(TopicPartition)
 
 
-@message(key=88, versions=(0, 0), flexible=0)
+@message(key=88, versions=(0, 1), flexible=0)
 class StreamsGroupHeartbeatResponse:
     """The member's epoch, and its tasks when they changed."""
 
@@ -148,8 +149,9 @@ class StreamsGroupHeartbeatResponse:
     member_id: str = string()
     member_epoch: int = int32()
     heartbeat_interval_ms: int = int32()
-    acceptable_recovery_lag: int = int32()
+    acceptable_recovery_lag_legacy: int = int32(until=0)
     task_offset_interval_ms: int = int32()
+    acceptable_recovery_lag: int = int64(default=-1, since=1, ignorable=True)
     status: tuple[Status, ...] | None = array(Status, default=None, nullable=True)
     active_tasks: tuple[StreamsGroupHeartbeatResponseTaskIds, ...] | None = array(
         StreamsGroupHeartbeatResponseTaskIds, default=None, nullable=True
@@ -160,18 +162,20 @@ class StreamsGroupHeartbeatResponse:
     warmup_tasks: tuple[StreamsGroupHeartbeatResponseTaskIds, ...] | None = array(
         StreamsGroupHeartbeatResponseTaskIds, default=None, nullable=True
     )
+    topology_description_required: bool = boolean(since=1)
     endpoint_information_epoch: int = int32()
     partitions_by_user_endpoint: tuple[EndpointToPartitions, ...] | None = array(
         EndpointToPartitions, default=None, nullable=True
     )
 
 
-@message(key=89, versions=(0, 0), flexible=0)
+@message(key=89, versions=(0, 1), flexible=0)
 class StreamsGroupDescribeRequest:
     """Ask for the state of streams groups."""
 
     group_ids: tuple[str, ...] = array(string)
     include_authorized_operations: bool = boolean()
+    include_topology_description: bool = boolean(since=1)
 
 
 @struct
@@ -257,6 +261,34 @@ class Member:
 
 
 @struct
+class TopologyDescriptionNode:
+    name: str = string()
+    node_type: int = int8()
+    source_topics: tuple[str, ...] = array(string)
+    sink_topic: str | None = string(default=None, nullable=True)
+    stores: tuple[str, ...] = array(string)
+    successors: tuple[str, ...] = array(string)
+
+
+@struct
+class TopologyDescriptionSubtopology:
+    subtopology_id: str = string()
+    nodes: tuple[TopologyDescriptionNode, ...] = array(TopologyDescriptionNode)
+
+
+@struct
+class TopologyDescriptionGlobalStore:
+    source: TopologyDescriptionNode = nested(TopologyDescriptionNode)
+    processor: TopologyDescriptionNode = nested(TopologyDescriptionNode)
+
+
+@struct
+class TopologyDescription:
+    subtopologies: tuple[TopologyDescriptionSubtopology, ...] = array(TopologyDescriptionSubtopology)
+    global_stores: tuple[TopologyDescriptionGlobalStore, ...] = array(TopologyDescriptionGlobalStore)
+
+
+@struct
 class DescribedGroup:
     error_code: int = int16()
     error_message: str | None = string(default=None, nullable=True)
@@ -267,9 +299,12 @@ class DescribedGroup:
     topology: StreamsGroupDescribeResponseTopology | None = nested(StreamsGroupDescribeResponseTopology, nullable=True)
     members: tuple[Member, ...] = array(Member)
     authorized_operations: int = int32(default=-2147483648)
+    topology_description: TopologyDescription | None = nested(TopologyDescription, nullable=True, since=1)
+    topology_description_status: int = int8(since=1)
+    assignor_name: str | None = string(default=None, nullable=True, since=1, ignorable=True)
 
 
-@message(key=89, versions=(0, 0), flexible=0)
+@message(key=89, versions=(0, 1), flexible=0)
 class StreamsGroupDescribeResponse:
     """State, topology and members of each group."""
 

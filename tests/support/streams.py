@@ -68,6 +68,7 @@ class StreamThread:
         self.said = {"rebalance_timeout_ms": 10_000, "topology": COUNTING, "process_id": name[0]} | said
         self.owned: set[Any] = set()
         self.endpoints_epoch = -1
+        self.version = 1
         self.answer: Any = None
 
     @property
@@ -88,7 +89,7 @@ class StreamThread:
         own |= {"instance_id": self.said.get("instance_id"), "endpoint_information_epoch": self.endpoints_epoch}
         own |= task_lists(self.owned if owned is None else owned, wire.StreamsGroupHeartbeatRequestTaskIds)
         request = wire.StreamsGroupHeartbeatRequest(**own | ({} if self.epoch else self.said) | fields)
-        self.answer = self.scene.client.ask(request, 0)
+        self.answer = self.scene.client.ask(request, self.version)
         return ErrorCode(self.answer.error_code)
 
     def beat(self, **fields: Any) -> ErrorCode:

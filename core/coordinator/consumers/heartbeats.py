@@ -154,6 +154,8 @@ def _advance(
     try:
         member = members.update(draft, group, member_id, said)
         member.viewer = beat.viewer
+        if beat.request.member_epoch == 0 and targets.hidden_topics(t.cluster, member):
+            targets.begin_epoch(draft, group, "member has other rights than its predecessor", member=member_id)
         assigned, revoking = member.assigned, member.revoking
         targets.refresh(draft, group)
         reconcile(draft, group, member, None if owned is None else schema.places_in(owned))

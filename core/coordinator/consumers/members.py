@@ -36,6 +36,7 @@ def update(
     holder = group.holder_of(said.instance_id)
     old = before or holder or ConsumerMember(member_id)
     was, rows = old.metadata, _rows_of(old)
+    old_assignor = targets.assignor_of(t.cluster, group)
     if holder is not None and holder.id != member_id:
         if before is not None:
             raise Refused(ErrorCode.FENCED_INSTANCE_ID, "Another member has taken this instance id.")
@@ -54,9 +55,14 @@ def update(
         t.label(group.id, "Consumer", "Join", member_id)
         t.tell(group, events.JOINED, member=member_id, instance=said.instance_id, client=said.client_id, **fields)
     _forget_regex(draft, group, was.subscribed_topic_regex)
+    is_new = before is None and holder is None
     if _changes_topics(group, was, said):
-        why = "member joined" if before is None and holder is None else "member changed its subscription"
+        why = "member joined" if is_new else "member changed its subscription"
         targets.begin_epoch(draft, group, why, member=member_id)
+    elif (assignor := targets.assignor_of(t.cluster, group)) != old_assignor:  # KAFKA-20434
+        targets.begin_epoch(draft, group, "assignor changed", member=member_id, assignor=assignor)
+    elif not is_new and was.rack_id != said.rack_id and t.cluster.has_racks:
+        targets.begin_epoch(draft, group, "member changed its rack", member=member_id)
     return group.members[member_id]
 
 

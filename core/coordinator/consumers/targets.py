@@ -68,15 +68,28 @@ def assignor_of(cluster: ClusterView, group: ConsumerGroup) -> str:
 
 def matched(cluster: ClusterView, group: ConsumerGroup, member: ConsumerMember) -> tuple[str, ...]:
     """The topics that a member subscribes to by its expression.  Until that is resolved with the member's rights, these
-    are the topics of its target: it neither loses partitions nor gets new topics."""
+    are the topics of its target that it may describe: it neither loses partitions nor gets new topics."""
     if not member.regex:
         return ()
     found = group.resolved.get(member.regex)
     if cluster.has_rights:
         found = None if member.viewer is None else group.visible.get((member.regex, member.viewer.principal))
     if found is None:
-        found = tuple(filter(None, map(cluster.name_of, schema.by_topic(member.target))))
+        hidden = hidden_topics(cluster, member)
+        found = tuple([name for name in _target_topics(cluster, member) if name not in hidden])
     return found
+
+
+def _target_topics(cluster: ClusterView, member: ConsumerMember) -> list[str]:
+    return list(filter(None, map(cluster.name_of, schema.by_topic(member.target))))
+
+
+def hidden_topics(cluster: ClusterView, member: ConsumerMember) -> set[str]:
+    """The topics of a member's target that its principal may not describe, as far as that is known.  A static member
+    can inherit them from a predecessor with other rights."""
+    if member.viewer is None or not cluster.has_rights:
+        return set()
+    return {name for name in _target_topics(cluster, member) if not cluster.may_describe(member.viewer, name)}
 
 
 def _assign(draft: Draft, group: ConsumerGroup) -> None:

@@ -75,10 +75,15 @@ class ClusterView:
             shape = self._shapes[name] = self._shape(name)
         return shape
 
+    @property
+    def has_racks(self) -> bool:
+        """Whether any broker has a rack."""
+        return any(broker.rack for broker in self.image.brokers.values())
+
     def _shape(self, name: str) -> TopicShape:
         topic, brokers = self.image.topics[name], self.image.brokers
         racks: list[Racks] = []
-        if any(broker.rack for broker in brokers.values()):
+        if self.has_racks:
             known: dict[tuple[NodeId, ...], Racks] = {}
             for partition in topic.partitions:
                 if partition.replicas not in known:
@@ -106,6 +111,13 @@ class ClusterView:
         value = int(text)
         value = min(value, getattr(config, f"group_{kind}_max_{rest}", value))
         return max(value, getattr(config, f"group_{kind}_min_{rest}", value))
+
+    def list_setting(self, group_id: str, name: str) -> tuple[str, ...]:
+        """A setting of a group that is a list: its own value, otherwise the broker's `group.NAME`."""
+        text = self.image.settings(GROUP_RESOURCE, group_id).get(name)
+        if text is None:
+            return tuple(getattr(self.config(), f"group_{name.replace('.', '_')}"))
+        return tuple(filter(None, map(str.strip, text.split(","))))
 
     @property
     def has_rights(self) -> bool:

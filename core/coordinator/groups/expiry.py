@@ -56,9 +56,22 @@ def _expired(t: Turn, group: AnyGroup, places: list[TopicAndPartition]) -> list[
         for where in _candidates(group, places)
         if where in held and where not in pending and _is_over(t, group, held[where])
     ]
+    log_dropped_offsets(t, changes, "offsets.retention.minutes has passed")
     if len(changes) == len(held) and group.is_idle and not pending:
         return t.ledger.tombstones(group.id)
     return changes
+
+
+def log_dropped_offsets(t: Turn, tombstones: list[LedgerChange], why: str) -> None:
+    """Log the committed offsets that these tombstones will delete, in one line for each group and topic, as
+    `partition:offset`.  An operator can commit them again from that."""
+    dropped: dict[tuple[str, str], list[str]] = {}
+    for change in tombstones:
+        key = change.name
+        if isinstance(key, OffsetKey) and (value := t.ledger.offsets_of(key.group).get((key.topic, key.partition))):
+            dropped.setdefault((key.group, key.topic), []).append(f"{key.partition}:{value.offset}")
+    for (group_id, topic), offsets in dropped.items():
+        t.out.note("committed offsets dropped", group=group_id[:255], topic=topic, offsets=",".join(offsets), why=why)
 
 
 def _candidates(group: AnyGroup, places: list[TopicAndPartition]) -> list[TopicAndPartition]:

@@ -253,8 +253,10 @@ class Group:
         return self.topics() if self.state is GroupState.STABLE else None
 
     def age_from(self, committed: WallMs) -> WallMs:
-        """Retention counts from the time at which the group became empty, otherwise from the commit."""
-        return self.since if self.protocol_type is not None and self.state is GroupState.EMPTY else committed
+        """Retention counts from the commit, and not before the time at which the group became empty.  Kafka does not
+        look at the commit in an empty group, so an offset that an operator has just reset can expire at once."""
+        was_abandoned = self.protocol_type is not None and self.state is GroupState.EMPTY
+        return max(committed, self.since) if was_abandoned else committed
 
     def topics(self) -> tuple[str, ...] | None:
         """The topics that the members subscribe to, sorted.  None if they cannot be read: another protocol type, or

@@ -305,6 +305,8 @@ class Shard:
             if not request.group_id:
                 raise Refused(ErrorCode.INVALID_GROUP_ID)
             group = self._existing(request.group_id)
+            if group.kind == "share":  # It has no committed offsets, and an API of its own.
+                raise Refused(ErrorCode.GROUP_ID_NOT_FOUND)
             commits.delete(t, group, request, ticket)
         except Refused as refused:
             refuse(out, ticket, OffsetDeleteResponse(error_code=refused.code), refused.code)
@@ -324,6 +326,7 @@ class Shard:
     def _erase_topics(self, t: Turn, changes: list[LedgerChange]) -> None:
         for group_id in dict.fromkeys([change.name.group for change in changes]):
             t.label(group_id, "TopicDeleted")
+        expiry.log_dropped_offsets(t, changes, "the topic was deleted")
         self._erase(t, changes)
 
     # Administration ----------------------------------------------------------------------------------------------

@@ -51,12 +51,13 @@ class ShareGroup:
     state, and those that have it.  `deleting`: the topics that lose it.
 
     Only in memory: the topics were last looked at in the cluster's version `checked`.  `working`: share coordinators
-    are being asked to change its state (see `provision`).  `doubted`: they are to be asked for every partition again.
+    are being asked to change its state (see `provision`).
     """
 
     __slots__ = (
-        "checked", "deleting", "digest", "doubted", "epoch", "history", "id", "initialized", "initializing", "kind",
-        "members", "names", "static", "target_at", "target_epoch", "weight", "working",
+        "checked", "deleting", "digest", "epoch", "history", "id", "initialized", "initializing", "kind", "members",
+        "names", "needs_state_check", "read_from_start", "static", "target_at", "target_epoch", "topic_names",
+        "used_state_epoch", "weight", "working",
     )  # fmt: skip
 
     protocol_type = SHARE
@@ -74,8 +75,17 @@ class ShareGroup:
         self.initializing: dict[Place, None] = {}
         self.initialized: dict[Place, None] = {}
         self.deleting: dict[TopicId, None] = {}
+        self.topic_names: dict[TopicId, str] = {}
+        """The names of the topics in `initializing` and `initialized`, also of those that were deleted since."""
+        self.read_from_start: dict[str, None] = {}
+        """The names of the topics whose next partitions begin at offset 0, whatever `share.auto.offset.reset` says:
+        the group was there before these partitions were."""
         self.checked = -1
-        self.working = self.doubted = False
+        self.working = False
+        self.needs_state_check = False
+        """The share coordinators are to be asked whether they still have the state of every initialized partition."""
+        self.used_state_epoch = 0
+        """The highest group epoch that may have been sent to a share coordinator as a state epoch."""
 
     def apply(self, key: RowKey, value: Any) -> None:
         """See `RowGroup`."""
@@ -89,6 +99,9 @@ class ShareGroup:
             self.initializing = places_in(value.initializing_topics)
             self.initialized = places_in(value.initialized_topics)
             self.deleting = {topic.topic_id: None for topic in value.deleting_topics}
+            topics = (*value.initializing_topics, *value.initialized_topics)
+            self.topic_names = {topic.topic_id: topic.topic_name for topic in topics if topic.partitions}
+            self.read_from_start = {topic.topic_name: None for topic in topics if not topic.partitions}
             self.checked = -1
         else:
             self._apply_to_member(key, value)

@@ -67,7 +67,7 @@ def heartbeat(t: Turn, beat: ShareBeat) -> ShareGroup:
     if request.member_epoch == 0:
         group = group_to_change(t, request.group_id)
         epochs.check_size(t, group, request.member_id, None)
-        group.doubted |= not group.members
+        group.needs_state_check |= not group.members
         _advance(Draft(t, group), group, NO_METADATA, beat)
         return group
     found = t.table.groups.get(request.group_id)

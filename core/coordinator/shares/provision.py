@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.core.coordinator.consumers.schema import Place
+from odradek.core.coordinator.consumers.schema import Place, by_topic
 from odradek.core.coordinator.groups import epochs
 from odradek.core.coordinator.groups.drafts import Draft
 from odradek.core.coordinator.groups.turn import Turn
@@ -32,12 +32,16 @@ _COMMITTED: Final = HeartbeatResponse()
 
 NOT_DONE: Final = "the state of a share group was not changed"
 
+STATE_LOST: Final = "the state of a share partition is lost: its records are delivered again"
+
 
 class Provision:
     """One change.  When it ends, `then` is called with it: `refusal` is why it failed as a whole, and `failures` has
     the results of the partitions that failed.  `starts` are to be initialized, and `doomed` to be deleted."""
 
-    __slots__ = ("asked", "broker", "doomed", "failures", "group", "group_id", "refusal", "starts", "then")
+    __slots__ = (
+        "asked", "broker", "doomed", "failures", "group", "group_id", "lost", "refusal", "starts", "then", "to_check",
+    )  # fmt: skip
 
     def __init__(self, broker: Broker, group_id: str, then: Callable[[Provision, Now, Out], None] | None) -> None:
         self.broker = broker
@@ -46,6 +50,10 @@ class Provision:
         self.group: ShareGroup | None = None
         self.starts: dict[Place, Offset] = {}
         self.doomed: list[Place] = []
+        self.to_check: list[Place] = []
+        """Initialized partitions whose share coordinators are asked whether they still have the state."""
+        self.lost: dict[Place, None] = {}
+        """Those of `to_check` that turned out to have none."""
         self.failures: dict[Place, Any] = {}
         self.refusal: Refused | None = None
         self.asked = False
@@ -89,10 +97,19 @@ class Provision:
 
     def _completing(self, t: Turn) -> Draft:
         group = heartbeats.group_to_change(t, self.group_id)
-        self.starts = dict.fromkeys(group.initializing | (group.initialized if group.doubted else {}), NO_OFFSET)
+        draft = Draft(t, group)
+        for topic_id, index in group.initializing:
+            from_start = group.topic_names[topic_id] in group.read_from_start
+            self.starts[topic_id, index] = 0 if from_start else NO_OFFSET
+        if 0 in self.starts.values() and group.epoch <= group.used_state_epoch:
+            # A request with a start offset replaces state of its own epoch.  With a new epoch, a delayed request of an
+            # earlier attempt is fenced, and cannot undo acknowledgements.
+            targets.begin_epoch(draft, group, "partitions are initialized again")
+        if group.needs_state_check:
+            self.to_check = [partition for partition in group.initialized if t.cluster.name_of(partition[0])]
+        group.needs_state_check = False
         self._doom(t, group.deleting)
-        group.doubted = False
-        return Draft(t, group)
+        return draft
 
     def _resetting(self, t: Turn) -> Draft:
         group = self._unused(t, may_create=True)
@@ -102,7 +119,8 @@ class Provision:
             raise Refused(ErrorCode.INVALID_REQUEST, why)
         new = {place: None for place in self.starts if place not in group.initialized}
         targets.begin_epoch(draft, group, "offsets reset", count=len(self.starts))
-        targets.put_states(draft, group.initializing | new, group.initialized, group.deleting)
+        initializing = group.initializing | new
+        targets.put_states(draft, group, initializing, group.initialized, group.deleting, group.read_from_start)
         return draft
 
     def _deleting(self, topics: Iterable[TopicId] | None, t: Turn) -> Draft:
@@ -112,8 +130,10 @@ class Provision:
         self._doom(t, gone)
         if gone:
             kept = [[it for it in places if it[0] not in gone] for places in (group.initializing, group.initialized)]
+            gone_names = {group.topic_names.get(topic_id) for topic_id in gone}
+            read_from_start = [name for name in group.read_from_start if name not in gone_names]
             targets.begin_epoch(draft, group, "offsets deleted", count=len(self.doomed))
-            targets.put_states(draft, kept[0], kept[1], group.deleting | gone)
+            targets.put_states(draft, group, kept[0], kept[1], group.deleting | gone, read_from_start)
         return draft
 
     def _doom(self, t: Turn, topics: Iterable[TopicId]) -> None:
@@ -131,6 +151,7 @@ class Provision:
             return
         assert self.group is not None
         self.asked, epoch = True, self.group.epoch
+        self.group.used_state_epoch = epoch
         asks: dict[Place, Any] = {
             place: wire.InitializeShareGroupStateRequestPartitionData(
                 partition=place[1], state_epoch=epoch, start_offset=start
@@ -138,6 +159,7 @@ class Provision:
             for place, start in self.starts.items()
         }
         asks |= {place: wire.DeleteShareGroupStateRequestPartitionData(partition=place[1]) for place in self.doomed}
+        asks |= {it: wire.ReadShareGroupStateSummaryRequestPartitionData(partition=it[1]) for it in self.to_check}
         self.broker.shares.persister.ask_all(self.group_id, asks, self._changed, now, out)
 
     def _changed(self, results: dict[Place, Any], now: Now, out: Out) -> None:
@@ -145,6 +167,13 @@ class Provision:
         for result in list(self.failures.values())[:1]:
             why = result.error_message or ErrorCode(result.error_code).name
             out.note(NOT_DONE, level="warning", group=self.group_id[:255], why=why, partitions=len(self.failures))
+        for partition in self.to_check:
+            summary = results[partition]
+            if summary.error_code:
+                assert self.group is not None
+                self.group.needs_state_check = True
+            elif summary.state_epoch == 0 and summary.start_offset < 0:  # The epoch of a group is never 0.
+                self.lost[partition] = None
         self._in_shard(self._recording, now, out)
 
     def _recording(self, t: Turn) -> Draft:
@@ -155,10 +184,17 @@ class Provision:
         ready = {place: None for place in self.starts if place not in self.failures and place in group.initializing}
         deleted = {topic_id for topic_id, _ in self.doomed} - {topic_id for topic_id, _ in self.failures}
         waiting = [place for place in group.initializing if place not in ready]
-        targets.put_states(
-            draft, waiting, group.initialized | ready, [it for it in group.deleting if it not in deleted]
-        )
-        if ready and group.members:
+        initialized = [partition for partition in group.initialized | ready if partition not in self.lost]
+        deleting = [topic_id for topic_id in group.deleting if topic_id not in deleted]
+
+        # Nobody knows how far the group was in a partition without state, and `latest` would skip its backlog.
+        read_from_start = list(group.read_from_start)
+        for topic_id, indexes in by_topic(self.lost).items():
+            if name := t.cluster.name_of(topic_id):
+                t.tell(group, STATE_LOST, level="warning", topic=name, partitions=",".join(map(str, indexes)))
+                read_from_start.append(name)
+        targets.put_states(draft, group, [*waiting, *self.lost], initialized, deleting, read_from_start)
+        if (ready or self.lost) and group.members:
             targets.begin_epoch(draft, group, "partitions initialized", count=len(ready))
         return draft
 

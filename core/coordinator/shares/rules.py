@@ -28,7 +28,8 @@ def blank(t: Turn, group_id: str) -> ShareGroup:
 
 
 def loaded(t: Turn, group: ShareGroup) -> None:
-    """Sessions begin anew."""
+    """Sessions begin anew.  The last coordinator may still have requests on their way to share coordinators."""
+    group.used_state_epoch = group.epoch
     _repair(t, group, list(group.members))
 
 

@@ -63,7 +63,12 @@ class SharedTopic:
 
 @record(**_ROW)
 class ShareGroupStatePartitionMetadataValue:
-    """The partitions for which share coordinators have state of the group, or may have."""
+    """The partitions for which share coordinators have state of the group, or may have.
+
+    An entry of `initializing_topics` without partitions, and with the zero topic id, names a topic whose partitions
+    begin at offset 0 when they get state.  Readers that do not know this, release 0.3.0 among them, find no partition
+    in it and pass over it.
+    """
 
     initializing_topics: tuple[SharedPartitions, ...] = array(SharedPartitions)
     initialized_topics: tuple[SharedPartitions, ...] = array(SharedPartitions)

@@ -154,13 +154,16 @@ class ShareShard:
             self.deadline = now.mono + SWEEP_MS * MS
 
     def wake(self, budget: Budget, now: Now, out: ShardOut) -> None:
-        """Delete the state of deleted topics."""
+        """Delete the state of deleted topics.  A node that lags cannot take a new topic for a deleted one: the topic
+        of any state here was created before this node became the leader of the shard, or was known to it."""
         self._sweeping = self._sweeping or list(self.stored)
         while self._sweeping and budget.left > 0:
             key = self._sweeping.pop()
             budget.spend(1)
             if key in self.stored and self._is_deleted(key.topic_id):
                 budget.spend(5)
+                where = {"group": key.group[:255], "topic_id": key.topic_id.hex(), "partition": key.partition}
+                out.note("state of a share group for a deleted topic dropped", start=self.stored[key].start, **where)
                 out.append((states.state_record(key, None),), now.wall, (), ((key, self.stored[key]),))
                 self._put(key, None)
         if not self._sweeping:

@@ -13,10 +13,15 @@ from odradek.core.coordinator.groups import epochs, events
 from odradek.core.coordinator.groups.drafts import Draft
 from odradek.core.coordinator.shares import assignor, schema
 from odradek.core.coordinator.shares.group import ShareGroup
-from odradek.core.types import TopicId
+from odradek.core.quorum.names import why_invalid
+from odradek.core.types import NO_TOPIC_ID, TopicId
 
 PARTITION_BYTES: Final = 400
 """The memory of one partition in a target and in an assignment."""
+
+AWAITED_TOPICS_MAX: Final = 256
+"""A group remembers so many topics that it reads from their start when they are created.  Those that its members
+subscribe to now are forgotten last."""
 
 
 def begin_epoch(draft: Draft, group: ShareGroup, why: str, **fields: Any) -> None:
@@ -29,21 +34,70 @@ def begin_epoch(draft: Draft, group: ShareGroup, why: str, **fields: Any) -> Non
 
 
 def put_states(
-    draft: Draft, initializing: Iterable[Place], initialized: Iterable[Place], deleting: Iterable[TopicId]
+    draft: Draft,
+    group: ShareGroup,
+    initializing: Iterable[Place],
+    initialized: Iterable[Place],
+    deleting: Iterable[TopicId],
+    read_from_start: Iterable[str],
 ) -> None:
-    """Set the row of the partitions with state.  Deleted topics are left out: share coordinators drop their state."""
-    name_of = draft.t.cluster.name_of
+    """Set the row of the partitions with state.
 
-    def listed(places: Iterable[Place]) -> tuple[schema.SharedPartitions, ...]:
-        named = [(topic_id, name_of(topic_id), those) for topic_id, those in by_topic(places).items()]
-        made = schema.SharedPartitions
-        return tuple([made(topic_id=it, topic_name=name, partitions=those) for it, name, those in named if name])
+    Deleted topics are left out, because share coordinators drop their state.  Their names join `read_from_start`, so
+    that the group skips no record of the next topic with such a name.  A name leaves that list when its topic exists
+    and no partition of it waits for state.
+    """
+    cluster = draft.t.cluster
+    deleted_names: list[str] = []
 
-    gone = [schema.SharedTopic(topic_id=it, topic_name=name) for it in sorted(deleting) if (name := name_of(it))]
+    def entries(partitions: Iterable[Place]) -> list[schema.SharedPartitions]:
+        found = []
+        for topic_id, indexes in by_topic(partitions).items():
+            if name := cluster.name_of(topic_id):
+                found.append(schema.SharedPartitions(topic_id=topic_id, topic_name=name, partitions=indexes))
+            elif topic_id in group.topic_names:
+                deleted_names.append(group.topic_names[topic_id])
+        return found
+
+    waiting = entries(initializing)
+    ready = entries(initialized)
+    waiting_names = {topic.topic_name for topic in waiting}
+    ready_names = {topic.topic_name for topic in ready}
+    names = dict.fromkeys([*read_from_start, *deleted_names])
+    awaited = [name for name in names if name not in waiting_names and name not in ready_names]
+    for name in sorted(awaited[-AWAITED_TOPICS_MAX:] + [name for name in names if name in waiting_names]):
+        waiting.append(schema.SharedPartitions(topic_id=NO_TOPIC_ID, topic_name=name))
+
+    existing = [(topic_id, name) for topic_id in sorted(deleting) if (name := cluster.name_of(topic_id))]
     value = schema.ShareGroupStatePartitionMetadataValue(
-        initializing_topics=listed(initializing), initialized_topics=listed(initialized), deleting_topics=tuple(gone)
+        initializing_topics=tuple(waiting),
+        initialized_topics=tuple(ready),
+        deleting_topics=tuple([schema.SharedTopic(topic_id=topic_id, topic_name=name) for topic_id, name in existing]),
     )
     draft.put(schema.STATES, "", value)
+
+
+def _add_new_partitions(draft: Draft, group: ShareGroup) -> None:
+    """List the subscribed partitions that have no state as initializing.
+
+    `share.auto.offset.reset` decides only about a topic that is older than the group's interest in it.  A partition
+    that is added to a topic of the group begins at offset 0 (KAFKA-20742), and so does a topic that is created while
+    the group subscribes to it.  Otherwise `latest` would skip all that is written there before the first fetch.
+    """
+    initializing = dict(group.initializing)
+    read_from_start = dict(group.read_from_start)
+    for name in sorted(group.names):
+        topic = draft.t.cluster.topic(name)
+        if topic is None:
+            if not why_invalid(name):
+                read_from_start[name] = read_from_start.pop(name, None)  # This moves it to the end.
+        elif topic.id not in group.deleting:
+            partitions = [(topic.id, index) for index in range(topic.partitions)]
+            new = [it for it in partitions if it not in group.initialized and it not in initializing]
+            initializing.update(dict.fromkeys(new))
+            if new and topic.id in group.topic_names:
+                read_from_start[name] = None
+    put_states(draft, group, initializing, group.initialized, group.deleting, read_from_start)
 
 
 def refresh(draft: Draft, group: ShareGroup) -> None:
@@ -51,10 +105,7 @@ def refresh(draft: Draft, group: ShareGroup) -> None:
     it is out of date, but only once in the group's assignment interval (KIP-1263)."""
     t = draft.t
     if group.checked != t.cluster.version:
-        shapes = [shape for shape in map(t.cluster.topic, group.names) if shape and shape.id not in group.deleting]
-        places = [(shape.id, index) for shape in shapes for index in range(shape.partitions)]
-        new = dict.fromkeys([place for place in places if place not in group.initialized])
-        put_states(draft, group.initializing | new, group.initialized, group.deleting)
+        _add_new_partitions(draft, group)
         if t.cluster.digest(group.names) != group.digest:
             begin_epoch(draft, group, "topics changed")
         group.checked = t.cluster.version

@@ -20,16 +20,20 @@ RETRY_MS: Final = 3_000
 
 FAILURE_CHARS_MAX: Final = 500
 
+NOT_CREATED: Final = "internal topics of a streams group not created"
+
 
 class TopicCreation:
     """An `Asker`.  `failure` is why the last attempt failed; empty if it did not."""
 
-    __slots__ = ("failure", "group_id", "not_before")
+    __slots__ = ("failure", "group_id", "not_before", "obstacle_logged")
 
     def __init__(self, group_id: str) -> None:
         self.group_id = group_id
         self.failure = ""
         self.not_before = 0
+        self.obstacle_logged = False
+        """Whether the log has said, since the last success, that a member lacks the right or the quota."""
 
     def begin(self, layout: TopicLayout, most: int, now: Now) -> tuple[CreatableTopic, ...]:
         """The topics to ask for now, at most `most`.  If there are any, an answer or `failed` must follow."""
@@ -55,6 +59,13 @@ class TopicCreation:
                 self.failed(f"Creation failed: {result.name} ({why}).", now, out)
                 return
         self.failure, self.not_before = "", 0
+        self.obstacle_logged = False
+
+    def not_attempted(self, why: str, out: Out) -> None:
+        """One member lacks the right or the quota.  That does not delay the attempt of another."""
+        if not self.obstacle_logged:
+            out.note(NOT_CREATED, level="warning", group=self.group_id, why=why[:FAILURE_CHARS_MAX])
+        self.obstacle_logged = True
 
     def unanswered(self, why: object, now: Now, out: Out) -> None:
         """There is no active controller now."""
@@ -64,5 +75,5 @@ class TopicCreation:
         """The members read `why` in their statuses.  The log has it once."""
         why = why[:FAILURE_CHARS_MAX]
         if why != self.failure:
-            out.note("internal topics of a streams group not created", level="warning", group=self.group_id, why=why)
+            out.note(NOT_CREATED, level="warning", group=self.group_id, why=why)
         self.failure, self.not_before = why, now.mono + RETRY_MS * MS

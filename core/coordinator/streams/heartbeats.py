@@ -5,17 +5,16 @@ Invariant: an epoch or an assignment is sent only after its record is committed.
 """
 
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import Final
 
 from odradek.core.coordinator.groups import epochs
 from odradek.core.coordinator.groups.drafts import Draft
 from odradek.core.coordinator.groups.epochs import LEAVING, PAUSED
-from odradek.core.coordinator.groups.member import Client
 from odradek.core.coordinator.groups.turn import Turn
-from odradek.core.coordinator.out import Ticket
 from odradek.core.coordinator.streams import members, responses, schema, targets, topology
 from odradek.core.coordinator.streams.group import NO_METADATA, NO_TOPOLOGY, STREAMS, StreamsGroup, StreamsMember
 from odradek.core.coordinator.streams.reconciling import reconcile
+from odradek.core.coordinator.streams.responses import StreamsBeat
 from odradek.core.coordinator.streams.schema import ACTIVE, Duties, StreamsGroupMemberMetadataValue
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.types import MS
@@ -23,14 +22,6 @@ from odradek.core.wire.streams import StreamsGroupHeartbeatRequest, StreamsGroup
 
 LISTED_MAX: Final = 2 * topology.TASKS_MAX
 """Tasks in one list of a heartbeat."""
-
-
-class StreamsBeat(NamedTuple):
-    """A heartbeat and its sender."""
-
-    request: StreamsGroupHeartbeatRequest
-    client: Client
-    ticket: Ticket
 
 
 def check(request: StreamsGroupHeartbeatRequest) -> None:
@@ -169,7 +160,7 @@ def _advance(
         # A client that reports other tasks than it was given may have missed the response with them.
         known = [those.keys() for those in (assigned, owned) if those is not None and those is not member.assigned]
         unaware = request.member_epoch != member.epoch or any(those != member.assigned.keys() for those in known)
-        body = responses.accepted(t, group, member, request, unaware, delay)
+        body = responses.accepted(t, group, member, beat, unaware, delay)
         if draft.changes:
             draft.write([(beat.ticket, body)])
         else:

@@ -45,7 +45,8 @@ def update(draft: Draft, group: StreamsGroup, member_id: str, said: StreamsGroup
     elif old.id != member_id:
         _forget(t, group, old.id)
         t.tell(group, events.REPLACED, member=member_id, old=old.id, instance=said.instance_id)
-    if was is None or _placement(was) != _placement(said):
+    # As in Kafka, only a static member can change its address or its timeout without a new epoch.
+    if was is None or said.instance_id is None or _placement(was) != _placement(said):
         targets.begin_epoch(draft, group, "member joined" if was is None else "member changed", member=member_id)
     return group.members[member_id]
 

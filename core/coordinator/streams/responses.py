@@ -4,15 +4,19 @@ Knows: statuses, and which endpoint serves which partitions.  Does not know: how
 Invariant: no row is changed.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
 
+from odradek.core.config.groups import STANDBY_TAGS
 from odradek.core.coordinator.groups import epochs
+from odradek.core.coordinator.groups.member import Client
 from odradek.core.coordinator.groups.turn import Turn
+from odradek.core.coordinator.out import Ticket
 from odradek.core.coordinator.streams import schema
 from odradek.core.coordinator.streams.group import StreamsGroup, StreamsMember
 from odradek.core.coordinator.streams.reconciling import partitions_of
 from odradek.core.coordinator.streams.schema import Duty
-from odradek.core.coordinator.streams.topology import StatusCode
+from odradek.core.coordinator.streams.topology import StatusCode, summary
 from odradek.core.wire.streams import (
     EndpointToPartitions,
     Status,
@@ -23,23 +27,37 @@ from odradek.core.wire.streams import (
     TopicPartition,
 )
 
+CLIENT_TAGS_STATUS_SINCE: Final = 1
+
+
+class StreamsBeat(NamedTuple):
+    """A heartbeat and its sender."""
+
+    request: StreamsGroupHeartbeatRequest
+    version: int
+    client: Client
+    ticket: Ticket
+    creation_obstacle: Callable[[StreamsGroup], str]
+    """Returns why this sender cannot create the missing internal topics of a group now; empty if it can."""
+
 
 def accepted(
-    t: Turn,
-    group: StreamsGroup,
-    member: StreamsMember,
-    request: StreamsGroupHeartbeatRequest,
-    with_tasks: bool,
-    delay: str | None,
+    t: Turn, group: StreamsGroup, member: StreamsMember, beat: StreamsBeat, with_tasks: bool, delay: str | None
 ) -> StreamsGroupHeartbeatResponse:
     """`delay`: why the target waits."""
-    statuses = [Status(status_code=code, status_detail=text) for code, text in _statuses(group, member, delay)]
+    request = beat.request
+    not_created = (beat.creation_obstacle(group) or group.creation.failure) if group.layout.missing else ""
+    statuses = list(_statuses(group, member, delay, not_created))
+    if beat.version >= CLIENT_TAGS_STATUS_SINCE and (tags := _missing_tags(t, group, member)):
+        detail = f"The group's {STANDBY_TAGS} needs client.tag.NAME in the application for {summary(tags)}."
+        statuses.append((StatusCode.MISSING_CLIENT_TAGS, detail))
     body = StreamsGroupHeartbeatResponse(
         member_id=member.id,
         member_epoch=member.epoch,
-        heartbeat_interval_ms=epochs.interval_ms(t, group, _waits(group, member)),
+        heartbeat_interval_ms=epochs.interval_ms(t, group, _waits(group, member, not_created)),
         task_offset_interval_ms=t.cluster.setting(group.id, "streams.task.offset.interval.ms"),
-        status=tuple(statuses),
+        acceptable_recovery_lag=t.cluster.setting(group.id, "streams.acceptable.recovery.lag"),
+        status=tuple([Status(status_code=code, status_detail=detail) for code, detail in statuses]),
         endpoint_information_epoch=group.endpoints_epoch,
         **(schema.task_lists(member.assigned, StreamsGroupHeartbeatResponseTaskIds) if with_tasks else {}),
     )
@@ -51,15 +69,24 @@ def accepted(
     return body
 
 
-def _waits(group: StreamsGroup, member: StreamsMember) -> bool:
+def _missing_tags(t: Turn, group: StreamsGroup, member: StreamsMember) -> list[str]:
+    present = {tag.key for tag in member.metadata.client_tags}
+    return [key for key in t.cluster.list_setting(group.id, STANDBY_TAGS) if key not in present]
+
+
+def _waits(group: StreamsGroup, member: StreamsMember, not_created: str) -> bool:
     """Whether the member can expect tasks soon.  Not while a source topic is missing: Kafka Streams waits two intervals
     for it."""
     if group.layout.problem:
-        return bool(group.layout.missing) and not group.creation.failure
+        return bool(group.layout.missing) and not not_created
     return member.state == schema.UNRELEASED or group.epoch > group.target_epoch
 
 
-def _statuses(group: StreamsGroup, member: StreamsMember, delay: str | None) -> Iterator[tuple[int, str]]:
+def _statuses(
+    group: StreamsGroup, member: StreamsMember, delay: str | None, not_created: str
+) -> Iterator[tuple[int, str]]:
+    """`not_created`: why the internal topics are still missing, if an attempt has failed or this member can make
+    none."""
     own, current = member.metadata.topology_epoch, group.topology.epoch
     if own < current:
         yield StatusCode.STALE_TOPOLOGY, f"The member's topology epoch {own} is behind the group's epoch {current}."
@@ -67,7 +94,7 @@ def _statuses(group: StreamsGroup, member: StreamsMember, delay: str | None) -> 
         yield StatusCode.ASSIGNMENT_DELAYED, f"Assignment delayed due to {delay}."
     if group.layout.problem is not None:
         code, text = group.layout.problem
-        yield code, f"{text}; {group.creation.failure}" if group.layout.missing and group.creation.failure else text
+        yield code, f"{text}; {not_created}" if not_created else text
     if group.shutdown_by is not None:
         who = f"Streams group member {group.shutdown_by[:255]}"
         yield StatusCode.SHUTDOWN_APPLICATION, f"{who} requested a shutdown for the entire application."

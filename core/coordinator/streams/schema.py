@@ -23,7 +23,8 @@ ACTIVE, STANDBY, WARMUP = ROLES = (0, 1, 2)
 """An active task processes records; the others only copy its state.  As in Kafka 4.4, no target has warm-up tasks."""
 
 STANDBYS: Final = "num.standby.replicas"
-"""The key in `last_assignment_configs`."""
+TAGS: Final = "rack.aware.assignment.tags"
+"""The keys in `last_assignment_configs`."""
 
 Task = tuple[str, int]
 """A subtopology id, and the number of a partition of its input topics."""

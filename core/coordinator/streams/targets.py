@@ -10,6 +10,7 @@ A large target is computed in slices, from values that never change.  It is writ
 from collections.abc import Sequence
 from typing import Any, Final
 
+from odradek.core.config.groups import STANDBY_TAGS
 from odradek.core.coordinator.groups import epochs, events
 from odradek.core.coordinator.groups.cluster import ClusterView
 from odradek.core.coordinator.groups.drafts import Draft
@@ -18,6 +19,7 @@ from odradek.core.coordinator.out import Budget
 from odradek.core.coordinator.streams import assignor, schema, topology
 from odradek.core.coordinator.streams.group import NO_LAYOUT, StreamsGroup, TargetJob, TargetRows, TaskOffsets
 from odradek.core.coordinator.streams.schema import Duties, Task
+from odradek.core.quorum import level
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue
 from odradek.core.work import Sliced
 
@@ -54,12 +56,15 @@ def _standbys(t: Turn, group: StreamsGroup) -> int:
 
 def _epoch_row(t: Turn, group: StreamsGroup, epoch: int) -> schema.StreamsGroupMetadataValue:
     look_at_topics(t.cluster, group)
-    standbys = StreamsGroupHeartbeatRequestKeyValue(key=schema.STANDBYS, value=str(_standbys(t, group)))
+    settings = [StreamsGroupHeartbeatRequestKeyValue(key=schema.STANDBYS, value=str(_standbys(t, group)))]
+    tags = t.cluster.list_setting(group.id, STANDBY_TAGS)
+    if tags and level.reached(t.cluster.image, level.STREAMS_TAGS):
+        settings.append(StreamsGroupHeartbeatRequestKeyValue(key=schema.TAGS, value=",".join(tags)))
     return schema.StreamsGroupMetadataValue(
         epoch=epoch,
         metadata_hash=group.digest,
         validated_topology_epoch=-1 if group.layout.problem else group.topology.epoch,
-        last_assignment_configs=(standbys,),
+        last_assignment_configs=tuple(settings),
     )
 
 
@@ -73,7 +78,7 @@ def begin_epoch(draft: Draft, group: StreamsGroup, why: str, **fields: Any) -> N
 
 
 def refresh(draft: Draft, group: StreamsGroup) -> str | None:
-    """Begin an epoch if a topic or the number of standbys has changed, and compute the target if it is out of date.
+    """Begin an epoch if a topic or a setting of the assignor has changed, and compute the target if it is out of date.
     Returns why that must wait, if it must."""
     t = draft.t
     if _epoch_row(t, group, group.epoch) != group.begun:

@@ -35,6 +35,8 @@ class StatusCode(IntEnum):
     MISSING_INTERNAL_TOPICS = 3
     SHUTDOWN_APPLICATION = 4
     ASSIGNMENT_DELAYED = 5
+    MISSING_CLIENT_TAGS = 6
+    """Clients of version 0 fail at this code (KAFKA-20744)."""
 
 
 class TopicLayout(NamedTuple):

@@ -6,17 +6,24 @@ Invariant: no row is changed.
 
 from collections.abc import Iterable
 from operator import attrgetter
+from typing import Final
 
 from odradek.core.coordinator.groups import epochs
 from odradek.core.coordinator.groups.cluster import ClusterView
 from odradek.core.coordinator.groups.kinds import AnyGroup
-from odradek.core.coordinator.streams import schema, targets
+from odradek.core.coordinator.streams import assignor, schema, targets
 from odradek.core.coordinator.streams.group import STREAMS, StreamsGroup, StreamsMember, TaskOffsets
 from odradek.core.wire import streams as wire
 
+DESCRIPTION_NOT_REQUESTED: Final = 0
+DESCRIPTION_NOT_STORED: Final = 1
 
-def described(cluster: ClusterView, group_id: str, group: AnyGroup | None) -> wire.DescribedGroup:
-    """One group.  Internal topics show their numbers of partitions when the topology is ready."""
+
+def described(
+    cluster: ClusterView, group_id: str, group: AnyGroup | None, with_description: bool = False
+) -> wire.DescribedGroup:
+    """One group.  Internal topics show their numbers of partitions when the topology is ready.  `with_description`:
+    the client has asked for the processors of the topology (KIP-1331), which Kafka stores only with a plug-in."""
     if not isinstance(group, StreamsGroup):
         refused = epochs.no_group(STREAMS, group_id, exists=group is not None)
         return wire.DescribedGroup(group_id=group_id, error_code=refused.code, error_message=refused.message)
@@ -39,6 +46,8 @@ def described(cluster: ClusterView, group_id: str, group: AnyGroup | None) -> wi
         assignment_epoch=group.target_epoch,
         topology=wire.StreamsGroupDescribeResponseTopology(epoch=group.topology.epoch, subtopologies=tuple(parts)),
         members=tuple([_member(group, member) for member in group.members.values()]),
+        topology_description_status=DESCRIPTION_NOT_STORED if with_description else DESCRIPTION_NOT_REQUESTED,
+        assignor_name=assignor.NAME,
     )
 
 

@@ -7,7 +7,7 @@ from tests.support import consumers
 from tests.support.consumers import Consumer, Scene
 from tests.support.readings import readings
 from tests.support.secured import SETTINGS, as_user, grant
-from tests.support.talk import alter, coordinating, creation
+from tests.support.talk import alter, commit, coordinating, creation, deletion
 from tests.support.two_towns import ready_town
 
 
@@ -122,3 +122,60 @@ def test_a_heartbeat_from_before_a_fail_over_and_back_frees_no_partition():
     for member in (first, first, second):
         member.poll()
     assert len(first.numbers) == len(second.numbers) == 2
+
+
+def test_static_members_that_restart_with_another_assignor_get_its_target():
+    scene = Scene(3)
+    scene.create("u", 3)
+    both = {"subscribed_topic_names": ("t", "u")}
+    members = [scene.joined(name, instance_id=name, server_assignor="uniform", **both) for name in "ab"]
+    scene.settle(*members)
+    assert [len(member.owned) for member in members] == [3, 3]
+
+    for member in members:
+        member.leave(-2)
+    members = [scene.joined(f"{name}2", instance_id=name, server_assignor="range", **both) for name in "ab"]
+    scene.settle(*members)
+
+    assert sorted([len(member.owned) for member in members]) == [2, 4]
+
+
+@pytest.mark.parametrize(("settings", "new_epochs"), [({"broker_rack": "east"}, 1), ({}, 0)])
+def test_a_member_that_changes_its_rack_begins_an_epoch_if_brokers_have_racks(settings, new_epochs):
+    scene = Scene(**settings)
+    member = scene.joined("a", rack_id="west")
+    before = scene.group.epoch
+
+    member.beat(rack_id="east")
+
+    assert scene.group.epoch == before + new_epochs
+
+
+def test_a_static_member_does_not_inherit_a_topic_that_it_may_not_describe():
+    scene = Scene(1, **SETTINGS)
+    scene.create("top-secret")
+    subscription = {"instance_id": "i", "subscribed_topic_names": (), "subscribed_topic_regex": "t.*"}
+    predecessor = scene.joined("a", **subscription)
+    scene.settle(predecessor)
+    assert len(predecessor.owned) == 2
+    predecessor.leave(-2)
+    grant(scene.client, "READ GROUP g", "DESCRIBE TOPIC t")
+    scene.client = as_user(scene.lab.connect())
+
+    assert scene.joined("b", **subscription).owned == {("t", 0)}
+
+
+def test_the_offsets_that_expire_or_lose_their_topic_are_logged():
+    scene = Scene(offsets_retention_minutes=1)
+    scene.create("u")
+    commit(scene.client, "g", "t", 17)
+    commit(scene.client, "g", "u", 4)
+
+    scene.client.ask(deletion("u"))
+    scene.lab.sleep(700_000)
+
+    dropped = [note.fields for note in scene.lab.notes if note.text == "committed offsets dropped"]
+    assert [(fields["group"], fields["topic"], fields["offsets"]) for fields in dropped] == [
+        ("g", "u", "0:4"),
+        ("g", "t", "0:17"),
+    ]

@@ -6,6 +6,7 @@ import pytest
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.quorum.image import GROUP_RESOURCE
+from odradek.core.wire.commits import OffsetDeleteRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, ListGroupsRequest
 from odradek.core.wire.share import ShareGroupDescribeRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
@@ -110,6 +111,7 @@ def test_groups_of_other_types_and_share_groups_never_change_into_each_other():
     a.leave()
     assert client.ask(joining("g"), 5).error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
     assert commit(client, "g", "t", 1) == ErrorCode.GROUP_ID_NOT_FOUND
+    assert client.ask(OffsetDeleteRequest(group_id="g"), 0).error_code == ErrorCode.GROUP_ID_NOT_FOUND
     assert commit(client, "plain", "t", 1) == 0
     assert Sharer(lab, a.topic_id, group="plain").beat("t").error_code == ErrorCode.GROUP_ID_NOT_FOUND
     assert described(client, "plain").error_code == ErrorCode.GROUP_ID_NOT_FOUND
@@ -190,3 +192,19 @@ def test_a_member_whose_removal_no_longer_fits_a_batch_does_not_halt_the_node():
     lab.sleep(100_000)
 
     assert described(lab.connect(), name).group_state == "Stable"
+
+
+def test_a_fetch_with_a_partition_that_has_a_lasting_error_waits_for_the_others():
+    lab, client, member = queue()
+    member.indexes = (0, 9)
+    member.client.send(member.fetching(max_wait_ms=500), 2)
+    lab.sleep(400)
+    assert not member.client.answers()
+
+    fill(client, 1)
+
+    partitions = member.client.take().responses[0].partitions
+    assert [(entry.error_code, len(entry.acquired_records)) for entry in partitions] == [
+        (ErrorCode.NONE, 1),
+        (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 0),
+    ]

@@ -59,3 +59,28 @@ def test_a_million_records_take_a_few_spans():
         flight.acquire(first, first + 500, "a", first)
         flight.acknowledge([(first, first + 500, ACCEPT)], SETTINGS, 0)
     assert len(flight.spans) == 2
+
+
+def portions_of_redelivery(flight, end, settings, accepted_count):
+    """Release every record until it has this delivery count.  Returns the sizes of the portions with that count."""
+    sizes = []
+    while pick := flight.pick(500, 500, end, settings.delivery_limit):
+        for first, after, count in flight.acquire(pick.first, pick.after, "a", 9):
+            flight.acknowledge([(first, after, ACCEPT if count == accepted_count else RELEASE)], settings, 0)
+            if count == accepted_count:
+                sizes.append(after - first)
+    return sizes
+
+
+@pytest.mark.parametrize(("count", "sizes"), [(5, [64]), (6, [32] * 2), (7, [16] * 4), (9, [4] * 16), (10, [1] * 64)])
+def test_each_delivery_after_half_of_the_limit_halves_the_portions_of_a_batch(count, sizes):
+    assert portions_of_redelivery(Flight(0), 64, ShareSettings(delivery_limit=10), count) == sizes
+
+
+def test_neighbouring_batches_are_divided_each_by_its_own_size():
+    flight, settings = Flight(0), ShareSettings()
+    flight.acquire(0, 5, "a", 9)
+    flight.acquire(5, 21, "a", 9)
+    flight.release("a", 0, settings)
+
+    assert portions_of_redelivery(flight, 21, settings, 4) == [2, 2, 1, 8, 8]

@@ -27,7 +27,7 @@ from odradek.core.wire.envelope import DefaultPrincipalData
 from odradek.core.wire.registry import OWN_KEYS
 from odradek.core.wire.schema import shape
 
-NOT_IN_KIO = {(2, 0), (18, 5), (28, 6), (42, 3), (94, 0)}
+NOT_IN_KIO = {(2, 0), (18, 5), (28, 6), (42, 3), (88, 1), (89, 1), (94, 0)}
 """Keys and versions that are too old or too new; tests/jvm holds the new ones to Kafka's own definitions."""
 
 EXAMPLES = 6
@@ -54,8 +54,9 @@ def kio_class(cls: type, version: int) -> Any:
 
 
 def plain(name: str) -> str:
-    """kio drops the unit of durations, and puts a line behind names that Python uses."""
-    return name.rstrip("_").removesuffix("_ms")
+    """kio drops the unit of durations, and puts a line behind names that Python uses.  Kafka has renamed a field to
+    `..._legacy` since kio was generated."""
+    return name.rstrip("_").removesuffix("_ms").removesuffix("_legacy")
 
 
 @cache

@@ -128,3 +128,14 @@ def test_one_step_looks_at_so_many_offsets_only_and_the_rest_have_their_turn(mak
         seen.append(len(lab.listing()))
 
     assert seen == [16, 12, 8, 4, 0]
+
+
+def test_an_offset_that_is_reset_in_an_empty_group_gets_the_whole_retention(make_lab: Any) -> None:
+    lab = brief(make_lab)
+    (first,), generation = lab.stable(session_ms=10**9)
+    lab.commit({("t", 0): 1}, first, generation)
+    lab.leave(first)
+    lab.wait(RETENTION - 10 * MINUTE)
+    lab.commit({("t", 1): 7})
+    lab.wait(30 * MINUTE)
+    assert lab.offsets() == {("t", 1): 7}

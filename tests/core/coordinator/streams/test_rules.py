@@ -73,7 +73,7 @@ def test_a_leave_that_the_log_refuses_is_taken_back():
     before = (scene.described(), dict(scene.group.owners), len(shard.timers), shard.room.used)
     request = StreamsGroupHeartbeatRequest(group_id="g", member_id="a", member_epoch=-1)
 
-    heartbeat(shard.turn(now, out), StreamsBeat(request, Client("c", "/h"), 0))
+    heartbeat(shard.turn(now, out), StreamsBeat(request, 1, Client("c", "/h"), 0, lambda group: ""))
     shard.refused(out.acts[0], ErrorCode.NOT_ENOUGH_REPLICAS, now, out)
 
     assert out.acts[-1].body.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
