@@ -8,17 +8,20 @@ Invariant: every batch below the log's end, as it was when the replay began, is 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log, Probe
 from odradek.core.machine import Out
 from odradek.core.records.batch import Header, check_crc, scan
-from odradek.core.types import Now, Offset
+from odradek.core.types import MS, Now, Offset
 
 if TYPE_CHECKING:
     from odradek.core.broker import Broker
+
+WRITE_POLL_MS: Final = 2
+"""How often a replay checks whether the records that it needs next have reached their file."""
 
 
 class Sink(Protocol):
@@ -60,8 +63,12 @@ class Replay:
         if self.next >= self.until:
             self._sink.finished(now, out)
             return
+        if self._log.written <= self.next < self._log.end and not self._log.quarantined:
+            # A leader that begins a new epoch may have appends in flight.  They are not readable yet, and no damage.
+            self._broker.timers.set(self, now.mono + WRITE_POLL_MS * MS)
+            return
         try:
-            found = self._log.read(self.next, self.read_bytes, self._upto, True)
+            found = self._log.read(self.next, self.read_bytes, max(self._upto, self.until), True)
         except Refused as refused:
             self._sink.broke(str(refused), now, out)
             return
@@ -75,9 +82,14 @@ class Replay:
             slice_ = found.slices[0]
             out.do(Read(slice_.file, slice_.at, slice_.size, self._broker.expect_read(self)))
 
+    def expire(self, now: Now, out: Out) -> None:
+        """The records that were not written at the last attempt may be written now."""
+        self.go_on(now, out)
+
     def stop(self) -> None:
         """Hand over nothing more: the state is no longer needed."""
         self._stopped = True
+        self._broker.timers.cancel(self)
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """A part of the log was read."""

@@ -114,3 +114,19 @@ def test_a_log_that_was_set_aside_breaks_the_replay() -> None:
     lab.node.broker.topics["t"].leaders[0].log.quarantine("a test", out)
     run(lab, replay)
     assert sink.ends == ["broke"]
+
+
+def test_a_replay_waits_for_records_that_are_appended_but_not_written_yet() -> None:
+    lab, _, sink = bench(count=0)
+    leader = lab.node.broker.topics["t"].leaders[0]
+    lab.hold = lambda effect: isinstance(effect, ef.Append)
+    lab.act(lambda now, out: leader.write([(b"key", b"late")], now, out))
+
+    run(lab, Replay(lab.node.broker, leader.log, sink))
+    lab.sleep(20)
+    assert sink.ends == []
+
+    lab.hold = lambda effect: False
+    lab.release()
+    lab.sleep(20)
+    assert (sink.values, sink.ends) == ([b"late"], ["finished"])
