@@ -3,23 +3,49 @@
 Knows: segments, and the size of their indexes.  Does not know: readers; they set `index_used`.
 Invariant: `size` is the sum of the listed indexes, and at most `most` bytes, or one index larger than that.  An index
 without a file is never dropped.
+
+Finding an offset takes several reads, and other readers may evict an index or a probed range between two of them.  So
+that readers cannot undo each other's progress for ever, the cache also keeps the result of each recent read for the
+offset that it was made for: a `Landmark`.
 """
+
+from typing import Final, NamedTuple
 
 from odradek.core.log.index import ENTRY_BYTES
 from odradek.core.log.segment import Segment
-from odradek.core.types import Offset
+from odradek.core.types import FileName, Offset
+
+LANDMARKS_MAX: Final = 8192
+"""Landmarks of all logs together, about 300 bytes each."""
+
+LandmarkKey = tuple[int, FileName, Offset]
+"""The generation of a log, the file of a segment, and the offset that a reader searches."""
+
+
+class Landmark(NamedTuple):
+    """The last known batch boundary that is not after the batch with a searched offset."""
+
+    offset: Offset
+    position: int
+    stop: int
+    """The searched batch ends at this file position, or before it."""
+    next: Offset | None = None
+    """The offset after the searched batch, if that batch is exactly the bytes from `position` to `stop`."""
 
 
 class IndexCache:
     """A clock cache: an index that was used since the last look is spared once."""
 
-    __slots__ = ("_held", "most", "size")
+    __slots__ = ("_held", "landmarks", "landmarks_max", "most", "size")
 
     def __init__(self, most: int) -> None:
         self.most = most
         self.size = 0
         self._held: dict[tuple[str, Offset], tuple[Segment, int]] = {}
         """(Segment, bytes of its index when it was added), in the order of the clock's hand."""
+        self.landmarks: dict[LandmarkKey, Landmark] = {}
+        """The oldest first.  Those of truncated or deleted segments match no key any more."""
+        self.landmarks_max = LANDMARKS_MAX
 
     def __len__(self) -> int:
         return len(self._held)
@@ -39,6 +65,13 @@ class IndexCache:
             self._turn()
         self._held[name, segment.base] = (segment, size)
         self.size += size
+
+    def remember(self, key: LandmarkKey, landmark: Landmark) -> None:
+        """Keep what a read has found out about an offset, unless its exact batch is known already."""
+        known = self.landmarks.pop(key, None)
+        self.landmarks[key] = known if known is not None and known.next is not None else landmark
+        while len(self.landmarks) > self.landmarks_max:
+            del self.landmarks[next(iter(self.landmarks))]
 
     def forget(self, name: str, segments: list[Segment]) -> None:
         """These segments, or their indexes, no longer exist."""

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from odradek.core.effects import FileSlice
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log import index as index_rules
+from odradek.core.log.index_cache import Landmark
 from odradek.core.log.segment import Segment
 from odradek.core.log.window import Window
 from odradek.core.machine import Out
@@ -81,7 +82,7 @@ def read(log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: b
     else:
         end, after = _floor(log, segment, min(cap, stop.position), upto)
     if end <= start:
-        batch = _batch_at(log, segment, start)
+        batch = _batch_at(log, segment, start, offset)
         if batch is None:
             size = max(HEADER_BYTES, min(max_bytes, log.ledger.limits.recovery_read_bytes))
             return _probe(log, segment, start, min(size, stop.position - start), upto)
@@ -113,7 +114,14 @@ def boundary_of(log: Log, segment: Segment, offset: Offset) -> tuple[int, Offset
         if position is not None:
             return window.floor(position, offset)
     entry = segment.index.floor(offset)
-    return (entry.position, offset) if entry.offset == offset else None
+    if entry.offset == offset:
+        return entry.position, offset
+    landmark = _landmark(log, segment, offset)
+    return None if landmark is None or landmark.next is None else (landmark.position, landmark.offset)
+
+
+def _landmark(log: Log, segment: Segment, offset: Offset) -> Landmark | None:
+    return log.ledger.indexes.landmarks.get((log.generation, segment.file, max(offset, segment.base)))
 
 
 def _locate(log: Log, segment: Segment, offset: Offset) -> int | Probe:
@@ -133,9 +141,15 @@ def _locate(log: Log, segment: Segment, offset: Offset) -> int | Probe:
     stop = segment.index.after(entry.position)
     if stop is None:
         stop = segment.written.position
-    if not segment.index_loaded and segment.index_stored and stop - entry.position > log.config.index_interval_bytes:
-        return index_probe(log, segment)
     most = log.ledger.limits.recovery_read_bytes
+    landmark = _landmark(log, segment, offset)
+    if landmark is not None and landmark.next is not None:
+        return landmark.position
+    if not segment.index_loaded and segment.index_stored and stop - entry.position > log.config.index_interval_bytes:
+        if landmark is None:
+            return index_probe(log, segment, offset)
+        at, size = landmark.position, min(landmark.stop - landmark.position, most)
+        return Probe(segment.file, at, size, segment.base, log.generation, offset, landmark.offset, None, False)
     # What an earlier probe added to the index is lost when the index leaves the cache; its window is still there.
     reached, _ = _floor(log, segment, stop, offset)
     at = reached if entry.position + most - HEADER_BYTES < reached < stop else entry.position
@@ -152,11 +166,15 @@ def _floor(log: Log, segment: Segment, position: int, upto: Offset) -> tuple[int
     return best
 
 
-def _batch_at(log: Log, segment: Segment, position: int) -> tuple[int, Offset] | None:
+def _batch_at(log: Log, segment: Segment, position: int, offset: Offset) -> tuple[int, Offset] | None:
+    """(End position, end offset) of the batch that begins at `position` and holds `offset`; None if it is not known."""
     for window in _windows(log, segment):
         found = window.batch_at(position)
         if found is not None:
             return found
+    landmark = _landmark(log, segment, offset)
+    if landmark is not None and landmark.next is not None and landmark.position == position:
+        return landmark.stop, landmark.next
     return None
 
 
@@ -179,9 +197,10 @@ def _probe(log: Log, segment: Segment, at: int, size: int, goal: Offset) -> Prob
     return made(Probe, (segment.file, at, size, segment.base, log.generation, goal, known[1], None, False))
 
 
-def index_probe(log: Log, segment: Segment) -> Probe:
+def index_probe(log: Log, segment: Segment, goal: Offset = -1) -> Probe:
+    """A read of the segment's index file.  `goal` is the offset that is searched, if any."""
     file = segment.index_file
-    return made(Probe, (file, 0, INDEX_FILE_BYTES_MAX, segment.base, log.generation, -1, -1, None, True))
+    return made(Probe, (file, 0, INDEX_FILE_BYTES_MAX, segment.base, log.generation, goal, -1, None, True))
 
 
 def probed(log: Log, probe: Probe) -> Segment | None:
@@ -200,6 +219,10 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
         return
     if probe.is_index:
         _learn_index(segment, data, out, log)
+        if probe.goal >= segment.base:
+            entry = segment.index.floor(probe.goal)
+            stop = segment.index.after(entry.position) or segment.written.position
+            _remember(log, segment, probe.goal, Landmark(entry.offset, entry.position, stop))
         return
     window = Window(probe.offset, probe.at)
     time = probe.time
@@ -223,6 +246,10 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
             return
         if time is not None and window.close > probe.at:
             segment.index.learn(offset, window.close, time, interval)
+        for wanted in (probe.goal, probe.offset):
+            if offset <= wanted < header.next_offset:
+                batch = Landmark(offset, window.close, window.close + header.size, header.next_offset)
+                _remember(log, segment, wanted, batch)
         offset = header.base_offset + header.last_offset_delta + 1
         window.add(offset, header.size, most)
         at += header.size
@@ -234,8 +261,14 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
         return
     if time is not None and window.close < segment.written.position and beyond == 0:
         segment.index.learn(offset, window.close, time, 1)
+    if beyond == 0 and window.close < segment.written.position:
+        _remember(log, segment, probe.goal, Landmark(offset, window.close, segment.written.position))
     log.windows.append((segment.base, window))
     del log.windows[:-WINDOWS_KEPT]
+
+
+def _remember(log: Log, segment: Segment, offset: Offset, landmark: Landmark) -> None:
+    log.ledger.indexes.remember((log.generation, segment.file, offset), landmark)
 
 
 def _learn_index(segment: Segment, data: bytes, out: Out, log: Log) -> None:

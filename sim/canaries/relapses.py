@@ -109,12 +109,20 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "index-evicted-as-it-comes": _without(
         "core.log.index_cache",
         "        self.size += size\n",
-        "        self.size += size\n        while self.size > self.most:\n            self._turn()\n",
+        "        self.size += size\n        self.landmarks_max = 0\n"
+        "        while self.size > self.most:\n            self._turn()\n",
         "LsoReachesHw",
         "EveryoneFinishes",
     ),
     "indexes-evict-each-other": _without(
-        "core.log.reader", "at = reached if ", "at = reached if False and ", "LsoReachesHw", "LoopsProgress"
+        "core.log.reader",
+        "at = reached if ",
+        "log.ledger.indexes.landmarks_max = 0; at = reached if False and ",
+        "LsoReachesHw",
+        "LoopsProgress",
+    ),
+    "shard-loads-evict-each-other": _without(
+        "core.log.index_cache", "self.landmarks_max = LANDMARKS_MAX", "self.landmarks_max = 0", "EveryoneFinishes"
     ),
     "leader-without-an-address": _without(
         "core.raft.raft", " or (endpoints and not known.endpoints)", "", "EveryoneFinishes"

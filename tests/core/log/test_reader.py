@@ -156,3 +156,23 @@ def test_a_wrong_index_file_is_dropped() -> None:
     again.learn("t", probe)
     assert (segment.index_loaded, segment.index_stored, log.quarantined) == (True, False, "")
     assert again.read("t", 2)[1] > 2
+
+
+def test_many_readers_that_pause_after_each_read_all_find_their_batches() -> None:
+    """They evict each other's indexes and probed ranges before any of them is used."""
+    world = World(7, attrs.evolve(TINY, index_bytes_total=1)).boot()
+    for name in "ab":
+        world.create(name, segment_bytes=2000, index_interval_bytes=300)
+        for _ in range(100):
+            world.append(name, batch(2))
+            world.run()
+    world = world.stop()
+    readers = [(name, offset) for offset in range(3, 190, 13) for name in "ab"]
+
+    for _ in range(20):
+        found = {(name, offset): world.log(name).read(offset, 1, 200) for name, offset in readers}
+        for (name, _), probe in found.items():
+            if isinstance(probe, Probe):
+                world.learn(name, probe)
+
+    assert [(type(one), one[-1]) for one in found.values()] == [(Slice, offset // 2 * 2 + 2) for _, offset in readers]
