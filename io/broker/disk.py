@@ -76,6 +76,8 @@ class Disk:
         self.replacing: dict[FileName, None] = {}
         self.waiting: dict[FileName, None] = {}
         """Files that wait for a descriptor, in the order in which they get one."""
+        self.system_exhausted = False
+        """Whether the system denied a descriptor below our own limit: another attempt at once would fail too."""
         self.closing: dict[OpenFile, None] = {}
         """Files that are being synced in order to be closed."""
         self.lists: list[List] = []
@@ -260,14 +262,19 @@ class Disk:
 
     def flush(self) -> None:
         """At the end of a batch: write the appends, and submit the syncs."""
-        if self.waiting:
-            self._admit()
-        if self.dirty:
-            self._write_all()
-        if self.owed:
-            self._hand_over()
-        if self.waiting or self.files.open > self.files.limit:
-            self._make_room()
+        while True:
+            if self.waiting:
+                self.system_exhausted = False
+                self._admit()
+            if self.dirty:
+                self._write_all()
+            if self.owed:
+                self._hand_over()
+            if self.waiting or self.files.open > self.files.limit:
+                self._make_room()
+            # These steps can free a descriptor without a thread, so no wake-up would come for the files that wait.
+            if not self.waiting or self.system_exhausted or not self.files.room():
+                break
         if self.lists and not self.waiting and not self.closing:
             lists, self.lists = self.lists, []
             for effect in lists:
@@ -465,6 +472,7 @@ class Disk:
     def _refused(self, effect: Named, error: OSError) -> None:
         """Without a free descriptor the effect waits for one; any other error fails it."""
         if error.errno in NO_DESCRIPTOR and self.files.open:
+            self.system_exhausted |= self.files.open < self.files.limit
             self.held[effect.file] = deque([effect])
             self.waiting[effect.file] = None
         else:
