@@ -479,3 +479,20 @@ def test_a_rule_spares_the_innocent(rule, text):
 
 def test_every_rule_is_shown_to_bite():
     assert {*CORE_RULES, *HOUSE_RULES, imports_from_the_root} == set(BAD)
+
+
+def test_a_node_reads_the_batches_of_clients_only_in_slices():
+    """`records()` reads a whole batch in one step, and a small batch of a client can unpack to millions of headers."""
+    own_batches = {"coordinator/checkpoint.py", "coordinator/loader.py", "metadata/tail.py", "raft/control.py"}
+    markers = {"log/producer_txns.py"}  # A marker is never compressed, and its size is bounded.
+    core = Path(__file__).parents[1] / "core"
+    users = {
+        path.relative_to(core).as_posix()
+        for path in core.rglob("*.py")
+        for node in ast.walk(ast.parse(path.read_text("utf-8")))
+        if isinstance(node, ast.ImportFrom)
+        and (node.module or "").startswith("odradek.core.records")
+        and any(alias.name in ("records", "read") for alias in node.names)
+    }
+
+    assert users - own_batches - markers - {"records/build.py"} == set(), "use `searching` or `keys_and_values`"

@@ -9,7 +9,7 @@ Invariant: no length is trusted beyond the bytes that are there, and no announce
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
@@ -30,6 +30,8 @@ HEADERS_DEFAULT: Final = 1_000_000
 
 SLICE_ITEMS: Final = 512
 """Records or headers that are read in one slice, at about 1 µs each."""
+
+COPIED_BYTES_PER_WORK: Final = 2048
 
 RecordHeader = tuple[bytes, bytes | None]
 
@@ -84,6 +86,44 @@ def searching(batch: Buffer, wanted: Callable[[Offset, WallMs], bool]) -> Sliced
     return None
 
 
+def keys_and_values(batch: Buffer, offsets: Collection[Offset], bytes_max: int) -> Sliced[tuple[list[Record], bool]]:
+    """The records with these offsets, without their headers, and whether the search is complete.
+
+    A record whose key and value together exceed `bytes_max` is left out.  The search ends early with the record that
+    brings the total above `bytes_max`.  Refuses as `records` does.
+    """
+    header = whole(batch)
+    body: Buffer = memoryview(batch)[HEADER_BYTES : header.size]
+    if header.compression:
+        body = yield from compress.unpacking(body, header.compression, DECOMPRESSED_BYTES_DEFAULT)
+    body, missing = memoryview(body), set(offsets)
+    found: list[Record] = []
+    stamp = header.max_timestamp if header.attributes & LOG_APPEND_BIT else None
+    stop = total = 0
+    for index in range(header.count):
+        if not missing or total > bytes_max:
+            break
+        if not index % SLICE_ITEMS:
+            yield 2 * min(SLICE_ITEMS, header.count - index)
+        length, at = get_varint(body, stop)
+        stop = at + length
+        delta, at = get_varint(body, at + 1, 64)
+        offset_delta, at = get_varint(body, at)
+        if not at < stop <= len(body):
+            raise malformed(index, f"{length} bytes announced")
+        offset = header.base_offset + offset_delta
+        if offset in missing:
+            missing.remove(offset)
+            key, at = _blob(body, at, stop, index)
+            value, at = _blob(body, at, stop, index)
+            size = len(key or b"") + len(value or b"")
+            yield 5 + size // COPIED_BYTES_PER_WORK
+            if size <= bytes_max:
+                found.append(Record(offset, header.base_timestamp + delta if stamp is None else stamp, key, value))
+                total += size
+    return found, total <= bytes_max
+
+
 def records(
     batch: Buffer,
     *,
@@ -95,6 +135,8 @@ def records(
     Refuses with CORRUPT_MESSAGE, before the first record, if the header is invalid or the batch is cut short; and with
     INVALID_RECORD on the way, for a malformed record.  `compress.unpack` lists the errors of unpacking.  The CRC is not
     checked here; use `batch.check_crc`.
+
+    The work is not sliced, so a node uses this only for batches that it or another node has written.
     """
     header = whole(batch)
     body = body_of(

@@ -82,7 +82,7 @@ class ShareCall:
 
     __slots__ = (
         "broker", "busy", "call", "due", "ending", "failed", "holder", "limit", "named", "pages", "partial", "queued",
-        "registered", "results", "seen", "session", "turn_ends", "unproven", "unsaved", "until",
+        "registered", "results", "seen", "session", "turn_ends", "unproven", "unsaved", "until", "used",
     )  # fmt: skip
 
     def __init__(
@@ -108,6 +108,8 @@ class ShareCall:
         self.results: dict[Place, wire.ShareFetchResponsePartitionData] = {}
         self.unsaved: dict[SharePartition, int] = {}
         self.seen: dict[SharePartition, tuple[int, Offset]] = {}
+        self.used: dict[Place, SharePartition] = {}
+        """The share partitions of this call.  Unlike its session, the call keeps those that have ended."""
         self.registered: dict[SharePartition, int] = {}
         self.unproven: dict[SharePartition, None] = {}
 
@@ -125,10 +127,11 @@ class ShareCall:
         if broker.authorizer.enabled and (topic := broker.topics_by_id.get(place[0])) is not None:  # noqa: SIM102
             if not broker.authorizer.admits(self.call, Operation.READ, ResourceType.TOPIC, topic.name, out):
                 raise Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-        known = self.session.used.get(place)
-        if known is not None and known[0] in self.seen and known[0].failure not in (None, ErrorCode.FENCED_STATE_EPOCH):
-            raise Refused(known[0].failure or ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        known = self.used.get(place)
+        if known is not None and known.failure not in (None, ErrorCode.FENCED_STATE_EPOCH):
+            raise Refused(known.failure or ErrorCode.NOT_LEADER_OR_FOLLOWER)
         partition, number = broker.shares.sessions.use(self.session, place)
+        self.used[place] = partition
         if partition.leader.failure is not None:
             raise Refused(partition.leader.failure)
         if partition not in self.seen:

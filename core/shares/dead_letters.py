@@ -7,6 +7,7 @@ committed: each has at least one letter.  Only a topic that cannot take letters 
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -16,7 +17,8 @@ from odradek.core.log.log import Unchecked
 from odradek.core.machine import Out
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.batch import HEADER_BYTES, scan
-from odradek.core.records.build import Record, build, records
+from odradek.core.records.build import Record, build
+from odradek.core.records.read import keys_and_values
 from odradek.core.shares.flight import REJECTED
 from odradek.core.shares.reading import ShareReading
 from odradek.core.types import MS, Now, Offset
@@ -61,7 +63,7 @@ class DeadRecord(NamedTuple):
 class DeadLetters:
     """The letters of one share partition, one batch at a time: `round`.  `stored` are the ranges that may follow."""
 
-    __slots__ = ("partition", "reading", "round", "stored", "told")
+    __slots__ = ("is_reading", "partition", "reading", "round", "stored", "told")
 
     def __init__(self, partition: SharePartition) -> None:
         self.partition = partition
@@ -69,6 +71,8 @@ class DeadLetters:
         self.stored: list[StateRange] = []
         self.round: list[DeadRecord] = []
         self.told = ""
+        self.is_reading = False
+        """Whether the round waits for a read or a download.  A download that it no longer needs may still end."""
 
     def want(self, stored: list[StateRange], now: Now, out: Out) -> None:
         """These ranges are stored as ARCHIVING."""
@@ -79,6 +83,8 @@ class DeadLetters:
     def expire(self, now: Now, out: Out) -> None:
         """Begin the next batch, or the last one again."""
         partition, log = self.partition, self.partition.leader.log
+        partition.shares.broker.timers.cancel(self)
+        self.is_reading = False
         self.round = self._next_round()
         if not self.round:
             return
@@ -95,9 +101,15 @@ class DeadLetters:
         except Refused as refused:
             self._retry(refused.code.name, now, out)
             return
-        if found is not None and found.size:
+        if found is None:
+            self.is_reading = True
+            if self.reading.asked is None:
+                # A download is rejected without a later notice if too many are waiting.
+                partition.shares.broker.timers.set(self, now.mono + RETRY_MS * MS)
+        elif found.size:
+            self.is_reading = True
             self.reading.load(found, now.mono, out)
-        elif found is not None:
+        else:
             self._send({}, now, out)
 
     def _next_round(self) -> list[DeadRecord]:
@@ -115,13 +127,26 @@ class DeadLetters:
 
     def has_read(self, asked: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
         """See `ReadOwner`."""
+        if not self.is_reading:
+            return
         if asked is None:
             self.expire(now, out)
             return
+        self.is_reading = False
         self.round = [one for one in self.round if one.offset < asked.next]
-        turns = self.partition.shares.broker.turns
-        search = partial(_originals, data, [one.offset for one in self.round])
-        turns.run(self, Computation(turns, search, self._send), now, out)
+        broker = self.partition.shares.broker
+        topic = broker.topics.get(self.partition.settings.dead_letters)
+        if topic is None:
+            self._send({}, now, out)  # It creates the topic or gives up, and writes no letter.
+            return
+        search = partial(_originals, data, [one.offset for one in self.round], topic.config.max_message_bytes)
+        broker.turns.run(self, Computation(broker.turns, search, self._searched), now, out)
+
+    def _searched(self, result: tuple[Originals, int], now: Now, out: Out) -> None:
+        """The records that were not searched wait for the next round."""
+        originals, searched = result
+        del self.round[searched:]
+        self._send(originals, now, out)
 
     def _send(self, originals: Originals, now: Now, out: Out) -> None:
         partition, shares = self.partition, self.partition.shares
@@ -214,18 +239,26 @@ class DeadLetters:
         self.told = why
 
 
-def _originals(data: bytes, offsets: list[Offset]) -> Sliced[Originals]:
-    """The records with these offsets.  A batch that cannot be read has none."""
-    wanted, found, view = set(offsets), {}, memoryview(data)
+def _originals(data: bytes, offsets: list[Offset], bytes_max: int) -> Sliced[tuple[Originals, int]]:
+    """The records with these ascending offsets, and how many of the offsets were searched.
+
+    The search ends when the records have more than `bytes_max`, because one batch of letters holds no more.  A record
+    that is larger by itself is left out, and so are those of a batch that cannot be read.
+    """
+    found: Originals = {}
+    view, total = memoryview(data), 0
     for at, header in scan(data):
-        yield 2
-        if header.is_control or not any(header.base_offset <= it < header.next_offset for it in offsets):
+        yield 4
+        wanted = offsets[bisect_left(offsets, header.base_offset) : bisect_left(offsets, header.next_offset)]
+        if header.is_control or not wanted:
             continue
         try:
-            for record in records(view[at : at + header.size]):
-                yield 5
-                if record.offset in wanted:
-                    found[record.offset] = record
+            originals, is_complete = yield from keys_and_values(view[at : at + header.size], wanted, bytes_max)
         except Refused:
             continue
-    return found
+        for record in originals:
+            found[record.offset] = record
+            total += len(record.key or b"") + len(record.value or b"")
+        if not is_complete or total > bytes_max:
+            return found, bisect_left(offsets, max(found)) + 1
+    return found, len(offsets)

@@ -110,3 +110,4 @@ class Shares:
     def forget(self, partition: SharePartition) -> None:
         """A share partition has ended."""
         del self.partitions[partition.key]
+        self.sessions.partition_ended(partition)

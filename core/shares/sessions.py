@@ -47,12 +47,14 @@ class ShareSession:
 class ShareSessions:
     """The sessions of one node.  `entries` counts their `wanted` and `used` together."""
 
-    __slots__ = ("_shares", "by_conn", "by_member", "entries", "evicted")
+    __slots__ = ("_members", "_shares", "by_conn", "by_member", "entries", "evicted")
 
     def __init__(self, shares: Shares) -> None:
         self._shares = shares
         self.by_member: dict[tuple[str, str], ShareSession] = {}
         self.by_conn: dict[ConnId, dict[ShareSession, None]] = {}
+        self._members: dict[SharePartition, dict[str, None]] = {}
+        """The members whose sessions have each share partition in `used`."""
         self.entries = self.evicted = 0
 
     def open(self, group: str, member: str, conn: ConnId) -> ShareSession:
@@ -91,16 +93,24 @@ class ShareSessions:
             raise Refused(ErrorCode.SHARE_SESSION_LIMIT_REACHED, "The share sessions have too many partitions.")
 
     def use(self, session: ShareSession, place: Place) -> tuple[SharePartition, int]:
-        """The entry of `used` for a partition, which is made if it is missing or has ended.  Raises `Refused`."""
+        """The entry of `used` for a partition, which is made if it is missing.  Raises `Refused`."""
         entry = session.used.get(place)
         if entry is None and place not in session.wanted and self.entries >= self._shares.broker.limits.share_entries:
             raise Refused(ErrorCode.INVALID_RECORD_STATE, "The member holds no records of this partition.")
-        if entry is None or entry[0].failure is not None:
+        if entry is None:
             partition = self._shares.partition_of(session.group, place)
             partition.users += 1
-            self.entries += entry is None
+            self.entries += 1
+            self._members.setdefault(partition, {})[session.member] = None
             entry = session.used[place] = (partition, partition.begun + 1)
         return entry
+
+    def partition_ended(self, partition: SharePartition) -> None:
+        """Remove a share partition from all sessions, which would keep its leader and its log in memory."""
+        for member in self._members.pop(partition, ()):
+            session = self.by_member.get((partition.key.group, member))
+            if session is not None and session.used.pop(partition.key[1:], None) is not None:
+                self.entries -= 1
 
     def close(self, session: ShareSession, now: Now, out: Out) -> Task | None:
         """End a session, and release what its member holds.  Returns as `_end` does."""
@@ -130,6 +140,7 @@ class ShareSessions:
         self.entries -= 1
         partition.users -= 1
         if successor is None or partition.key[1:] not in successor.used:
+            self._members.get(partition, {}).pop(member, None)
             partition.release(member, now, out)
         partition.settle(now, out)
         return RELEASE_WORK

@@ -2,6 +2,10 @@
 
 import pytest
 
+from odradek.core.records.batch import ZSTD
+from odradek.core.records.build import Record, build
+from odradek.core.records.read import keys_and_values
+from odradek.core.work import finished
 from tests.support.lab import Lab
 from tests.support.sharing import ACCEPT, REJECT, RELEASE, SMALL, Sharer, positions, queue
 from tests.support.talk import batch, create, fetch, produce, told
@@ -90,3 +94,21 @@ def test_a_topic_that_takes_no_letters_is_reported_and_does_not_stop_the_queue(n
     a.ack((0, 0, REJECT))
     assert lab.noted("records are archived without dead letters")
     assert positions(client) == {("t", 0): (1, 0)}
+
+
+def test_the_headers_of_a_record_are_not_read_for_its_copy(monkeypatch):
+    many_headers = build([Record(0, 1, b"k", b"v", ((b"", None),) * 50_000)], compression=ZSTD)
+    monkeypatch.setattr("odradek.core.records.read._headers", None)
+
+    assert finished(keys_and_values(many_headers, [0], 100)) == ([Record(0, 1, b"k", b"v")], True)
+
+
+def test_copies_that_do_not_fit_into_one_batch_follow_in_the_next():
+    lab, client, a = queue(**COPIES)
+    create(client, "dlq.t", max_message_bytes="2000", **ENABLED)
+    values = [bytes([number]) * 700 for number in range(8)]
+    produce(client, "t", batch(*values))
+    a.take()
+    a.ack((0, 7, REJECT))
+    lab.sleep(1000)
+    assert [value for value, _ in letters(client)] == values

@@ -1,0 +1,22 @@
+"""What a share session keeps in memory."""
+
+import gc
+
+from odradek.core.log.log import Log
+from odradek.core.wire.topics import DeleteTopicsRequest
+from tests.support.sharing import queue
+
+
+def test_an_open_session_does_not_keep_the_log_of_a_deleted_topic():
+    lab, client, member = queue(3)
+    assert member.take() == [(0, 2, 1)]
+    broker = lab.node.broker
+    name, ledger = broker.topics["t"].leaders[0].log.name, broker.topics["t"].leaders[0].log.ledger
+
+    client.ask(DeleteTopicsRequest(topic_names=("t",), timeout_ms=1000), 5)
+    lab.sleep(10_000)
+    gc.collect()
+
+    (session,) = broker.shares.sessions.by_member.values()
+    assert (session.used, broker.shares.sessions.entries) == ({}, len(session.wanted))
+    assert not [log for log in gc.get_objects() if isinstance(log, Log) and (log.name, log.ledger) == (name, ledger)]
