@@ -13,8 +13,8 @@ from odradek.core.wire.registry import APIS, OWN_KEYS
 from odradek.core.wire.schema import shape
 from tests.support.jvm import jars
 
-STREAMS = (88, 89, 93)
-"""APIs of streams groups, which are not served; their newest versions are not declared."""
+STREAMS = (93,)
+"""The API that stores the description of a topology (KIP-1331), which is not served."""
 
 KINDS = {"bool": "boolean", "bytes": "bytes_"}
 

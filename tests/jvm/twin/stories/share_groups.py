@@ -145,7 +145,7 @@ def share_sessions(t):
 class SharedPartition:
     """Two members at one partition.  The story knows which records are available, so no fetch waits in vain.
 
-    A record is released only once: from its third delivery on, Kafka makes the batches smaller by rules of its own.
+    A record is released only once; `share_redeliveries` compares the portions of later deliveries.
     """
 
     def __init__(self, t):
@@ -223,6 +223,20 @@ class SharedPartition:
         }
         label, wrong = self.t.mistake(1, **kinds)
         self.send("ShareAcknowledge", label, member, **wrong)
+
+
+@story()
+def share_redeliveries(t):
+    """A batch is released until the delivery limit.  Its portions shrink, and the last deliveries are single."""
+    queue = SharedPartition(t)
+    member = queue.members[0]
+    produce(t, "", t.name("a"), 0, Batch([some_records(t)[0]._replace(offset=at) for at in range(21)], {}))
+    sizes = {"max_records": 500, "batch_size": 500, "max_bytes": MIB, "max_wait_ms": 10_000, "min_bytes": 1}
+    finished = 0
+    while finished < 21:
+        acquired = queue.send("ShareFetch", "redelivery", member, **sizes)["acquired_records"]
+        queue.send("ShareAcknowledge", "", member, [batch | {"acknowledge_types": [RELEASE]} for batch in acquired])
+        finished += sum(batch["delivery_count"] == 10 for batch in acquired)
 
 
 @story()
