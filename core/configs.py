@@ -234,6 +234,7 @@ class BrokerConfig(NamedTuple):
     transaction_state_log_segment_bytes: int
     transactional_id_expiration_ms: int
     producer_id_expiration_ms: int
+    producer_id_expiration_check_interval_ms: int
     limits_transactional_ids_bytes: int
     limits_open_transactions_bytes: int
     limits_groups_bytes: int

@@ -23,13 +23,20 @@ class Retention:
         self._broker = broker
 
     def begin(self, now: Now) -> None:
-        """Schedule the next check."""
+        """Schedule the first checks.  A check of retention also forgets idle producers, so they need a timer of their
+        own only if that is to happen more often."""
+        config = self._broker.config
+        self._schedule(now)
+        if config.producer_id_expiration_check_interval_ms < config.log_retention_check_interval_ms:
+            ProducerExpiry(self._broker).schedule(now)
+
+    def _schedule(self, now: Now) -> None:
         self._broker.timers.set(self, now.mono + self._broker.config.log_retention_check_interval_ms * MS)
 
     def expire(self, now: Now, out: Out) -> None:
         """Let every replica's log remove what it can, in turns."""
         turns = self._broker.turns
-        logs = Sweep(turns, self._broker.replicas.by_partition, self._visit, lambda now, out: self.begin(now))
+        logs = Sweep(turns, self._broker.replicas.by_partition, self._visit, lambda now, out: self._schedule(now))
         turns.run(self, logs, now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
@@ -37,6 +44,32 @@ class Retention:
         if replica is not None:
             retain(replica, now, out)
         return LOG_WORK + EFFECT_WORK * (len(out.effects) - effects)
+
+
+class ProducerExpiry:
+    """Lets every log forget its idle producers, every `producer.id.expiration.check.interval.ms`."""
+
+    __slots__ = ("_broker",)
+
+    def __init__(self, broker: Broker) -> None:
+        self._broker = broker
+
+    def schedule(self, now: Now) -> None:
+        """Schedule the next check."""
+        self._broker.timers.set(self, now.mono + self._broker.config.producer_id_expiration_check_interval_ms * MS)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Visit every replica, in turns."""
+        turns = self._broker.turns
+        logs = Sweep(turns, self._broker.replicas.by_partition, self._visit, lambda now, out: self.schedule(now))
+        turns.run(self, logs, now, out)
+
+    def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
+        replica = self._broker.replicas.by_partition.get(partition)
+        if replica is None or replica.failure is not None or replica.log.quarantined or replica.log.closed:
+            return LOG_WORK
+        log = replica.log
+        return LOG_WORK + log.producers.expire(now.wall - log.config.producer_expiration_ms)
 
 
 def retain(replica: Leader | Follower, now: Now, out: Out) -> None:

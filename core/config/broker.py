@@ -424,6 +424,12 @@ _PRODUCERS = (
     *TRANSACTIONS,
     *TOTALS,
     _int("producer.id.expiration.ms", 86_400_000, "Milliseconds that an idle producer is remembered.", 1, dynamic=True),
+    _int(
+        "producer.id.expiration.check.interval.ms",
+        600_000,
+        "Milliseconds between two checks for idle producers. Each check of retention is one too.",
+        1,
+    )._replace(listed=False),
 )
 
 ROWS = (

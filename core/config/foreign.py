@@ -45,6 +45,19 @@ MISSED: Final = {
 }
 """Settings of Kafka whose effect a user would miss, unless they have Kafka's default."""
 
+MISSED_AT_START: Final = {
+    "group.share.assignors": "share groups have only the assignor 'simple'",
+    "group.share.dlq.manager.class.name": _PLUGIN,
+    "group.share.persister.class.name": _PLUGIN,
+    "group.streams.assignors": "streams groups have only the assignor 'sticky'",
+    "group.streams.topology.description.plugin.class": _PLUGIN,
+    "initial.broker.registration.timeout.ms": "a broker keeps trying to register, and does not exit",
+    "server.max.startup.time.ms": "a node keeps waiting for its cluster, and does not exit",
+    "share.coordinator.state.topic.compression.codec": "__share_group_state is not compressed",
+    "transaction.partition.verification.enable": "the partitions of transactions are always verified",
+}
+"""As `MISSED`, but only a warning when a node starts: a client may still change those that are dynamic."""
+
 REMOVED: Final = {
     "advertised.host.name": "it was removed from Kafka; use advertised.listeners",
     "advertised.port": "it was removed from Kafka; use advertised.listeners",
@@ -162,7 +175,7 @@ def _of_kafka(row: Setting, text: str, properties: Mapping[str, str]) -> Setting
         read(row, text)
     except ConfigError as error:
         return SettingVerdict(error.message)
-    return SettingVerdict(MISSED.get(base, ""))
+    return SettingVerdict(MISSED.get(base) or MISSED_AT_START.get(base, ""))
 
 
 def data_directory(properties: Mapping[str, str]) -> str:

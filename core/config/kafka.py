@@ -104,7 +104,6 @@ num.replica.fetchers INT 1.. dynamic =1
 offsets.load.buffer.size INT 1.. =5242880
 offsets.topic.compression.codec INT =0
 principal.builder.class CLASS per-broker =org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder
-producer.id.expiration.check.interval.ms INT 1.. unlisted =600000
 producer.purgatory.purge.interval.requests INT =1000
 queued.max.requests INT 1.. =500
 remote.fetch.max.wait.ms INT 1.. dynamic =500

@@ -45,8 +45,40 @@ def with_environment(properties: Mapping[str, str], environment: Mapping[str, st
         found.setdefault("listeners", re.sub(r"://[^,]*:", "://0.0.0.0:", advertised))
     if level := environment.get("KAFKA_LOG4J_ROOT_LOGLEVEL"):
         found.setdefault("logger.level", LEVELS.get(level.upper(), level.lower()))
-    if jaas := re.search(r"-Djava\.security\.auth\.login\.config==?([^\s\"']+)", environment.get("KAFKA_OPTS", "")):
-        found = _logins(_read("KAFKA_OPTS", jaas[1]), found) | found
+    return found
+
+
+def with_jaas_file(properties: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
+    """The properties of a node, and below them the logins of the JAAS file that KAFKA_OPTS names, if a listener uses
+    SASL.  Raises `ConfigError`."""
+    protocols = properties.get("listener.security.protocol.map") or "sasl_plaintext:sasl_,sasl_ssl:sasl_"
+    used = re.findall(r"[\w-]+", f"{properties.get('listeners')},{properties.get('controller.listener.names')}".lower())
+    listeners = [name for name in re.findall(r"([\w-]+)\s*:\s*sasl_", protocols.lower()) if name in used]
+    sections = _jaas_sections(environment) if listeners else {}
+    found = {}
+    for listener in listeners:
+        for module, mechanisms in _modules(sections.get(f"{listener}.KafkaServer") or sections.get("KafkaServer", "")):
+            for mechanism in mechanisms:
+                found[f"listener.name.{listener}.{mechanism}.sasl.jaas.config"] = module
+    return found | dict(properties)
+
+
+def client_login(mechanism: str, environment: Mapping[str, str]) -> str | None:
+    """The module for this mechanism, else the first, in the section `KafkaClient` of the JAAS file that KAFKA_OPTS
+    names: a value for `sasl.jaas.config`.  Raises `ConfigError`."""
+    modules = _modules(_jaas_sections(environment).get("KafkaClient", ""))
+    fitting = [module for module, mechanisms in modules if mechanism.strip().lower() in mechanisms]
+    return next(iter(fitting or [module for module, _ in modules]), None)
+
+
+def ignored_variables(environment: Mapping[str, str]) -> list[tuple[str, str]]:
+    """The variables for Java whose effect a user would miss, each with the reason."""
+    found = []
+    if "-javaagent:" in environment.get("KAFKA_OPTS", ""):
+        found.append(("KAFKA_OPTS", "no Java agent is loaded; http.listener serves the metrics"))
+    for variable in ("JMX_PORT", "KAFKA_JMX_PORT"):
+        if environment.get(variable):
+            found.append((variable, "there is no JMX; http.listener serves the metrics"))
     return found
 
 
@@ -78,19 +110,22 @@ def _stores(environment: Mapping[str, str]) -> dict[str, str]:
     return found
 
 
-def _logins(jaas: str, properties: Mapping[str, str]) -> dict[str, str]:
-    """The sections `KafkaServer` and `LISTENER.KafkaServer` of a JAAS file, as settings of the listeners with SASL."""
+def _jaas_sections(environment: Mapping[str, str]) -> dict[str, str]:
+    """The text of each section of the JAAS file that KAFKA_OPTS names, without comments."""
+    paths = re.findall(r"-Djava\.security\.auth\.login\.config==?[\"']?([^\s\"']+)", environment.get("KAFKA_OPTS", ""))
+    if not paths:
+        return {}
+    jaas = _read("KAFKA_OPTS", paths[-1].removeprefix("file:"))  # As in Java, the last one counts.
     jaas = re.sub(rf"(?s)({_QUOTED})|//[^\n]*|/\*.*?(?:\*/|\Z)", lambda found: found[1] or " ", jaas)
-    sections = dict(re.findall(rf'(?<![\w.])([\w.]++)\s*+\{{((?:{_QUOTED}|[^"{{}}])*+)\}}', jaas))
-    protocols = properties.get("listener.security.protocol.map") or "sasl_plaintext:sasl_,sasl_ssl:sasl_"
-    used = re.findall(r"[\w-]+", f"{properties.get('listeners')},{properties.get('controller.listener.names')}".lower())
-    found = {}
-    for listener in re.findall(r"([\w-]+)\s*:\s*sasl_", protocols.lower()):
-        section = sections.get(f"{listener}.KafkaServer") or sections.get("KafkaServer", "")
-        for module in re.findall(rf'(?:{_QUOTED}|[^";])++', section) if listener in used else ():
-            kind = re.match(r"\s*(?:\w+\.)*(\w+)LoginModule", module)
-            for mechanism in MODULES.get(kind[1], ()) if kind else ():
-                found[f"listener.name.{listener}.{mechanism}.sasl.jaas.config"] = f"{module.strip()};"
+    return dict(re.findall(rf'(?<![\w.])([\w.]++)\s*+\{{((?:{_QUOTED}|[^"{{}}])*+)\}}', jaas))
+
+
+def _modules(section: str) -> list[tuple[str, tuple[str, ...]]]:
+    """The login modules of a section, each with the mechanisms that it is for."""
+    found = []
+    for module in re.findall(rf'(?:{_QUOTED}|[^";])++', section):
+        if kind := re.match(r"\s*(?:\w+\.)*(\w+)LoginModule", module):
+            found.append((f"{module.strip()};", MODULES.get(kind[1], ())))
     return found
 
 

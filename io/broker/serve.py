@@ -33,6 +33,7 @@ from odradek.core.types import VERSION
 from odradek.io.base.errors import Failed
 from odradek.io.base.parent import end_with_parent
 from odradek.io.base.properties import BadProperties, read_properties
+from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.signals import drain, endings
 from odradek.io.base.system import system
 from odradek.io.base.words import unrecognized
@@ -94,6 +95,14 @@ class OneLine(argparse.ArgumentParser):
         raise CannotStart(f"{message} (see odradek serve --help)", code=2)
 
 
+class _AddUsers(argparse.Action):
+    """Joins the values of a repeated `--add-scram` into one text.  They replace the value of the variable."""
+
+    def __call__(self, parser: object, namespace: argparse.Namespace, value: Any, option: str | None = None) -> None:
+        earlier = namespace.add_scram
+        namespace.add_scram = value if earlier is self.default else f"{earlier} {value}"
+
+
 def main(argv: list[str], declarations: Declarations | None = None) -> int:
     """Serve until a signal stops the node; returns the exit code."""
     # Signals wait until a node can handle them: no file stays half written or half removed.
@@ -119,6 +128,7 @@ def main(argv: list[str], declarations: Declarations | None = None) -> int:
 def options(argv: list[str]) -> argparse.Namespace:
     """The options from the command line, else from the environment, else None."""
     parser = OneLine(prog="odradek serve", description="Run a broker until SIGINT or SIGTERM.", allow_abbrev=False)
+    warn_of_repeats(parser)
 
     def option(flag: str, **more: Any) -> None:
         name = "ODRADEK_" + flag.lstrip("-").upper().replace("-", "_")
@@ -137,7 +147,12 @@ def options(argv: list[str]) -> argparse.Namespace:
     option("--log-level", choices=LEVELS, help="how much is logged to stderr (warning)")
     option("--log-format", choices=FORMATS, help="the format of log lines (text)")
     option("--http", metavar="[HOST:]PORT", help="serve /metrics, /healthz and /readyz there (off; host 127.0.0.1)")
-    option("--add-scram", metavar="USER", help="while a single node has no user: SCRAM-SHA-512=[name=…,password=…]")
+    option(
+        "--add-scram",
+        metavar="USER",
+        help="while a single node has no user: SCRAM-SHA-512=[name=…,password=…]",
+        action=_AddUsers,
+    )
     option("--busy-poll-us", metavar="N", help="for how many microseconds to poll for work before sleeping (0)")
     parser.add_argument(
         "--ephemeral",
@@ -177,6 +192,11 @@ def serve(chosen: argparse.Namespace, create: Callable[[str, bool], None] | None
     config = _configuration(chosen)
     notes = Notes(sys.stderr, config.logger_level, config.logger_format)
     notes.open_error_log(f"node {config.node_id}")
+    if chosen.env or chosen.kafka_lines:
+        from odradek.io.broker.environment import ignored_variables  # noqa: PLC0415 - start-up time
+
+        for name, reason in ignored_variables(os.environ):
+            notes.tell("setting is ignored", level="warning", name=name, why=reason)
     clients = [_bind(listener, config.alone) for listener in config.listeners]
     quorum = [_bind(listener, config.alone) for listener in config.controller_listeners]
     http = _bind_http(config.http_listener, [*clients, *quorum]) if config.http_listener else None
@@ -475,6 +495,13 @@ def properties_of(chosen: argparse.Namespace) -> dict[str, str]:
         if not name or not equals:
             raise CannotStart("--override needs NAME=VALUE", code=2)
         properties[name] = value
+    if (chosen.env or chosen.kafka_lines) and os.environ.get("KAFKA_OPTS"):
+        from odradek.io.broker.environment import with_jaas_file  # noqa: PLC0415 - start-up time
+
+        try:
+            properties = with_jaas_file(properties, os.environ)
+        except ConfigError as error:
+            raise CannotStart(f"{error.name}: {error.message}") from None
     if "config.providers" in properties:
         from odradek.io.broker.providers import resolved  # noqa: PLC0415 - start-up time
 

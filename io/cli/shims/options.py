@@ -13,10 +13,13 @@ from functools import partial
 from time import monotonic, sleep
 from typing import Any, NoReturn
 
+from odradek.core.config.setting import ConfigError
 from odradek.core.types import VERSION
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.properties import BadProperties, read_properties
+from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.text import shown
+from odradek.io.broker.environment import client_login
 from odradek.io.cli import terminal
 from odradek.io.cli.terminal import counted
 from odradek.io.client import Client, Topic
@@ -56,6 +59,7 @@ class Options(argparse.ArgumentParser):
 
     def __init__(self, tool: str, summary: str, config: Sequence[str] | None = ()) -> None:
         super().__init__(prog=f"{tool}.sh", description=summary, allow_abbrev=False)
+        warn_of_repeats(self)
         self._preferred = PREFERRED.get(tool, ())
         self.ignores_strays = True
         """As jopt-simple does, with words that belong to no option.  argparse4j refuses them."""
@@ -202,6 +206,7 @@ def connect(chosen: argparse.Namespace, client_id: str = "adminclient-1") -> Cli
     if not re.fullmatch("[0-9]{1,10}", timeout_ms):
         raise Failed(f"default.api.timeout.ms is {timeout_ms[:40]!r}: use a number")
     chosen.timeout, chosen.streams = int(timeout_ms) / 1000, True  # As in Kafka, it bounds each call.
+    _use_jaas_file(chosen)
     client = terminal.client(chosen)
     client.client_id = properties.get("client.id", client_id)
     by, warned = monotonic() + chosen.timeout, False
@@ -217,6 +222,20 @@ def connect(chosen: argparse.Namespace, client_id: str = "adminclient-1") -> Cli
             print(f"WARN {why} Trying for {chosen.timeout:g} s.", file=sys.stderr)
         warned = True
         sleep(CONNECT_AGAIN_S)
+
+
+def _use_jaas_file(chosen: argparse.Namespace) -> None:
+    """As in Kafka, a tool without `sasl.jaas.config` logs in with the JAAS file that KAFKA_OPTS names."""
+    security = terminal.security(chosen)
+    has_login = security.get("sasl.jaas.config") or security.get("sasl.username")
+    if has_login or "SASL" not in security.get("security.protocol", "").upper():
+        return
+    try:
+        login = client_login(security.get("sasl.mechanism", ""), os.environ)
+    except ConfigError as error:
+        raise Failed(f"{error.name}: {error.message}") from None
+    if login is not None:
+        chosen.client_properties = [*chosen.client_properties, ("sasl.jaas.config", login)]
 
 
 def all_topics(client: Client, exclude_internal: bool = False) -> dict[str, Topic]:

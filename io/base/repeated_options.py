@@ -1,0 +1,23 @@
+"""A warning for an option that takes one value and is given several, of which argparse silently keeps the last."""
+
+import argparse
+import sys
+from typing import Any
+
+
+class _StoreLast(argparse.Action):
+    """Stores the value.  A repetition is no error, because scripts append options to override earlier ones."""
+
+    _given_in: argparse.Namespace | None = None
+    """The result of the parse in which this option was last seen."""
+
+    def __call__(self, parser: object, namespace: argparse.Namespace, value: Any, option: str | None = None) -> None:
+        if option is not None and self._given_in is namespace and getattr(namespace, self.dest) != value:
+            print(f"odradek: warning: {option} is given more than once: only its last value is used", file=sys.stderr)
+        self._given_in = namespace
+        setattr(namespace, self.dest, value)
+
+
+def warn_of_repeats(parser: argparse.ArgumentParser) -> None:
+    """Call this before options are added.  The warning shows no value, which may be a secret."""
+    parser.register("action", None, _StoreLast)
