@@ -24,6 +24,7 @@ from odradek.core.coordinator.groups.hosting import group_coordinator
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.facts import HighMoved, IsrWanted, ReplicaDamaged, Returned
+from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.life import Life, Stage
 from odradek.core.limits import Limits, bounded_by
 from odradek.core.log import facts as log_facts
@@ -36,7 +37,8 @@ from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_m
 from odradek.core.quorum.identity import Identity
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import repeated
-from odradek.core.requests.dispatch import SERVED, for_clients, for_nodes, receive, serve
+from odradek.core.requests.dispatch import receive
+from odradek.core.requests.serving import for_clients, for_controllers, for_own_requests, serve_own_request
 from odradek.core.scrub import SCRUB_FILE
 from odradek.core.types import Instant, Now
 from odradek.core.work import Chore
@@ -71,11 +73,12 @@ class Node:
         self.broker.coordinator = group_coordinator(self.broker, group_config(config), Random(rng.getrandbits(64)))
         self.broker.coordinators[self.broker.coordinator.kind.topic] = self.broker.coordinator
         self.broker.producer_ids = ProducerIds(self.broker)
-        self.broker.controllers = Controllers(self.broker, partial(serve, self.broker))
+        as_controller = partial(serve_own_request, for_own_requests(CONTROLLER_APIS), self.broker)
+        self.broker.controllers = Controllers(self.broker, as_controller)
         self._wishes = IsrChanges(self.broker)
         self._damaged = DamagedReplicas(self.broker)
-        self.broker.served = for_clients(config), for_nodes(config)
-        self.broker.handlers = SERVED
+        self.broker.served = for_clients(CLIENT_APIS, config), for_controllers(CONTROLLER_APIS, config)
+        self.broker.handlers = for_own_requests(CLIENT_APIS)
         self._door = Acceptor(self.broker, *self.broker.served)
         self.life = life = Life(self.broker, identity, rng)
         self.broker.authorizer.is_current = life.is_current

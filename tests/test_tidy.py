@@ -49,6 +49,12 @@ LOGINS = "tests/core/connections/test_login.py"
 MIRRORS = "tests/core/requests/test_mirrors.py"
 PARITY = "tests/core/wire/test_interpret.py"
 COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
+    "core/api.py": "tests/core/requests/test_dispatch.py",
+    "core/requests/apis.py": "tests/core/requests/test_dispatch.py",
+    **{
+        str(path.relative_to(ROOT)): "tests/core/requests/test_dispatch.py"
+        for path in ROOT.glob("core/features/*/apis.py")
+    },
     "core/log/tier.py": "tests/core/tiering/test_tiering.py",
     "core/quorum/tier_records.py": "tests/core/quorum/test_records.py",
     "core/quorum/tiers.py": "tests/core/tiering/test_upload.py",

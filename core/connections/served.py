@@ -5,8 +5,10 @@ Invariant: while requests are rare, every call is timed.  While they are frequen
 independently of their content.
 """
 
+from collections.abc import Callable
 from typing import Any, Final
 
+from odradek.core.security.throttling import Quota
 from odradek.core.types import MS, Instant
 
 TIMED_PER_SECOND: Final = 100
@@ -18,12 +20,15 @@ _GAP: Final = 1000 * MS // TIMED_PER_SECOND
 
 
 class ServedApi:
-    """`beside`: the APIs whose earlier calls on the same connection this one need not wait for; None: it never waits.
+    """One version of an API on one listener.  `requests/serving.py` makes it from the API's declaration.
 
     `left` counts down to the next call that is timed.  Nothing else is done for an ordinary request.
     """
 
-    __slots__ = ("_counted", "_stride", "_timed_at", "beside", "handler", "key", "left", "original", "version")
+    __slots__ = (
+        "_counted", "_stride", "_timed_at", "advertised_if", "beside", "forwarded", "handler", "key", "left",
+        "original", "quota", "version",
+    )  # fmt: skip
 
     def __init__(self, key: int, version: int, handler: Any, beside: frozenset[int] | None) -> None:
         self.key = key
@@ -31,6 +36,13 @@ class ServedApi:
         self.handler = self.original = handler
         """A driver may replace `handler` before the first request; then every request goes through it."""
         self.beside = beside
+        """The APIs whose earlier calls on the same connection this one need not wait for.  None: it never waits."""
+        self.quota: Quota | None = None
+        """What its requests are charged to.  None on the listeners of the controllers, which have no quotas."""
+        self.forwarded = False
+        """Whether only the active controller can answer it.  An envelope may contain no other API."""
+        self.advertised_if: Callable[[Any], bool] | None = None
+        """Whether ApiVersions lists it now, given the broker.  None if it is always listed."""
         self.left = 1
         self._counted = 1
         """The number of requests when `left` reaches 0."""

@@ -76,15 +76,8 @@ def _resource(
     return resource, 2 + len(candidates) + ACL_WORK * len(found)
 
 
-HANDLERS: Final[dict[int, Handler]] = {
-    29: partial(_with_authorizer, _acls),
-    30: partial(_with_authorizer, partial(_decide, acls.create)),
-    31: partial(_with_authorizer, partial(_decide, acls.delete)),
-    48: partial(_describe, lambda broker, request: quotas.describe(broker.access.quotas, request)),
-    49: partial(_decide, quotas.alter),
-}
-
-
-def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a request of one of these APIs."""
-    HANDLERS[call.api_key](broker, call, now, out)
+describe_acls: Final[Handler] = partial(_with_authorizer, _acls)
+create_acls: Final[Handler] = partial(_with_authorizer, partial(_decide, acls.create))
+delete_acls: Final[Handler] = partial(_with_authorizer, partial(_decide, acls.delete))
+describe_quotas: Final[Handler] = partial(_describe, lambda broker, body: quotas.describe(broker.access.quotas, body))
+alter_quotas: Final[Handler] = partial(_decide, quotas.alter)

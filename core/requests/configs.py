@@ -6,7 +6,7 @@ Invariant: a change is reported as made only after it is committed and in force.
 
 from collections.abc import Sequence
 
-from odradek.core.broker import Broker, Handler
+from odradek.core.broker import Broker
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
@@ -92,7 +92,7 @@ def _altered(broker: Broker, call: Call, results: tuple[Altered, ...], code: Err
 def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer an IncrementalAlterConfigs request (key 44)."""
     body: IncrementalAlterConfigsRequest = call.body
-    if _only_loggers(body):
+    if only_loggers(body):
         _answer_changes(broker, call, loggers.change(broker, body.resources, body.validate_only, out), out)
         return
     blank = _blank(body.resources)
@@ -103,17 +103,8 @@ def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     settle(broker, call, decide, blank, _changed, now, out)
 
 
-def except_loggers(forwarding: Handler) -> Handler:
-    """The handler of IncrementalAlterConfigs for clients: a request for loggers is not forwarded to the controller."""
-
-    def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-        handler = incremental_alter if _only_loggers(call.body) else forwarding
-        handler(broker, call, now, out)
-
-    return serve
-
-
-def _only_loggers(body: IncrementalAlterConfigsRequest) -> bool:
+def only_loggers(body: IncrementalAlterConfigsRequest) -> bool:
+    """Whether a request changes nothing but loggers, which belong to the node that gets it."""
     return bool(body.resources) and all(one.resource_type == BROKER_LOGGER for one in body.resources)
 
 

@@ -1,7 +1,6 @@
 """Forwards requests that only the active controller can answer, in envelopes (KIP-590).
 
-Knows: which APIs the controller answers, how a request is put into an envelope and taken out of it.  Does not know:
-what is asked, where the controller is.
+An API declares whether it is forwarded (`Api.answered_by`).  An envelope may contain no other API.
 Invariant: a client gets the bytes that the controller would have sent to it, in the client's version.  While there is
 no active controller, its call waits at most `FORWARD_MS`.
 """
@@ -18,10 +17,8 @@ from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.envelope import DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse
 from odradek.core.wire.frames import UnsupportedApi, decode_request, decode_response, encode_request, payload
 from odradek.core.wire.primitives import WireError
+from odradek.core.wire.registry import APIS
 from odradek.core.wire.structs import decode_versioned, encode_versioned
-
-DECIDED: Final = frozenset({19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 46, 49, 51, 55, 57, 64, 80, 81, 94, 20000})
-"""APIs that only the active controller can answer.  An envelope may contain no other."""
 
 LANE: Final = "clients"
 """Forwarded requests have their own lane, because they may take as long as their clients allow.  They must not delay
@@ -244,9 +241,11 @@ def _opened(broker: Broker, call: Call, now: Now) -> tuple[Handler, Call]:
     except (WireError, UnsupportedApi) as error:
         raise Refused(ErrorCode.UNSUPPORTED_VERSION, str(error)) from None
     key, version, correlation_id, client_id, inner, size = request
-    if key not in DECIDED:
+    handlers = call.session.handlers
+    oldest = handlers.get((key, APIS[key].lowest))
+    if oldest is None or not oldest.forwarded:
         raise Refused(ErrorCode.INVALID_REQUEST, f"API {key} may not be forwarded to the controller")
-    served = call.session.handlers.get((key, version))
+    served = handlers.get((key, version))
     if served is None:
         raise Refused(ErrorCode.UNSUPPORTED_VERSION, f"API {key} version {version} is not served")
     session = EnvelopeSession(broker, call, _address(body.client_host_address), principal)

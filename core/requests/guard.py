@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
+from odradek.core.api import Api
 from odradek.core.broker import Broker, Handler
 from odradek.core.connections.session import NO_ANSWER, Call
 from odradek.core.errors import ErrorCode
@@ -16,24 +17,22 @@ from odradek.core.machine import Out
 from odradek.core.requests.precedence import Precedence, once_each
 from odradek.core.security.acl import CLUSTER_NAME, ResourceType
 from odradek.core.security.authorizer import right
-from odradek.core.security.rights import AT_CONTROLLERS, RIGHTS, Need, Without
+from odradek.core.security.rights import Need, Without
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
+from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.refusal import Answered, add_refused, entries, lists_of, refusal
 from odradek.core.wire.registry import APIS
 
-PRODUCE: Final = 0
+PRODUCE: Final = int(ApiKey.PRODUCE)
 CLUSTER: Final = ResourceType.CLUSTER
 
 
-def guarded(handlers: dict[tuple[int, int], Handler], at_controllers: bool) -> dict[tuple[int, int], Handler]:
-    """The handlers of a listener, by API and version, each behind its checks."""
-    rights = AT_CONTROLLERS if at_controllers else RIGHTS
-    found = dict(handlers)
-    for (key, version), handler in handlers.items():
-        needs = tuple(one for one in rights[key] if version in one.versions and one.without is not Without.BY_HANDLER)
-        if needs:
-            found[key, version] = _producing(needs, handler) if key == PRODUCE else partial(_serve, needs, handler)
-    return found
+def guarded(api: Api, version: int, handler: Handler) -> Handler:
+    """The handler of one version of an API, behind the checks of the rights that the API declares."""
+    needs = tuple(need for need in api.needs if version in need.versions and need.without is not Without.BY_HANDLER)
+    if not needs:
+        return handler
+    return _producing(needs, handler) if api.key == PRODUCE else partial(_serve, needs, handler)
 
 
 def _serve(needs: tuple[Need, ...], handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:

@@ -1,6 +1,6 @@
 """The quota on partitions that a client creates and deletes (KIP-599).
 
-Knows: how many partitions an entry of a request changes.  Does not know: the rules of topics.
+The active controller charges each API that declares a `PartitionQuota`, before it decides the request.
 Invariant: only partitions that were changed stay charged; one topic may overdraw the allowance.
 """
 
@@ -8,6 +8,7 @@ from copy import copy
 from functools import partial
 from typing import Any, Final
 
+from odradek.core.api import PartitionQuota
 from odradek.core.broker import Broker, Handler
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
@@ -18,33 +19,29 @@ from odradek.core.security.throttling import Allowance, delay_ms
 from odradek.core.types import Now
 from odradek.core.wire.refusal import Answered, add_refused, lists_of
 
-CREATE, DELETE, GROW = 19, 20, 37
-REFUSED_SINCE: Final = {CREATE: 6, DELETE: 5, GROW: 3}
-"""Clients of older versions do not know the error: their requests are served, and the next one is delayed."""
-
 EXCEEDED: Final = f"The quota {MUTATION_RATE} is used up: try again after the throttle time."
 
 
-def metered(handler: Handler) -> Handler:
+def metered(quota: PartitionQuota, handler: Handler) -> Handler:
     """A handler of the controller, behind the quota.  What brokers ask for themselves is not charged."""
 
     def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         if broker.access.quotas and isinstance(call.session, DecidedSession | EnvelopeSession):
             allowance = broker.throttler.of(MUTATION_RATE, call.session, call.client_id, now.mono)
             if allowance is not None and not getattr(call.body, "validate_only", False):
-                _charge(broker, call, allowance, now)
+                _charge(broker, call, quota, allowance, now)
         handler(broker, call, now, out)
 
     return serve
 
 
-def _charge(broker: Broker, call: Call, allowance: Allowance, now: Now) -> None:
+def _charge(broker: Broker, call: Call, quota: PartitionQuota, allowance: Allowance, now: Now) -> None:
     (answered,) = lists_of(call.body, call.version)
     served, refused = [], []
     charged: dict[str, int] = {}
     for entry in getattr(call.body, answered.asked):
-        name, count = changed_partitions(broker, call.api_key, entry)
-        if count and allowance.paid > now.mono and call.version >= REFUSED_SINCE[call.api_key]:
+        name, count = changed_partitions(broker, quota, entry)
+        if count and allowance.paid > now.mono and call.version >= quota.rejects_since:
             refused.append(entry)
             continue
         served.append(entry)
@@ -56,20 +53,39 @@ def _charge(broker: Broker, call: Call, allowance: Allowance, now: Now) -> None:
     call.amends += (partial(_settle, allowance, answered, charged, refused),)
 
 
-def changed_partitions(broker: Broker, key: int, entry: Any) -> tuple[str, int]:
-    """The topic of an entry, and the number of partitions that it would change."""
+def changed_partitions(broker: Broker, quota: PartitionQuota, entry: Any) -> tuple[str, int]:
+    """The topic of an entry, and the number of partitions that the entry would create or delete."""
     image = broker.metadata.image
     name = entry if isinstance(entry, str) else entry.name
     topic = image.topics_by_id.get(bytes(entry.topic_id)) if name is None else image.topics.get(name)
-    if topic is not None and key == DELETE:
-        return topic.name, len(topic.partitions)
-    count = 0
-    if topic is not None and key == GROW:
-        count = entry.count - len(topic.partitions)
-    elif topic is None and key == CREATE:
-        asked = len(entry.assignments) or entry.num_partitions
-        count = broker.config.num_partitions if asked == -1 else asked
-    return name or "", count if 0 < count <= broker.limits.partitions_per_request else 0
+    if topic is None:
+        return name or "", quota.partitions(broker, entry, None)
+    return topic.name, quota.partitions(broker, entry, len(topic.partitions))
+
+
+def created_by_topic(broker: Broker, entry: Any, existing: int | None) -> int:
+    """The partitions that an entry of CreateTopics creates."""
+    return 0 if existing is not None else of_new_topic(broker, len(entry.assignments) or entry.num_partitions)
+
+
+def deleted_with_topic(broker: Broker, entry: Any, existing: int | None) -> int:
+    """The partitions that an entry of DeleteTopics deletes."""
+    return existing or 0
+
+
+def added_to_topic(broker: Broker, entry: Any, existing: int | None) -> int:
+    """The partitions that an entry of CreatePartitions creates."""
+    return 0 if existing is None else _if_valid(broker, entry.count - existing)
+
+
+def of_new_topic(broker: Broker, num_partitions: int) -> int:
+    """The partitions of a topic that is requested with this number, where -1 stands for the broker's default."""
+    return _if_valid(broker, broker.config.num_partitions if num_partitions == -1 else num_partitions)
+
+
+def _if_valid(broker: Broker, count: int) -> int:
+    """A number of partitions that the controller will reject costs nothing."""
+    return count if 0 < count <= broker.limits.partitions_per_request else 0
 
 
 def _settle(

@@ -1,6 +1,6 @@
 """Serves a request with a long list as several short ones, in turns, and joins their responses.
 
-Knows: which APIs are answered entry by entry, and what an entry costs.  Does not know: what they do.
+An API asks for this by declaring `InPieces`, with the work of one entry.
 Invariant: a handler, and the check of rights before it, sees one piece at a time, and the next after it has answered.
 Entries that name the same thing are in the same piece.
 """
@@ -12,6 +12,7 @@ from functools import partial
 from operator import attrgetter
 from typing import Any, Final
 
+from odradek.core.api import Api, PartitionQuota
 from odradek.core.broker import Broker, Handler
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Chunks
@@ -22,45 +23,33 @@ from odradek.core.requests.splicing import SplicedResponse
 from odradek.core.security.quota import entity_of
 from odradek.core.types import Now
 from odradek.core.wire.frames import decode_response, payload
+from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.refusal import Answered, lists_of, refusal
 from odradek.core.work import Sliced
 
-ENTRY_WORK: Final = {
-    **dict.fromkeys((21, 23, 61), 3),
-    **dict.fromkeys((10, 65), 10),
-    49: 15,
-    **dict.fromkeys((19, 20, 33, 37, 44), 30),
-    **dict.fromkeys((15, 42, 69, 77, 89, 90, 92), 30),
-    **dict.fromkeys((83, 84, 85, 86, 87, 91), 60),
-    32: 150,
-}
-"""By API: the work for one entry.  Where a request lists partitions inside topics, an entry is a partition."""
-
 PIECE_WORK: Final = 7_500
 
-ALTER_QUOTAS, DESCRIBE_PRODUCERS = 49, 61
-
-CHANGES_TOPICS: Final = (19, 20, 37)
 PARTITIONS_PER_ENTRY: Final = 2
-"""In those APIs, an entry counts once more for each so many partitions."""
+"""An entry that creates or deletes partitions counts once more for each so many of them."""
 
 TOO_LARGE: Final = "The response is too large: ask for less in one request."
 
 
-def in_pieces(handlers: dict[tuple[int, int], Handler]) -> dict[tuple[int, int], Handler]:
-    """The handlers of a listener, by API and version."""
-    return {api: partial(_serve, one) if api[0] in ENTRY_WORK else one for api, one in handlers.items()}
+def in_pieces(api: Api, entry_work: int, handler: Handler) -> Handler:
+    """A handler that passes long requests of this API to `handler` piece by piece."""
+    return partial(_serve, api, entry_work, handler)
 
 
 _LISTS: Final[dict[tuple[int, int], list[Answered]]] = {}
 
 
-def _serve(handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:
+def _serve(declared: Api, entry_work: int, handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:
     """A short request is served as it is, but a flood of them waits for turns too."""
     api, turns = (call.api_key, call.version), broker.turns
     if api not in _LISTS:
         _LISTS[api] = lists_of(call.body, call.version)
-        if call.api_key == ALTER_QUOTAS:  # The inner list is the name of an entity: it must stay whole.
+        if call.api_key == ApiKey.ALTER_CLIENT_QUOTAS:
+            # The inner list is the name of an entity: it must stay whole.
             _LISTS[api] = [one._replace(inner=None) for one in _LISTS[api]]
     if not _LISTS[api]:
         handler(broker, call, now, out)
@@ -69,13 +58,13 @@ def _serve(handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> 
     asked = getattr(call.body, answered.asked)
     inner = answered.inner
     count = len(asked) if inner is None else sum([1 + len(getattr(one, inner.asked)) for one in asked])
-    work = count * ENTRY_WORK[call.api_key]
+    work = count * entry_work
     turns.begin(now)
     if work <= PIECE_WORK and turns.left > 0:
         turns.left -= work
         handler(broker, call, now, out)
         return
-    task = PiecewiseCall(broker, call, handler, answered, work > PIECE_WORK)
+    task = PiecewiseCall(broker, call, declared, entry_work, handler, answered, work > PIECE_WORK)
     if broker.park(call, task, None):
         turns.add(call.session.conn, task)
     else:
@@ -87,12 +76,17 @@ class PiecewiseCall:
     thing.  `piece` is the call that a handler has."""
 
     __slots__ = (
-        "advancing", "answered", "broker", "call", "entries", "handler", "last", "partial", "piece", "spliced", "split",
+        "advancing", "answered", "api", "broker", "call", "entries", "entry_work", "handler", "last", "partial",
+        "piece", "spliced", "split",
     )  # fmt: skip
 
-    def __init__(self, broker: Broker, call: Call, handler: Handler, answered: Answered, split: bool) -> None:
+    def __init__(
+        self, broker: Broker, call: Call, api: Api, entry_work: int, handler: Handler, answered: Answered, split: bool
+    ) -> None:
         self.broker = broker
         self.call = call
+        self.api = api
+        self.entry_work = entry_work
         self.handler = handler
         self.answered = answered
         self.split = split
@@ -113,7 +107,9 @@ class PiecewiseCall:
             self.handler(broker, call, now, out)
             return True
         if self.entries is None:
-            self.entries = _grouped(getattr(call.body, self.answered.asked), self.answered, call.api_key)
+            self.entries = _grouped(
+                getattr(call.body, self.answered.asked), self.answered, call.api_key, self.entry_work
+            )
             broker.turns.left -= len(self.entries)
             return False
         if not self.entries:
@@ -136,18 +132,19 @@ class PiecewiseCall:
 
     def _next_entries(self, entries: deque[list[Any]]) -> tuple[Any, ...]:
         taken: list[Any] = []
-        work, each = 0, ENTRY_WORK[self.call.api_key]
+        work = 0
         while entries and work < PIECE_WORK:
-            work += each * self._weight(entries[0][0])
+            work += self.entry_work * self._weight(entries[0][0])
             taken += entries.popleft()
         return tuple(taken)
 
     def _weight(self, entry: Any) -> int:
         if self.answered.inner is not None:
             return 1 + len(getattr(entry, self.answered.inner.asked))
-        if self.call.api_key not in CHANGES_TOPICS:
+        quota = self.api.quota
+        if not isinstance(quota, PartitionQuota):
             return 1
-        return 1 + changed_partitions(self.broker, self.call.api_key, entry)[1] // PARTITIONS_PER_ENTRY
+        return 1 + changed_partitions(self.broker, quota, entry)[1] // PARTITIONS_PER_ENTRY
 
     def answered_with(self, answer: Chunks) -> None:
         """The handler has answered the piece."""
@@ -197,13 +194,13 @@ class PieceSession(Session):
         self.whole.call.session.close(out)
 
 
-def _grouped(asked: Sequence[Any], answered: Answered, key: int) -> deque[list[Any]]:
+def _grouped(asked: Sequence[Any], answered: Answered, key: int, entry_work: int) -> deque[list[Any]]:
     """The entries, with at most two that name the same thing: enough for a handler to refuse them.  A topic with more
     partitions than fit into a piece becomes several entries."""
     if answered.inner is not None:
-        field, most = answered.inner.asked, PIECE_WORK // ENTRY_WORK[key]
+        field, most = answered.inner.asked, PIECE_WORK // entry_work
         parts: deque[list[Any]] = deque()
-        if key == DESCRIBE_PRODUCERS:
+        if key == ApiKey.DESCRIBE_PRODUCERS:
             # As in its handler: a partition that is named many times makes the response no larger.
             asked = list({topic.name: topic for topic in asked}.values())
             for topic in asked:
@@ -218,7 +215,7 @@ def _grouped(asked: Sequence[Any], answered: Answered, key: int) -> deque[list[A
                 setattr(parts[-1][0], field, inner[at : at + most])
         return parts
     name_of: Callable[[Any], Hashable] = _entity
-    if key != ALTER_QUOTAS:
+    if key != ApiKey.ALTER_CLIENT_QUOTAS:
         name_of = str if isinstance(asked[0], str) else attrgetter(*answered.keys.split())
     groups: dict[Hashable, list[Any]] = {}
     for entry in asked:

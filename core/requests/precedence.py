@@ -16,9 +16,11 @@ from odradek.core.errors import ErrorCode
 from odradek.core.quorum.names import why_invalid
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import NO_TOPIC_ID
+from odradek.core.wire.keys import ApiKey
 
-CREATE_TOPICS, DELETE_TOPICS, CREATE_PARTITIONS, DESCRIBE_PRODUCERS = 19, 20, 37, 61
-ONCE_EACH: Final = (CREATE_TOPICS, DELETE_TOPICS, CREATE_PARTITIONS)
+ONCE_EACH: Final = (ApiKey.CREATE_TOPICS, ApiKey.DELETE_TOPICS, ApiKey.CREATE_PARTITIONS)
+"""These APIs answer INVALID_REQUEST for a topic that is named twice."""
+
 DISABLED_SINCE: Final = 3
 """The version of DeleteTopics that has TOPIC_DELETION_DISABLED."""
 
@@ -34,18 +36,20 @@ class Precedence:
     def error_of(self, entry: Any, name: str) -> int:
         """The error of an entry for the resource `name`, whose right is lacking; 0 if it is the denial."""
         key = self._call.api_key
-        if key == DELETE_TOPICS and not self._broker.config.delete_topic_enable:
+        if key == ApiKey.DELETE_TOPICS and not self._broker.config.delete_topic_enable:
             known = self._call.version >= DISABLED_SINCE
             return ErrorCode.TOPIC_DELETION_DISABLED if known else ErrorCode.INVALID_REQUEST
         if key in ONCE_EACH and self._counts[_identity(entry)] > 1:
             return ErrorCode.INVALID_REQUEST
-        if key == DESCRIBE_PRODUCERS and why_invalid(name):
+        if key == ApiKey.DESCRIBE_PRODUCERS and why_invalid(name):
             return ErrorCode.INVALID_TOPIC_EXCEPTION
-        return self._of_deletion(entry, name) if key == DELETE_TOPICS else 0
+        return self._of_deletion(entry, name) if key == ApiKey.DELETE_TOPICS else 0
 
     def error_of_unknown_id(self, entry: Any) -> int:
         """The error of an entry whose topic id this node does not know."""
-        if self._call.api_key == DELETE_TOPICS and (entry.name is not None or self._counts[_identity(entry)] > 1):
+        if self._call.api_key == ApiKey.DELETE_TOPICS and (
+            entry.name is not None or self._counts[_identity(entry)] > 1
+        ):
             return ErrorCode.INVALID_REQUEST
         return ErrorCode.UNKNOWN_TOPIC_ID
 

@@ -17,7 +17,6 @@ from odradek.core.machine import Out
 from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
 from odradek.core.records.validate import ZSTD_PRODUCE_VERSION, Accepted, accepting, check_header, walk_needed
 from odradek.core.replica.leader import Leader, Wait
-from odradek.core.requests.lazy import lazily
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.types import MS, NO_OFFSET, NO_TIMESTAMP, ConnId, Now, made
 from odradek.core.wire.produce import (
@@ -82,7 +81,12 @@ class TxnGuard(Protocol):
         """No more batches come."""
 
 
-_serve_transactional = lazily("txn_produce", "serve")
+def _serve_transactional(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    from odradek.core.requests import txn_produce  # noqa: PLC0415 - a node without transactions starts faster
+
+    txn_produce.serve(broker, call, now, out)
+
+
 _response = maker(ProduceResponse)
 _topic_response = maker(TopicProduceResponse)
 _partition_response = maker(PartitionProduceResponse)

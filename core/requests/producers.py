@@ -9,7 +9,6 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
 from odradek.core.requests.committing import MARKER_WAIT_MS, after_markers
-from odradek.core.requests.lazy import lazily
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_PRODUCER, Now
 from odradek.core.wire.producers import (
     DescribeProducersRequest,
@@ -20,8 +19,6 @@ from odradek.core.wire.producers import (
     ProducerState,
     TopicResponse,
 )
-
-_init_transactional = lazily("txns", "init")
 
 
 class InitProducerIdCall:
@@ -54,7 +51,9 @@ def init_producer_id(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """
     body: InitProducerIdRequest = call.body
     if body.transactional_id is not None:
-        _init_transactional(broker, call, now, out)
+        from odradek.core.requests import txns  # noqa: PLC0415 - a node without transactions starts faster
+
+        txns.init(broker, call, now, out)
         return
     broker.producer_ids.want(InitProducerIdCall(broker, call), now, out)
 

@@ -118,8 +118,8 @@ class ExpectedProduce:
             held = size + self.decoded_bytes
             call = Call(session, PRODUCE, served.version, correlation_id, self.client_id, self.body, held, mono)
             session.begin(call, out)
-            if broker.access.quotas and not broker.throttler.covers(call, size, mono):
-                broker.throttler.charge(call, size, out)
+            if broker.access.quotas and served.quota is not None and not broker.throttler.covers(call, size, mono):
+                broker.throttler.charge(call, served.quota, size, out)
             served.left -= 1
             if not served.left:
                 session.time(served, call, "Produce")

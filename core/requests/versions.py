@@ -11,15 +11,15 @@ from typing import Final
 
 from odradek.core.broker import Broker
 from odradek.core.cluster.controllers import LANE as CONTROL
-from odradek.core.connections.session import Call
+from odradek.core.connections.session import Call, Handlers
 from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
 from odradek.core.quorum.features import levels, supported
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.core.raft.voters import QUORUM_VERSIONS
-from odradek.core.requests.forward import DECIDED
 from odradek.core.types import RELEASE_QUERY, VERSION, Now
 from odradek.core.wire.frames import API_VERSIONS, encode_response
+from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.versions import (
     ApiVersion,
@@ -29,13 +29,7 @@ from odradek.core.wire.versions import (
     SupportedFeatureKey,
 )
 
-ENVELOPE: Final = 58
-"""It is served on the listeners of the controllers, where no request is forwarded."""
-
-TELEMETRY: Final = (71, 72)
-"""Advertised only where the metrics of clients have a use, as in Kafka: librdkafka logs a line when it finds them."""
-
-ADVERTISED_MIN = {0: 0}
+ADVERTISED_MIN: Final[dict[int, int]] = {ApiKey.PRODUCE: 0}
 """Produce is advertised from version 0, although 0 to 2 are refused: without them librdkafka before 2.11.1 sends
 everything uncompressed (KAFKA-18659)."""
 
@@ -58,15 +52,17 @@ def advertised(keys: tuple[int, ...]) -> tuple[ApiVersion, ...]:
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer an ApiVersions request (key 18)."""
     body = call.body
-    served = tuple(dict(call.session.handlers.keys()))
-    code = _error_of(broker, call, at_controllers=ENVELOPE in served)
+    handlers = call.session.handlers
+    at_controllers = handlers is not broker.served[0]
+    code = _error_of(broker, call, at_controllers)
     if code:
         broker.reply(call, ApiVersionsResponse(error_code=code), out)
         return
     if call.version >= 3:
         call.session.software = (body.client_software_name, body.client_software_version)
-    hidden = () if _wants_metrics(broker) else TELEMETRY
-    served = tuple(key for key in served if key not in hidden)
+    by_key = {served.key: served for served in handlers.values()}
+    listed = [key for key, served in by_key.items() if served.advertised_if is None or served.advertised_if(broker)]
+    ranges = advertised(tuple(listed))
     agreed = levels(broker.metadata.image)
     raft = broker.metadata.raft
     if raft is not None and raft.history.level:
@@ -75,7 +71,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     if body.client_software_name == RELEASE_QUERY:
         features.append((f"{RELEASE_QUERY}={VERSION}", 1, 1))
     response = ApiVersionsResponse(
-        api_keys=advertised(served) if ENVELOPE in served else tuple(_as_the_controller(broker, advertised(served))),
+        api_keys=ranges if at_controllers else tuple(_as_the_controller(broker, handlers, ranges)),
         # Below version 4, clients take a lowest level of 0 as an error (KAFKA-17011).
         supported_features=tuple(
             SupportedFeatureKey(name=name, min_version=low, max_version=high)
@@ -89,11 +85,6 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         ),
     )
     broker.reply(call, response, out)
-
-
-def _wants_metrics(broker: Broker) -> bool:
-    """Whether this node serves `/metrics`, or the cluster has a subscription."""
-    return bool(broker.config.http_listener or broker.metadata.image.subscriptions)
 
 
 def _error_of(broker: Broker, call: Call, at_controllers: bool) -> ErrorCode:
@@ -121,13 +112,13 @@ def fall_back(call: Call, out: Out) -> None:
     call.session.finish(call, encode_response(API_VERSIONS, 0, call.correlation_id, body), out)
 
 
-def _as_the_controller(broker: Broker, ranges: tuple[ApiVersion, ...]) -> Iterator[ApiVersion]:
+def _as_the_controller(broker: Broker, handlers: Handlers, ranges: tuple[ApiVersion, ...]) -> Iterator[ApiVersion]:
     """Forwarded APIs are advertised only in versions that the active controller supports too: in a rolling upgrade it
     may be older than this node, or newer."""
     where = broker.metadata.controller_at
     known = {} if where is None else broker.links.ranges(CONTROL, where.host, where.port)
     for one in ranges:
-        if not known or one.api_key not in DECIDED:
+        if not known or not handlers[one.api_key, one.max_version].forwarded:
             yield one
             continue
         least, most = known.get(one.api_key, (0, -1))

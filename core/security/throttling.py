@@ -7,6 +7,8 @@ that delay.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from enum import Enum
 from math import floor
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -18,6 +20,7 @@ from odradek.core.security import quota
 from odradek.core.security.access import AccessRules
 from odradek.core.timers import Timers
 from odradek.core.types import MS, Instant, Now
+from odradek.core.wire.keys import ApiKey
 
 if TYPE_CHECKING:
     from odradek.core.connections.session import Call, Session
@@ -33,10 +36,34 @@ NAME_CHARS: Final = 256
 MEASURE: Final = "request time is measured"
 """The note that asks the driver for `Spent` events, or with `wanted=False` no longer does."""
 
-PRODUCE, FETCH, ADD_PARTITIONS, SHARE_FETCH = 0, 1, 24, 78
-LOGIN_AND_MARKERS: Final = frozenset({17, 18, 27, 36})
-SHARE_STATE: Final = frozenset({83, 84, 85, 86, 87})
-MUTATIONS: Final = frozenset({19, 20, 37})
+
+class Meter(Enum):
+    """What the requests of an API are charged for.  Each of these is charged for its time too."""
+
+    REQUEST_TIME = quota.REQUEST_PERCENTAGE
+    PRODUCED_BYTES = quota.PRODUCE_RATE
+    """The size of the request."""
+    FETCHED_BYTES = quota.FETCH_RATE
+    """The records of the response.  The request must have `max_bytes`, which is lowered to what the quota leaves."""
+    CHANGED_PARTITIONS = quota.MUTATION_RATE
+    """The active controller charges the partitions (`requests/mutations.py`); this node delays the connection."""
+
+
+class Exempt(NamedTuple):
+    """Declares that requests are neither charged to a quota nor delayed."""
+
+    reason: str
+    case: str = ""
+    """Which requests of the API are exempt, in the words of the manual.  It is empty if all are."""
+    applies: Callable[[Any, int], bool] | None = None
+    """Whether a request, with its version, is such a case.  None if all requests are exempt."""
+
+
+class Quota(NamedTuple):
+    """The quota that the requests of an API are charged to."""
+
+    meter: Meter
+    exempt: Exempt | None = None
 
 
 class Allowance:
@@ -123,26 +150,27 @@ class Throttler:
         self.delayed_ms = 0
         """The sum of all delays."""
 
-    def charge(self, call: Call, size: int, out: Out) -> None:
-        """A request of `size` bytes arrived on a listener for clients."""
-        session, key, now = call.session, call.api_key, call.received
-        if key != PRODUCE and _is_free(call):
+    def charge(self, call: Call, declared: Quota, size: int, out: Out) -> None:
+        """Charge a request of `size` bytes, which arrived on a listener for clients, as its API declares."""
+        session, now = call.session, call.received
+        meter, exempt = declared
+        if exempt is not None and (exempt.applies is None or exempt.applies(call.body, call.version)):
             session.account = None
             return
         account = session.account
         if account is None or account.client_id != call.client_id or account.changes != self._rules.changes:
             account = session.account = self._account(session, call.client_id, now, out)
         produce, fetch, time = account.allowances
-        if key == PRODUCE:
+        if meter is Meter.PRODUCED_BYTES:
             if produce is not None and produce.charge(size, now) > now:
                 self.delay(call, produce.paid, out)
-        elif key in (FETCH, SHARE_FETCH) and fetch is not None:
+        elif meter is Meter.FETCHED_BYTES and fetch is not None:
             saved = min(now - fetch.paid, fetch.burst)
             call.body.max_bytes = min(call.body.max_bytes, int(max(saved, SECOND // 10) / fetch.price) + 1)
             call.amends += (self._fetched,)
-        elif key in MUTATIONS:
+        elif meter is Meter.CHANGED_PARTITIONS:
             call.amends += (self._decided,)
-        if time is not None and time.paid > now and (key != PRODUCE or call.body.acks):
+        if time is not None and time.paid > now and (call.api_key != ApiKey.PRODUCE or call.body.acks):
             self.delay(call, min(time.paid, now + self._config.quota_window_size_seconds * SECOND), out)
 
     def covers(self, call: Call, size: int, now: Instant) -> bool:
@@ -275,11 +303,3 @@ def delay_ms(until: Instant, now: Instant) -> int:
 def _name_delay(call: Call, response: Any, out: Out) -> None:
     if hasattr(response, "throttle_time_ms"):
         response.throttle_time_ms = max(response.throttle_time_ms, delay_ms(call.session.muted_until, call.received))
-
-
-def _is_free(call: Call) -> bool:
-    """Whether a request is part of a login, or one that brokers send one another."""
-    if call.api_key == FETCH:
-        return bool((call.body.replica_state or call.body).replica_id >= 0)
-    key = call.api_key
-    return key in LOGIN_AND_MARKERS or key in SHARE_STATE or (key == ADD_PARTITIONS and call.version >= 4)

@@ -19,7 +19,7 @@ from odradek.core.types import Buffer, made
 from odradek.core.wire.compile import Decode, Encode, decoder, encoder
 from odradek.core.wire.primitives import Budget, EncodeError, WireError, budget_of
 from odradek.core.wire.reading import skip_tags
-from odradek.core.wire.registry import APIS, Api
+from odradek.core.wire.registry import APIS, ApiSchema
 
 API_VERSIONS: Final = 18
 FRAME_BYTES_MAX: Final = 0x7FFFFF00
@@ -62,7 +62,7 @@ class Request(NamedTuple):
     size: int
 
 
-def _declared(key: int, version: int) -> Api:
+def _declared(key: int, version: int) -> ApiSchema:
     api = APIS.get(key)
     if api is None or not api.has(version):
         raise UnsupportedApi(key, version, -1)

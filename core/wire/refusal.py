@@ -7,6 +7,7 @@ Invariant: the response can be encoded in the request's version, and has the cod
 from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
+from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import Field, shape
 
@@ -31,51 +32,70 @@ _RESOURCE: Final = "resource_type resource_name"
 _ADDED: Final = _PARTITIONS._replace(told="results_by_partition")
 _ELECTED: Final = Answered("partitions", "partition_result", "partition_id")
 _PRODUCED: Final = Answered("partition_data", "partition_responses", "index")
+_GROUP_IDS: Final = (Answered("group_ids", "groups", "group_id"),)
+_SHARE_PARTITIONS: Final = (Answered("topics", "results", "topic_id", _PARTITIONS._replace(keys="partition")),)
 
 LISTS: Final[dict[int, tuple[Answered, ...]]] = {
-    0: (Answered("topic_data", "responses", "name topic_id", _PRODUCED),),
-    1: (Answered("topics", "responses", "topic topic_id", _PARTITIONS._replace(keys="partition>partition_index")),),
-    2: _TOPICS,
-    3: (Answered("topics", "topics", "name topic_id"),),
-    8: (Answered("topics", "topics", "name topic_id", _PARTITIONS),),
-    9: (Answered("topics", "topics", "name", _INDEXES), Answered("groups", "groups", "group_id")),
-    10: (Answered("coordinator_keys", "coordinators", "key"),),
-    15: (Answered("groups", "groups", "group_id"),),
-    19: (Answered("topics", "topics", "name"),),
-    20: (Answered("topics", "responses", "name topic_id"), Answered("topic_names", "responses", "name")),
-    21: _TOPICS,
-    23: (Answered("topics", "topics", "topic", _PARTITIONS._replace(keys="partition")),),
-    24: (Answered("v3_and_below_topics", "results_by_topic_v3_and_below", "name", _ADDED),),
-    27: (Answered("markers", "markers", "producer_id", Answered("topics", "topics", "name", _INDEXES)),),
-    28: (Answered("topics", "topics", "name topic_id", _PARTITIONS),),
-    30: (Answered("creations", "results", ""),),
-    31: (Answered("filters", "filter_results", ""),),
-    32: (Answered("resources", "results", _RESOURCE),),
-    33: (Answered("resources", "responses", _RESOURCE),),
-    34: (Answered("dirs.topics", "results", "name>topic_name", _PARTITIONS),),
-    37: (Answered("topics", "results", "name"),),
-    42: (Answered("groups_names", "results", "group_id"),),
-    43: (Answered("topic_partitions", "replica_election_results", "topic", _ELECTED),),
-    44: (Answered("resources", "responses", _RESOURCE),),
-    45: (Answered("topics", "responses", "name", _PARTITIONS),),
-    47: _TOPICS,
-    49: (Answered("entries", "entries", "", Answered("entity", "entity", "entity_type entity_name")),),
-    50: (Answered("users", "results", "name>user"),),
-    51: (Answered("deletions", "results", "name>user"), Answered("upsertions", "results", "name>user")),
-    61: (Answered("topics", "topics", "name", _INDEXES),),
-    65: (Answered("transactional_ids", "transaction_states", "transactional_id"),),
-    **dict.fromkeys((69, 77, 89), (Answered("group_ids", "groups", "group_id"),)),
-    **dict.fromkeys(
-        range(83, 88), (Answered("topics", "results", "topic_id", _PARTITIONS._replace(keys="partition")),)
+    ApiKey.PRODUCE: (Answered("topic_data", "responses", "name topic_id", _PRODUCED),),
+    ApiKey.FETCH: (
+        Answered("topics", "responses", "topic topic_id", _PARTITIONS._replace(keys="partition>partition_index")),
     ),
-    90: (Answered("groups", "groups", "group_id"),),
-    91: (Answered("topics", "responses", "topic_name", _PARTITIONS),),
-    92: (Answered("topics", "responses", "topic_name"),),
-    75: (Answered("topics", "topics", "name"),),
-    20000: (Answered("topics", "topics", "name"),),
-    20001: _TOPICS,
+    ApiKey.LIST_OFFSETS: _TOPICS,
+    ApiKey.METADATA: (Answered("topics", "topics", "name topic_id"),),
+    ApiKey.OFFSET_COMMIT: (Answered("topics", "topics", "name topic_id", _PARTITIONS),),
+    ApiKey.OFFSET_FETCH: (Answered("topics", "topics", "name", _INDEXES), Answered("groups", "groups", "group_id")),
+    ApiKey.FIND_COORDINATOR: (Answered("coordinator_keys", "coordinators", "key"),),
+    ApiKey.DESCRIBE_GROUPS: (Answered("groups", "groups", "group_id"),),
+    ApiKey.CREATE_TOPICS: (Answered("topics", "topics", "name"),),
+    ApiKey.DELETE_TOPICS: (
+        Answered("topics", "responses", "name topic_id"),
+        Answered("topic_names", "responses", "name"),
+    ),
+    ApiKey.DELETE_RECORDS: _TOPICS,
+    ApiKey.OFFSET_FOR_LEADER_EPOCH: (Answered("topics", "topics", "topic", _PARTITIONS._replace(keys="partition")),),
+    ApiKey.ADD_PARTITIONS_TO_TXN: (Answered("v3_and_below_topics", "results_by_topic_v3_and_below", "name", _ADDED),),
+    ApiKey.WRITE_TXN_MARKERS: (
+        Answered("markers", "markers", "producer_id", Answered("topics", "topics", "name", _INDEXES)),
+    ),
+    ApiKey.TXN_OFFSET_COMMIT: (Answered("topics", "topics", "name topic_id", _PARTITIONS),),
+    ApiKey.CREATE_ACLS: (Answered("creations", "results", ""),),
+    ApiKey.DELETE_ACLS: (Answered("filters", "filter_results", ""),),
+    ApiKey.DESCRIBE_CONFIGS: (Answered("resources", "results", _RESOURCE),),
+    ApiKey.ALTER_CONFIGS: (Answered("resources", "responses", _RESOURCE),),
+    ApiKey.ALTER_REPLICA_LOG_DIRS: (Answered("dirs.topics", "results", "name>topic_name", _PARTITIONS),),
+    ApiKey.CREATE_PARTITIONS: (Answered("topics", "results", "name"),),
+    ApiKey.DELETE_GROUPS: (Answered("groups_names", "results", "group_id"),),
+    ApiKey.ELECT_LEADERS: (Answered("topic_partitions", "replica_election_results", "topic", _ELECTED),),
+    ApiKey.INCREMENTAL_ALTER_CONFIGS: (Answered("resources", "responses", _RESOURCE),),
+    ApiKey.ALTER_PARTITION_REASSIGNMENTS: (Answered("topics", "responses", "name", _PARTITIONS),),
+    ApiKey.OFFSET_DELETE: _TOPICS,
+    ApiKey.ALTER_CLIENT_QUOTAS: (
+        Answered("entries", "entries", "", Answered("entity", "entity", "entity_type entity_name")),
+    ),
+    ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: (Answered("users", "results", "name>user"),),
+    ApiKey.ALTER_USER_SCRAM_CREDENTIALS: (
+        Answered("deletions", "results", "name>user"),
+        Answered("upsertions", "results", "name>user"),
+    ),
+    ApiKey.DESCRIBE_PRODUCERS: (Answered("topics", "topics", "name", _INDEXES),),
+    ApiKey.DESCRIBE_TRANSACTIONS: (Answered("transactional_ids", "transaction_states", "transactional_id"),),
+    ApiKey.CONSUMER_GROUP_DESCRIBE: _GROUP_IDS,
+    ApiKey.SHARE_GROUP_DESCRIBE: _GROUP_IDS,
+    ApiKey.STREAMS_GROUP_DESCRIBE: _GROUP_IDS,
+    ApiKey.INITIALIZE_SHARE_GROUP_STATE: _SHARE_PARTITIONS,
+    ApiKey.READ_SHARE_GROUP_STATE: _SHARE_PARTITIONS,
+    ApiKey.WRITE_SHARE_GROUP_STATE: _SHARE_PARTITIONS,
+    ApiKey.DELETE_SHARE_GROUP_STATE: _SHARE_PARTITIONS,
+    ApiKey.READ_SHARE_GROUP_STATE_SUMMARY: _SHARE_PARTITIONS,
+    ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: (Answered("groups", "groups", "group_id"),),
+    ApiKey.ALTER_SHARE_GROUP_OFFSETS: (Answered("topics", "responses", "topic_name", _PARTITIONS),),
+    ApiKey.DELETE_SHARE_GROUP_OFFSETS: (Answered("topics", "responses", "topic_name"),),
+    ApiKey.DESCRIBE_TOPIC_PARTITIONS: (Answered("topics", "topics", "name"),),
+    ApiKey.ALTER_MIRRORS: (Answered("topics", "topics", "name"),),
+    ApiKey.APPEND_MIRRORS: _TOPICS,
 }
-"""By API.  The responses of the others have one error code at their top."""
+"""The lists of each API that are answered entry by entry.  The responses of the other APIs have one error code at
+their top.  This is a property of the messages, so clients and the simulator use it too."""
 
 _UNKNOWN: Final[dict[str, Any]] = {
     **dict.fromkeys(("base_offset", "committed_offset", "high_watermark", "low_watermark"), -1),

@@ -59,13 +59,13 @@ BEAT: Final = "request.generation_id != group.generation:\n        raise Refused
 
 # fmt: off
 MISBEHAVIOUR_CANARIES: Final = (
-    _stranger("A1", "one API has no guard", RIGHTS, GUARD, "        if needs:", "        if needs and key != 46:"),
+    _stranger("A1", "one API has no guard", RIGHTS, GUARD, "    if not needs:", "    if not needs or api.key == 46:"),
     _stranger("A2", "a denied entry is served too", "RefusalChangesNothing", GUARD,
               "    setattr(body, answered.asked, tuple(allowed))\n", "    allowed = True\n"),
     _no_reader("A3", "only the first right of an API is checked", RIGHTS, GUARD,
                "    for need in needs:", "    for need in needs[:1]:"),
     _no_node("A4", "controllers take the rights of brokers", RIGHTS, GUARD,
-             "AT_CONTROLLERS if at_controllers else RIGHTS", "RIGHTS"),
+             "in api.needs if", "in (() if api.key in (1, 60) else api.needs) if"),
     _forger("L1", "a SCRAM nonce may have a prefix (CVE-2024-56128)", FORGED, SCRAM,
             NONCE, "not final[3].endswith(self._nonce)"),
     _forger("L2", "the channel binding is not compared", FORGED, SCRAM,

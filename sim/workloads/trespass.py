@@ -14,11 +14,11 @@ import attrs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
+from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.log.tokens import Appended
-from odradek.core.requests.dispatch import FOR_CLIENTS, FOR_NODES
 from odradek.core.security.acl import CLUSTER_NAME, Acl, Operation, PatternType, Permission, ResourceType
 from odradek.core.wire.refusal import entries
-from odradek.core.wire.registry import APIS, Api
+from odradek.core.wire.registry import APIS, ApiSchema
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import words
 from odradek.sim.clients.client import RETRIABLE, Client, Program, Wish
@@ -49,7 +49,7 @@ NEARLY: Final = 3
 class Trespass(NamedTuple):
     """A request that a principal may not send."""
 
-    api: Api
+    api: ApiSchema
     version: int
     form: Form
 
@@ -108,7 +108,9 @@ def forbidden(client: ClientPlan) -> list[list[Trespass]]:
     own, direct = entries_of(client), client.options["direct"]
     lacking = {need for need in NEEDS if not any(allows(own, *_parsed(one), client.name) for one in need.split("|"))}
     found: dict[tuple[int, int], list[Trespass]] = {}
-    for key, version in FOR_NODES if direct else FOR_CLIENTS:
+    keys = CONTROLLER_APIS if direct else CLIENT_APIS
+    served = [(key, version) for key in keys for version in range(APIS[key].lowest, APIS[key].settled + 1)]
+    for key, version in served:
         for number, form in enumerate(forms(APIS[key].name, direct)):
             if version in form.versions and (not own or not lacking.isdisjoint(form.needs)):
                 found.setdefault((key, number), []).append(Trespass(APIS[key], version, form))

@@ -6,9 +6,9 @@ Invariant: the same bytes give the same frames.
 
 from typing import NamedTuple
 
+from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.records.batch import CREATE_TIME, stamp
 from odradek.core.records.build import Record, build
-from odradek.core.requests.dispatch import SERVED
 from odradek.core.wire.frames import encode_request
 from odradek.core.wire.primitives import EncodeError
 from odradek.core.wire.registry import APIS
@@ -52,7 +52,7 @@ COSTLY = (
     costly([Record(offset, 5, b"k", b"") for offset in range(30_000)], 3),
     costly([Record(0, 5, b"k", bytes(40 << 20))], 4),
 )
-KEYS = sorted(SERVED)
+KEYS = sorted(CLIENT_APIS)
 LIKELY_WORDS = {
     "protocol_type": ("consumer",),
     "protocol_name": ("range",),

@@ -6,15 +6,15 @@ Invariant: what is made here is what a client could send, but for the one thing 
 
 from typing import NamedTuple
 
+from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.records.build import Record, build
-from odradek.core.requests.dispatch import SERVED
 from odradek.core.wire import interpret, structs
 from odradek.core.wire.frames import encode_request
 from odradek.core.wire.primitives import uvarint
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import shape
 
-VERSIONS = [(key, version) for key in sorted(SERVED) for version in range(APIS[key].lowest, APIS[key].highest + 1)]
+VERSIONS = [(key, version) for key in sorted(CLIENT_APIS) for version in range(APIS[key].lowest, APIS[key].highest + 1)]
 WORDS = {
     "group_id": "g",
     "member_id": "",

@@ -5,7 +5,7 @@ import tracemalloc
 
 import pytest
 
-from odradek.core.requests.dispatch import SERVED
+from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.wire.configs import AlterConfigsRequest
 from odradek.core.wire.configs import AlterConfigsRequestAlterableConfig as AlterableConfig
 from odradek.core.wire.configs import AlterConfigsRequestAlterConfigsResource as AlterConfigsResource
@@ -18,7 +18,7 @@ from tests.security.victim import Victim
 LENGTHS = (-2, -1, 0, 1, 1 << 15, (1 << 31) - 1, (1 << 32) - 1)
 HUGE = (1 << 31) - 1
 JOIN_GROUP = 11
-EVERY_API = pytest.mark.parametrize("key", sorted(SERVED), ids=[APIS[key].name for key in sorted(SERVED)])
+EVERY_API = pytest.mark.parametrize("key", sorted(CLIENT_APIS), ids=[APIS[key].name for key in sorted(CLIENT_APIS)])
 
 
 def versions_of(key):

@@ -5,7 +5,7 @@ import io
 
 import pytest
 
-from odradek.core.requests.dispatch import SERVED
+from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.wire.registry import APIS
 from odradek.io.broker.notes import Notes
 from tests.security.specimens import frame_of
@@ -23,7 +23,7 @@ def header(key, version, client_id=b"\xff\xff"):
     return key.to_bytes(2, "big", signed=True) + version.to_bytes(2, "big", signed=True) + b"\0\0\0\1" + client_id
 
 
-@pytest.mark.parametrize("key", [*(key for key in range(-3, 130) if key not in SERVED), 2**15 - 1, -(2**15)])
+@pytest.mark.parametrize("key", [*(key for key in range(-3, 130) if key not in CLIENT_APIS), 2**15 - 1, -(2**15)])
 def test_an_api_that_is_not_served_ends_the_connection(victim, key):
     """Row 22 as well: what nodes ask of one another is served to no client."""
     before = victim.state()
@@ -33,10 +33,10 @@ def test_an_api_that_is_not_served_ends_the_connection(victim, key):
 
 
 def test_no_api_among_nodes_is_served_to_clients():
-    assert not set(AMONG_NODES_ALONE) & set(SERVED)
+    assert not set(AMONG_NODES_ALONE) & set(CLIENT_APIS)
 
 
-@pytest.mark.parametrize("key", sorted(set(SERVED) - {API_VERSIONS}))
+@pytest.mark.parametrize("key", sorted(set(CLIENT_APIS) - {API_VERSIONS}))
 def test_a_version_that_is_not_served_ends_the_connection(victim, key):
     api = APIS[key]
     for version in (api.lowest - 1, -1, -(2**15), api.highest + 1, 2**15 - 1):

@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from odradek.core.requests.dispatch import AMONG_NODES, SERVED
+from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.wire.registry import APIS, NAMES
 from odradek.sim.clients import interleavers, subscribers, zombies
 from odradek.sim.clients.malformed import MALFORMED, OVERSIZED
@@ -24,7 +24,7 @@ def test_the_table_of_needs_names_only_apis():
     assert {*FORMS, *OPEN} <= set(NAMES)
 
 
-@pytest.mark.parametrize(("direct", "served"), [(False, SERVED), (True, AMONG_NODES)])
+@pytest.mark.parametrize(("direct", "served"), [(False, CLIENT_APIS), (True, CONTROLLER_APIS)])
 def test_every_served_api_is_refused_to_each_principal_that_lacks_one_of_its_rights(direct, served):
     plan = quiet(("access", "trespass"), nodes=3 if direct else 1)
     plan = trespass.with_trespassers(

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from odradek.core.effects import Sync
-from odradek.core.requests.dispatch import SERVED
+from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.requests.versions import served_range
 from odradek.core.wire.brokers import UnregisterBrokerRequest, UnregisterControllerRequest
 from odradek.core.wire.cluster import DescribeClusterRequest
@@ -119,7 +119,7 @@ PLAIN: dict[int, Any] = {
     81: RemoveRaftVoterRequest(),
     **{key: APIS[key].request() for key in (29, 30, 31, 48, 49, 20000, 20001, 20002, 20011)},
 }
-EVERY = [(key, version) for key in SERVED for version in range(served_range(key)[0], served_range(key)[1] + 1)]
+EVERY = [(key, version) for key in CLIENT_APIS for version in range(served_range(key)[0], served_range(key)[1] + 1)]
 
 
 def header(key: int, version: int, correlation: int = 1) -> bytes:

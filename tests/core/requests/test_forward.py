@@ -7,7 +7,8 @@ import pytest
 
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.requests.forward import DECIDED, FORWARD_MS, LANE
+from odradek.core.features.installed import CLIENT_APIS
+from odradek.core.requests.forward import FORWARD_MS, LANE
 from odradek.core.wire.envelope import DefaultPrincipalData, EnvelopeRequest
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.core.wire.metadata import MetadataRequest
@@ -18,6 +19,7 @@ from odradek.core.wire.versions import ApiVersionsRequest
 from tests.support.talk import creation
 from tests.support.town import Town
 
+DECIDED = [key for key, api in CLIENT_APIS.items() if api.answered_by.controller]
 EVERY = [(key, version) for key in sorted(DECIDED) for version in range(APIS[key].lowest, APIS[key].settled + 1)]
 
 

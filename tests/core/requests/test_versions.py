@@ -8,9 +8,9 @@ import pytest
 from odradek.core.cluster.controllers import LANE
 from odradek.core.cluster.links import LinkKey
 from odradek.core.errors import ErrorCode
+from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.quorum import level
-from odradek.core.requests.dispatch import SERVED
-from odradek.core.requests.versions import TELEMETRY, served_range
+from odradek.core.requests.versions import served_range
 from odradek.core.wire.frames import decode_response
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.versions import ApiVersionsRequest
@@ -33,7 +33,7 @@ def test_every_version_tells_everything_that_is_served(version: int) -> None:
     _, client = booted()
     answer = ask(client, version)
     assert answer.error_code == 0
-    assert [one.api_key for one in answer.api_keys] == sorted(SERVED.keys() - TELEMETRY)
+    assert [one.api_key for one in answer.api_keys] == sorted(CLIENT_APIS.keys() - {71, 72})
 
 
 def test_what_is_advertised_is_served_and_declared() -> None:
@@ -75,7 +75,7 @@ def test_what_is_passed_on_is_advertised_as_the_controller_has_it() -> None:
         one.api_key: (one.min_version, one.max_version) for one in town.ask(other, ApiVersionsRequest(), 0).api_keys
     }
     assert (told[1][1], told[19]) == (served_range(1)[1], (3, 6))
-    assert sorted(SERVED) == sorted([*told, 57, *TELEMETRY])
+    assert sorted(CLIENT_APIS) == sorted([*told, 57, 71, 72])
     among = town.ask(other, ApiVersionsRequest(), 0, among_nodes=True).api_keys
     assert {one.api_key: one.max_version for one in among}[19] == served_range(19)[1]
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from odradek.core.requests.dispatch import AMONG_NODES, SERVED
+from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.requests.versions import served_range
 from odradek.core.security.acl import Permission, ResourceType
-from odradek.core.security.rights import AT_CONTROLLERS, RIGHTS, Without
+from odradek.core.security.rights import Without
 from odradek.core.wire.fetch import ReplicaState
 from odradek.core.wire.registry import APIS
 from odradek.sim.clients.contents import filled
@@ -13,8 +13,13 @@ from tests.support.secured import CODELESS, SETTINGS, acl, as_user, codes, grant
 from tests.support.talk import create, find
 from tests.support.town import Town
 
+RIGHTS = {key: api.needs for key, api in (CONTROLLER_APIS | CLIENT_APIS).items()}
+AT_CONTROLLERS = {key: api.needs for key, api in CONTROLLER_APIS.items()}
 DENIALS = {29, 30, 31, 53}
 CASES = {
+    "to attach": {"operation": 0},
+    "to reset": {"operation": 1},
+    "to promote": {"operation": 2},
     "without a transactional id": {"transactional_id": None},
     "by a replica": {"replica_id": 2, "replica_state": ReplicaState(replica_id=2)},
     "of a topic": {"resource_type": 2},
@@ -27,7 +32,7 @@ CASES = {
 IN_OTHER_TESTS = (Without.HIDDEN, Without.NO_SETTINGS)
 """These need state to hide, as tokens do: see `test_guard.py` and the tests of tokens."""
 
-EVERY = [(key, False) for key in SERVED] + [(key, True) for key in AMONG_NODES]
+EVERY = [(key, False) for key in CLIENT_APIS] + [(key, True) for key in CONTROLLER_APIS]
 
 OF_MEMBERS = [(20002, RIGHTS[20002][0])] + [(key, need) for key in (69, 77, 78, 79, 88, 89) for need in RIGHTS[key][1:]]
 """They need a group with members: see the tests of their handlers; or a mirrored topic."""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.security.rights import RIGHTS
+from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.wire.frames import decode_response, encode_response, payload
 from odradek.core.wire.refusal import refusal
 from odradek.core.wire.registry import APIS
@@ -11,7 +11,7 @@ from tests.support.secured import CODELESS, codes
 from tests.support.talk import produced, production
 
 
-@pytest.mark.parametrize("key", sorted(RIGHTS))
+@pytest.mark.parametrize("key", sorted(CLIENT_APIS | CONTROLLER_APIS))
 def test_the_code_reaches_the_client_in_every_version(key):
     for version in range(APIS[key].lowest, APIS[key].highest + 1):
         made = refusal(filled(APIS[key].request, version), version, 31, "why")

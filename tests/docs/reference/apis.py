@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from odradek.core.requests.dispatch import SERVED
+from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.requests.versions import advertised, served_range
 from odradek.core.wire.registry import APIS
 from tests.docs.markdown import table
@@ -19,7 +19,7 @@ def parts() -> Iterator[str]:
 
 
 def _rows() -> Iterator[tuple[int, str, str]]:
-    for told in advertised(tuple(SERVED)):
+    for told in advertised(tuple(CLIENT_APIS)):
         low, high = served_range(told.api_key)
         note = "" if told.min_version == low else f" (advertised from {told.min_version}, for old librdkafka)"
         yield told.api_key, APIS[told.api_key].name, (f"{low}–{high}" if high > low else f"{low}") + note

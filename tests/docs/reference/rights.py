@@ -2,11 +2,15 @@
 
 from collections.abc import Iterator
 
+from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.security.acl import ResourceType
 from odradek.core.security.authorizer import right
-from odradek.core.security.rights import AT_CONTROLLERS, RIGHTS, Need, Without
+from odradek.core.security.rights import Need, Without
 from odradek.core.wire.registry import APIS
 from tests.docs.markdown import table
+
+RIGHTS = {key: api.needs for key, api in (CONTROLLER_APIS | CLIENT_APIS).items()}
+AT_CONTROLLERS = {key: api.needs for key, api in CONTROLLER_APIS.items()}
 
 
 def parts() -> Iterator[str]:

@@ -4,7 +4,7 @@ import functools
 
 import pytest
 
-from odradek.core.requests.dispatch import SERVED
+from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.wire.registry import APIS, OWN_KEYS
 from tests.jvm.twin.differences import PATTERNS
 from tests.jvm.twin.pair import beside
@@ -42,7 +42,7 @@ def test_odradek_answers_as_kafka_does(unexplained, story, seed):
 def test_every_served_api_is_compared(after_all_stories):
     compared = {api for api, _ in after_all_stories.asked}
 
-    assert {APIS[key].name for key in SERVED if key < OWN_KEYS} - compared == set(), (
+    assert {APIS[key].name for key in CLIENT_APIS if key < OWN_KEYS} - compared == set(), (
         "ask for it in a story: tests/jvm/twin/README.md"
     )
 

@@ -1,0 +1,161 @@
+"""The declaration of an API: its handler, and every rule that the node applies to its requests.
+
+Rights, quotas, feature levels and bounded work are rules for all APIs.  So none of them has a default here: a new API
+cannot be declared without a decision on each, and an exemption must give its reason.  `requests/serving.py` builds
+what a node serves from the declarations and from nothing else.  The reference pages are made from them too.
+
+The declarations stand in `requests/apis.py` and in the `apis.py` of each feature.  A client's request meets the rules
+in this order:
+
+    quota ▶ order on the connection ▶ pieces ▶ rights ▶ forwarding ▶ feature level ▶ quota on partitions ▶ handler
+"""
+
+from collections.abc import Callable
+from enum import Flag, auto
+from typing import Any, Final, NamedTuple
+
+from odradek.core.broker import Broker, Handler
+from odradek.core.errors import ErrorCode
+from odradek.core.security.rights import Need, NoRights
+from odradek.core.security.throttling import Exempt, Meter, Quota
+from odradek.core.wire.keys import ApiKey
+
+
+class Lazy(NamedTuple):
+    """A handler that is imported with its first request, so that a node which gets none starts faster."""
+
+    load: Callable[[], Handler]
+    """A function that imports the handler and returns it."""
+
+
+class Listeners(Flag):
+    """The listeners on which an API is served.  Brokers reach one another on the listeners for clients."""
+
+    CLIENTS = auto()
+    CONTROLLERS = auto()
+    BOTH = CLIENTS | CONTROLLERS
+
+
+class AnsweredBy(NamedTuple):
+    """Which node answers a request that arrives on a listener for clients."""
+
+    controller: bool
+    """Whether the request is forwarded to the active controller (KIP-590)."""
+    unless: Callable[[Any], bool] | None = None
+    """Picks the requests of a forwarded API that the receiving node answers itself."""
+
+
+THIS_NODE: Final = AnsweredBy(controller=False)
+ACTIVE_CONTROLLER: Final = AnsweredBy(controller=True)
+
+
+REQUEST_TIME: Final = Quota(Meter.REQUEST_TIME)
+PRODUCED_BYTES: Final = Quota(Meter.PRODUCED_BYTES)
+FETCHED_BYTES: Final = Quota(Meter.FETCHED_BYTES)
+BETWEEN_NODES: Final = Exempt("only the listeners of the controllers serve it, and they have no quotas")
+
+
+class PartitionQuota(NamedTuple):
+    """The quota of an API whose entries create or delete partitions: `controller_mutation_rate` (KIP-599)."""
+
+    partitions: Callable[[Broker, Any, int | None], int]
+    """The partitions that an entry would change, given how many its topic has now (None if there is no such topic)."""
+    rejects_since: int
+    """The first version whose clients know THROTTLING_QUOTA_EXCEEDED.  Older ones are served, and then delayed."""
+
+
+class Level(NamedTuple):
+    """The level of `odradek.version` below which the requests of an API are rejected (see `quorum/level.py`)."""
+
+    level: int
+    subject: str
+    """What needs the level, as the error message and the manual name it."""
+    code: ErrorCode = ErrorCode.UNSUPPORTED_VERSION
+
+
+class AnyLevel(NamedTuple):
+    """Declares that an API is served at every level of `odradek.version`."""
+
+    reason: str
+
+
+FIRST_RELEASE: Final = AnyLevel("the first release had it")
+STORES_NOTHING: Final = AnyLevel("it stores nothing")
+
+
+class InPieces(NamedTuple):
+    """A long request is cut into short ones, which the handler gets in separate turns (`requests/pieces.py`)."""
+
+    entry_work: int
+    """The work of one entry, in about microseconds.  Where topics contain partitions, an entry is a partition."""
+
+
+class BoundedBy(NamedTuple):
+    """Declares that the handler gets each request whole, and what keeps its work short."""
+
+    reason: str
+
+
+CONSTANT_WORK: Final = BoundedBy("it concerns one thing")
+OWN_TURNS: Final = BoundedBy("the handler works in turns")
+REQUEST_SIZE: Final = BoundedBy("the size of the request")
+CLUSTER_SIZE: Final = BoundedBy("the number of nodes")
+
+
+class Order(NamedTuple):
+    """When a request on a listener for clients is served, if earlier ones of its connection are not answered yet.
+
+    In general it waits for their responses, as in Kafka, and so it sees their effects.  It need not wait for a request
+    whose effects it sees anyway.  Responses are always sent in the order of the requests.
+    """
+
+    overtakes: tuple[ApiKey, ...]
+    """The APIs whose earlier requests it does not wait for."""
+
+
+IN_ORDER: Final = Order(overtakes=())
+
+
+class Api(NamedTuple):
+    """How a node serves one API.  An API that differs between the two kinds of listeners has a declaration for each."""
+
+    key: ApiKey
+    handler: Handler | Lazy
+    listeners: Listeners
+    answered_by: AnsweredBy
+    rights: tuple[Need, ...] | NoRights
+    """All rights that it needs, in the order of the checks.  Where it has several operations, each has its own."""
+    quota: Quota | PartitionQuota | Exempt
+    level: Level | AnyLevel
+    work: InPieces | BoundedBy
+    order: Order
+    advertised_if: Callable[[Broker], bool] | None = None
+    """Leaves the API out of ApiVersions while this is false.  It is served all the same."""
+
+    @property
+    def needs(self) -> tuple[Need, ...]:
+        """The rights that it needs; empty if every client may use it."""
+        return () if isinstance(self.rights, NoRights) else self.rights
+
+
+def by_key(apis: tuple[Api, ...], listeners: Listeners) -> dict[int, Api]:
+    """The APIs that one kind of listener serves, in the order of their keys.  Checks that their declarations are
+    consistent."""
+    served: dict[int, Api] = {}
+    for api in sorted(apis, key=lambda api: api.key):
+        if listeners not in api.listeners:
+            continue
+        name = api.key.name
+        assert api.key not in served, f"{name} is declared twice"
+        assert api.rights, f"{name} needs no right: say why, with NoRights"
+        if api.answered_by.controller:
+            assert api.listeners is Listeners.BOTH, f"{name} is forwarded, so both kinds of listeners must serve it"
+        if isinstance(api.quota, PartitionQuota):
+            assert api.answered_by.controller, f"{name} changes partitions, which only the controller can charge"
+        if api.listeners is Listeners.CONTROLLERS:
+            assert api.quota is BETWEEN_NODES, f"{name} declares a quota that no listener applies"
+            assert isinstance(api.work, BoundedBy), f"{name} declares pieces, which only clients' requests are cut into"
+        else:
+            assert api.quota is not BETWEEN_NODES, f"{name} is served to clients, so it needs a quota"
+        served[int(api.key)] = api
+    return served

@@ -1,0 +1,235 @@
+"""The declarations of the APIs of groups: classic, consumer, share and streams groups, and their offsets."""
+
+# ruff: noqa: PLC0415 - a handler is imported with its first request
+
+from typing import Final
+
+from odradek.core.api import (
+    FIRST_RELEASE,
+    IN_ORDER,
+    OWN_TURNS,
+    REQUEST_SIZE,
+    REQUEST_TIME,
+    STORES_NOTHING,
+    THIS_NODE,
+    Api,
+    BoundedBy,
+    InPieces,
+    Lazy,
+    Level,
+    Listeners,
+    Order,
+)
+from odradek.core.broker import Handler
+from odradek.core.quorum import level
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.security.rights import (
+    Need,
+    Without,
+    checked_by_handler,
+    on_each_group,
+    on_each_topic,
+    on_group,
+    since,
+)
+from odradek.core.wire.keys import ApiKey
+
+_MEMBERSHIP: Final = Order(
+    overtakes=(
+        *(ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP, ApiKey.HEARTBEAT, ApiKey.LEAVE_GROUP),
+        *(ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.SHARE_GROUP_HEARTBEAT, ApiKey.STREAMS_GROUP_HEARTBEAT),
+        *(ApiKey.FETCH, ApiKey.SHARE_FETCH),
+    )
+)
+"""A group knows at once which members join and leave, and a fetch does not change it."""
+
+_GROUP_SIZE: Final = BoundedBy("the limits on the size of a group")
+
+_CONSUMER_LEVEL: Final = Level(level.CONSUMER_GROUPS, "group.protocol=consumer")
+_STREAMS_LEVEL: Final = Level(level.CONSUMER_GROUPS, "group.protocol=streams")
+_SHARE_LEVEL: Final = Level(level.CONSUMER_GROUPS, "A share group")
+
+
+def _offset_commit() -> Handler:
+    from odradek.core.requests.commits import commit
+
+    return commit
+
+
+def _offset_fetch() -> Handler:
+    from odradek.core.requests.commits import fetch
+
+    return fetch
+
+
+def _offset_delete() -> Handler:
+    from odradek.core.requests.commits import delete
+
+    return delete
+
+
+def _list_groups() -> Handler:
+    from odradek.core.requests.groups import list_groups
+
+    return list_groups
+
+
+def _delete_groups() -> Handler:
+    from odradek.core.requests.groups import delete
+
+    return delete
+
+
+def _join_group() -> Handler:
+    from odradek.core.requests.groups import join
+
+    return join
+
+
+def _sync_group() -> Handler:
+    from odradek.core.requests.groups import sync
+
+    return sync
+
+
+def _heartbeat() -> Handler:
+    from odradek.core.requests.groups import heartbeat
+
+    return heartbeat
+
+
+def _leave_group() -> Handler:
+    from odradek.core.requests.groups import leave
+
+    return leave
+
+
+def _describe_groups() -> Handler:
+    from odradek.core.requests.groups import describe
+
+    return describe
+
+
+def _consumer_group_heartbeat() -> Handler:
+    from odradek.core.requests.consumer_groups import heartbeat
+
+    return heartbeat
+
+
+def _consumer_group_describe() -> Handler:
+    from odradek.core.requests.consumer_groups import describe
+
+    return describe
+
+
+def _share_group_heartbeat() -> Handler:
+    from odradek.core.requests.share_groups import heartbeat
+
+    return heartbeat
+
+
+def _share_group_describe() -> Handler:
+    from odradek.core.requests.share_groups import describe
+
+    return describe
+
+
+def _streams_group_heartbeat() -> Handler:
+    from odradek.core.requests.streams_groups import heartbeat
+
+    return heartbeat
+
+
+def _streams_group_describe() -> Handler:
+    from odradek.core.requests.streams_groups import describe
+
+    return describe
+
+
+# fmt: off
+APIS: Final = (
+    # Committed offsets.  Commits are appended in the order of their requests.
+    Api(ApiKey.OFFSET_COMMIT, Lazy(_offset_commit), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.READ), on_each_topic(Operation.READ)),
+        quota=REQUEST_TIME, level=FIRST_RELEASE, work=REQUEST_SIZE, order=Order(overtakes=(ApiKey.OFFSET_COMMIT,))),
+    Api(ApiKey.OFFSET_FETCH, Lazy(_offset_fetch), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            Need(Operation.DESCRIBE, ResourceType.GROUP, "group_id", versions=range(8)),
+            Need(Operation.DESCRIBE, ResourceType.GROUP, "group_id", Without.ENTRY, versions=since(8)),
+            Need(Operation.DESCRIBE, ResourceType.TOPIC, "name", Without.NO_OFFSETS),
+        ),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=OWN_TURNS, order=IN_ORDER),
+    Api(ApiKey.OFFSET_DELETE, Lazy(_offset_delete), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.DELETE), on_each_topic(Operation.READ)),
+        quota=REQUEST_TIME, level=FIRST_RELEASE, work=REQUEST_SIZE, order=IN_ORDER),
+
+    # Groups of any type.
+    Api(ApiKey.LIST_GROUPS, Lazy(_list_groups), Listeners.CLIENTS, THIS_NODE,
+        rights=(Need(Operation.DESCRIBE, ResourceType.GROUP, "groups.group_id", Without.HIDDEN, Operation.DESCRIBE),),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=OWN_TURNS, order=IN_ORDER),
+    Api(ApiKey.DELETE_GROUPS, Lazy(_delete_groups), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_each_group(Operation.DELETE),),
+        quota=REQUEST_TIME, level=FIRST_RELEASE, work=InPieces(30), order=IN_ORDER),
+
+    # Classic groups.
+    Api(ApiKey.JOIN_GROUP, Lazy(_join_group), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.READ),),
+        quota=REQUEST_TIME, level=FIRST_RELEASE, work=_GROUP_SIZE, order=_MEMBERSHIP),
+    Api(ApiKey.SYNC_GROUP, Lazy(_sync_group), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.READ),),
+        quota=REQUEST_TIME, level=FIRST_RELEASE, work=_GROUP_SIZE, order=_MEMBERSHIP),
+    Api(ApiKey.HEARTBEAT, Lazy(_heartbeat), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.READ),),
+        quota=REQUEST_TIME, level=FIRST_RELEASE, work=_GROUP_SIZE, order=_MEMBERSHIP),
+    Api(ApiKey.LEAVE_GROUP, Lazy(_leave_group), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.READ),),
+        quota=REQUEST_TIME, level=FIRST_RELEASE, work=_GROUP_SIZE, order=_MEMBERSHIP),
+    Api(ApiKey.DESCRIBE_GROUPS, Lazy(_describe_groups), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_each_group(Operation.DESCRIBE),),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=InPieces(30), order=IN_ORDER),
+
+    # Consumer groups (KIP-848).
+    Api(ApiKey.CONSUMER_GROUP_HEARTBEAT, Lazy(_consumer_group_heartbeat), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            on_group(Operation.READ),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "that it subscribes to"),
+        ),
+        quota=REQUEST_TIME, level=_CONSUMER_LEVEL, work=_GROUP_SIZE, order=_MEMBERSHIP),
+    Api(ApiKey.CONSUMER_GROUP_DESCRIBE, Lazy(_consumer_group_describe), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            on_each_group(Operation.DESCRIBE),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "that is assigned"),
+        ),
+        quota=REQUEST_TIME, level=_CONSUMER_LEVEL, work=InPieces(30), order=IN_ORDER),
+
+    # Share groups (KIP-932).
+    Api(ApiKey.SHARE_GROUP_HEARTBEAT, Lazy(_share_group_heartbeat), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            on_group(Operation.READ),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "that it subscribes to"),
+        ),
+        quota=REQUEST_TIME, level=_SHARE_LEVEL, work=_GROUP_SIZE, order=_MEMBERSHIP),
+    Api(ApiKey.SHARE_GROUP_DESCRIBE, Lazy(_share_group_describe), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            on_each_group(Operation.DESCRIBE),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "that is assigned"),
+        ),
+        quota=REQUEST_TIME, level=_SHARE_LEVEL, work=InPieces(30), order=IN_ORDER),
+
+    # Streams groups (KIP-1071).
+    Api(ApiKey.STREAMS_GROUP_HEARTBEAT, Lazy(_streams_group_heartbeat), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            on_group(Operation.READ),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "of the topology"),
+            checked_by_handler(Operation.CREATE, ResourceType.TOPIC, "of the topology that is internal and missing",
+                               instead=Operation.CREATE),
+        ),
+        quota=REQUEST_TIME, level=_STREAMS_LEVEL, work=_GROUP_SIZE, order=_MEMBERSHIP),
+    Api(ApiKey.STREAMS_GROUP_DESCRIBE, Lazy(_streams_group_describe), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            on_each_group(Operation.DESCRIBE),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "of the topology"),
+        ),
+        quota=REQUEST_TIME, level=_STREAMS_LEVEL, work=InPieces(30), order=IN_ORDER),
+)
+# fmt: on

@@ -1,0 +1,99 @@
+"""The declarations of the APIs of mirrored topics.  They are Odradek's own (`wire/mirrors.py`)."""
+
+# ruff: noqa: PLC0415 - a handler is imported with its first request
+
+from typing import Final
+
+from odradek.core.api import (
+    ACTIVE_CONTROLLER,
+    BETWEEN_NODES,
+    IN_ORDER,
+    OWN_TURNS,
+    PRODUCED_BYTES,
+    REQUEST_SIZE,
+    REQUEST_TIME,
+    THIS_NODE,
+    Api,
+    BoundedBy,
+    Lazy,
+    Level,
+    Listeners,
+    PartitionQuota,
+)
+from odradek.core.broker import Broker, Handler
+from odradek.core.errors import ErrorCode
+from odradek.core.quorum import level
+from odradek.core.requests import mutations
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.security.rights import (
+    When,
+    checked_by_handler,
+    on_cluster,
+    on_each_topic,
+)
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.mirrors import ATTACH, RESET, MirrorChange
+
+_LEVEL: Final = Level(level.MIRRORS, "a mirrored topic")
+
+_TO_ATTACH: Final = When("to attach", lambda _, change: change.operation == ATTACH)
+_TO_RESET: Final = When("to reset", lambda _, change: change.operation == RESET)
+_TO_PROMOTE: Final = When("to promote", lambda _, change: change.operation not in (ATTACH, RESET))
+"""It includes unknown operations, so that none is served without a right."""
+
+
+def _created_by_attach(broker: Broker, change: MirrorChange, existing: int | None) -> int:
+    """The partitions that an entry of AlterMirrors creates: ATTACH creates its topic if that is missing."""
+    if change.operation != ATTACH or existing is not None:
+        return 0
+    return mutations.of_new_topic(broker, change.num_partitions)
+
+
+def _alter_mirrors() -> Handler:
+    from odradek.core.requests.mirrors import alter
+
+    return alter
+
+
+def _append_mirrors() -> Handler:
+    from odradek.core.requests.mirrors import append
+
+    return append
+
+
+def _describe_mirrors() -> Handler:
+    from odradek.core.requests.mirrors import describe
+
+    return describe
+
+
+def _checkpoint_mirrors() -> Handler:
+    from odradek.core.requests.mirrors import checkpoint
+
+    return checkpoint
+
+
+# fmt: off
+APIS: Final = (
+    # RESET empties partitions, but needs no DELETE: the rights that a mirror of 0.3.0 was given must stay enough.
+    Api(ApiKey.ALTER_MIRRORS, Lazy(_alter_mirrors), Listeners.BOTH, ACTIVE_CONTROLLER,
+        rights=(
+            on_each_topic(Operation.CREATE, instead=Operation.CREATE, when=_TO_ATTACH),
+            on_each_topic(Operation.CREATE, instead=Operation.CREATE, when=_TO_RESET),
+            on_each_topic(Operation.CREATE, instead=Operation.CREATE, when=_TO_PROMOTE),
+            on_each_topic(Operation.ALTER),
+        ),
+        quota=PartitionQuota(_created_by_attach, rejects_since=0), level=_LEVEL,
+        work=BoundedBy("the limits on the topics and the partitions of one request"), order=IN_ORDER),
+    Api(ApiKey.APPEND_MIRRORS, Lazy(_append_mirrors), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_each_topic(Operation.WRITE), on_each_topic(Operation.ALTER)),
+        quota=PRODUCED_BYTES, level=_LEVEL._replace(code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION), work=OWN_TURNS,
+        order=IN_ORDER),
+    Api(ApiKey.DESCRIBE_MIRRORS, Lazy(_describe_mirrors), Listeners.CLIENTS, THIS_NODE,
+        rights=(checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "that is mirrored"),),
+        quota=REQUEST_TIME, level=_LEVEL, work=BoundedBy("the limit on the partitions of a response"), order=IN_ORDER),
+    Api(ApiKey.CHECKPOINT_MIRRORS, Lazy(_checkpoint_mirrors), Listeners.CONTROLLERS, THIS_NODE,
+        rights=(on_cluster(Operation.CLUSTER_ACTION),),
+        quota=BETWEEN_NODES, level=_LEVEL, work=REQUEST_SIZE, order=IN_ORDER),
+)
+# fmt: on

@@ -1,0 +1,115 @@
+"""The declarations of the APIs of share partitions (KIP-932): their records, their offsets and their stored state."""
+
+# ruff: noqa: PLC0415 - a handler is imported with its first request
+
+from typing import Final
+
+from odradek.core.api import (
+    FETCHED_BYTES,
+    IN_ORDER,
+    OWN_TURNS,
+    REQUEST_TIME,
+    THIS_NODE,
+    Api,
+    InPieces,
+    Lazy,
+    Level,
+    Listeners,
+    Order,
+)
+from odradek.core.broker import Handler
+from odradek.core.errors import ErrorCode
+from odradek.core.quorum import level
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.security.rights import (
+    Need,
+    Without,
+    checked_by_handler,
+    on_cluster,
+    on_each_topic,
+    on_group,
+)
+from odradek.core.security.throttling import Exempt
+from odradek.core.wire.keys import ApiKey
+
+_BETWEEN_BROKERS: Final = Exempt("brokers send it to one another")
+
+_LEVEL: Final = Level(level.CONSUMER_GROUPS, "A share group")
+_STATE_LEVEL: Final = _LEVEL._replace(code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
+"""The broker that sends the request may have learned of the level first, so it gets an error that it retries."""
+
+
+def _share_fetch() -> Handler:
+    from odradek.core.requests.share_fetch import serve
+
+    return serve
+
+
+def _describe_offsets() -> Handler:
+    from odradek.core.requests.share_offsets import describe
+
+    return describe
+
+
+def _alter_offsets() -> Handler:
+    from odradek.core.requests.share_offsets import alter
+
+    return alter
+
+
+def _delete_offsets() -> Handler:
+    from odradek.core.requests.share_offsets import delete
+
+    return delete
+
+
+def _share_state() -> Handler:
+    from odradek.core.requests.share_state import serve
+
+    return serve
+
+
+# fmt: off
+APIS: Final = (
+    # Records.
+    Api(ApiKey.SHARE_FETCH, Lazy(_share_fetch), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.READ), checked_by_handler(Operation.READ, ResourceType.TOPIC)),
+        quota=FETCHED_BYTES, level=_LEVEL, work=OWN_TURNS, order=IN_ORDER),
+    Api(ApiKey.SHARE_ACKNOWLEDGE, Lazy(_share_fetch), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.READ), checked_by_handler(Operation.READ, ResourceType.TOPIC)),
+        quota=REQUEST_TIME, level=_LEVEL, work=OWN_TURNS, order=IN_ORDER),
+
+    # Offsets, for operators.
+    Api(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, Lazy(_describe_offsets), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            Need(Operation.DESCRIBE, ResourceType.GROUP, "group_id", Without.ENTRY),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC),
+        ),
+        quota=REQUEST_TIME, level=_LEVEL, work=InPieces(30), order=IN_ORDER),
+    Api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, Lazy(_alter_offsets), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.READ), on_each_topic(Operation.READ, "topic_name")),
+        quota=REQUEST_TIME, level=_LEVEL, work=InPieces(60), order=IN_ORDER),
+    Api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, Lazy(_delete_offsets), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.DELETE), on_each_topic(Operation.READ, "topic_name")),
+        quota=REQUEST_TIME, level=_LEVEL, work=InPieces(30), order=IN_ORDER),
+
+    # The stored state, for other brokers.  The share coordinator applies requests in their order.
+    Api(ApiKey.INITIALIZE_SHARE_GROUP_STATE, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_cluster(Operation.CLUSTER_ACTION),),
+        quota=_BETWEEN_BROKERS, level=_STATE_LEVEL, work=InPieces(60), order=IN_ORDER),
+    Api(ApiKey.READ_SHARE_GROUP_STATE, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_cluster(Operation.CLUSTER_ACTION),),
+        quota=_BETWEEN_BROKERS, level=_STATE_LEVEL, work=InPieces(60),
+        order=Order(overtakes=(ApiKey.READ_SHARE_GROUP_STATE,))),
+    Api(ApiKey.WRITE_SHARE_GROUP_STATE, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_cluster(Operation.CLUSTER_ACTION),),
+        quota=_BETWEEN_BROKERS, level=_STATE_LEVEL, work=InPieces(60),
+        order=Order(overtakes=(ApiKey.WRITE_SHARE_GROUP_STATE,))),
+    Api(ApiKey.DELETE_SHARE_GROUP_STATE, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_cluster(Operation.CLUSTER_ACTION),),
+        quota=_BETWEEN_BROKERS, level=_STATE_LEVEL, work=InPieces(60), order=IN_ORDER),
+    Api(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_cluster(Operation.CLUSTER_ACTION),),
+        quota=_BETWEEN_BROKERS, level=_STATE_LEVEL, work=InPieces(60), order=IN_ORDER),
+)
+# fmt: on

@@ -1,0 +1,48 @@
+"""The declarations of the APIs of tiered storage.  Both are Odradek's own."""
+
+# ruff: noqa: PLC0415 - a handler is imported with its first request
+
+from typing import Final
+
+from odradek.core.api import (
+    BETWEEN_NODES,
+    IN_ORDER,
+    OWN_TURNS,
+    REQUEST_SIZE,
+    REQUEST_TIME,
+    STORES_NOTHING,
+    THIS_NODE,
+    Api,
+    Lazy,
+    Level,
+    Listeners,
+)
+from odradek.core.broker import Handler
+from odradek.core.quorum import level
+from odradek.core.security.acl import Operation
+from odradek.core.security.rights import on_cluster
+from odradek.core.wire.keys import ApiKey
+
+
+def _alter_tiers() -> Handler:
+    from odradek.core.requests.tiers import alter
+
+    return alter
+
+
+def _describe_tiers() -> Handler:
+    from odradek.core.requests.tiers import describe
+
+    return describe
+
+
+# fmt: off
+APIS: Final = (
+    Api(ApiKey.ALTER_TIERS, Lazy(_alter_tiers), Listeners.CONTROLLERS, THIS_NODE,
+        rights=(on_cluster(Operation.CLUSTER_ACTION),),
+        quota=BETWEEN_NODES, level=Level(level.TIERED_STORAGE, "Tiered storage"), work=REQUEST_SIZE, order=IN_ORDER),
+    Api(ApiKey.DESCRIBE_TIERS, Lazy(_describe_tiers), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_cluster(Operation.DESCRIBE),),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=OWN_TURNS, order=IN_ORDER),
+)
+# fmt: on

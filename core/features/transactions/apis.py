@@ -1,0 +1,130 @@
+"""The declarations of the APIs of transactions.  Produce and InitProducerId belong to the kernel."""
+
+# ruff: noqa: PLC0415 - a handler is imported with its first request
+
+from typing import Final
+
+from odradek.core.api import (
+    CONSTANT_WORK,
+    IN_ORDER,
+    OWN_TURNS,
+    REQUEST_SIZE,
+    REQUEST_TIME,
+    STORES_NOTHING,
+    THIS_NODE,
+    Api,
+    BoundedBy,
+    InPieces,
+    Lazy,
+    Level,
+    Listeners,
+    Order,
+)
+from odradek.core.broker import Handler
+from odradek.core.errors import ErrorCode
+from odradek.core.quorum import level
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.security.rights import (
+    Need,
+    Without,
+    on_each_topic,
+    on_group,
+    since,
+)
+from odradek.core.security.throttling import Exempt, Meter, Quota
+from odradek.core.wire.keys import ApiKey
+
+_PRODUCER: Final = Need(Operation.WRITE, ResourceType.TRANSACTIONAL_ID, "transactional_id")
+
+_BROKER_VERSION: Final = 4
+"""From this version on, AddPartitionsToTxn is sent by brokers and not by producers (KIP-890)."""
+
+_BY_BROKERS: Final = Exempt(
+    "brokers send it to one another", "from version 4", lambda request, version: version >= _BROKER_VERSION
+)
+
+_LEVEL: Final = Level(level.TRANSACTIONS, "A transactional producer", ErrorCode.COORDINATOR_NOT_AVAILABLE)
+"""The sender may have learned of the level before this node, so it gets an error that it retries.  A producer of a
+cluster that lacks the level never gets this far: FindCoordinator and InitProducerId reject it for good."""
+
+
+def _add_partitions_to_txn() -> Handler:
+    from odradek.core.requests.txns import add_partitions
+
+    return add_partitions
+
+
+def _add_offsets_to_txn() -> Handler:
+    from odradek.core.requests.txns import add_offsets
+
+    return add_offsets
+
+
+def _txn_offset_commit() -> Handler:
+    from odradek.core.requests.txn_commits import commit
+
+    return commit
+
+
+def _end_txn() -> Handler:
+    from odradek.core.requests.txns import end
+
+    return end
+
+
+def _write_txn_markers() -> Handler:
+    from odradek.core.requests.txn_markers import write
+
+    return write
+
+
+def _describe_transactions() -> Handler:
+    from odradek.core.requests.txn_views import describe
+
+    return describe
+
+
+def _list_transactions() -> Handler:
+    from odradek.core.requests.txn_views import list_all
+
+    return list_all
+
+
+# fmt: off
+APIS: Final = (
+    Api(ApiKey.ADD_PARTITIONS_TO_TXN, Lazy(_add_partitions_to_txn), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            Need(Operation.WRITE, ResourceType.TRANSACTIONAL_ID, "v3_and_below_transactional_id",
+                 versions=range(_BROKER_VERSION)),
+            Need(Operation.WRITE, ResourceType.TOPIC, "name", Without.ALL_ENTRIES, versions=range(_BROKER_VERSION)),
+            Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, versions=since(_BROKER_VERSION)),
+        ),
+        quota=Quota(Meter.REQUEST_TIME, _BY_BROKERS), level=_LEVEL, work=REQUEST_SIZE,
+        order=Order(overtakes=(ApiKey.ADD_PARTITIONS_TO_TXN,))),
+    Api(ApiKey.ADD_OFFSETS_TO_TXN, Lazy(_add_offsets_to_txn), Listeners.CLIENTS, THIS_NODE,
+        rights=(_PRODUCER, on_group(Operation.READ)),
+        quota=REQUEST_TIME, level=_LEVEL, work=CONSTANT_WORK, order=IN_ORDER),
+    Api(ApiKey.TXN_OFFSET_COMMIT, Lazy(_txn_offset_commit), Listeners.CLIENTS, THIS_NODE,
+        rights=(_PRODUCER, on_group(Operation.READ), on_each_topic(Operation.READ)),
+        quota=REQUEST_TIME, level=_LEVEL, work=REQUEST_SIZE, order=IN_ORDER),
+    Api(ApiKey.END_TXN, Lazy(_end_txn), Listeners.CLIENTS, THIS_NODE,
+        rights=(_PRODUCER,),
+        quota=REQUEST_TIME, level=_LEVEL, work=BoundedBy("the partitions of the transaction"), order=IN_ORDER),
+    Api(ApiKey.WRITE_TXN_MARKERS, Lazy(_write_txn_markers), Listeners.CLIENTS, THIS_NODE,
+        rights=(Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, instead=Operation.ALTER),),
+        quota=Exempt("brokers send it to one another"), level=Level(level.TRANSACTIONS, "A transaction marker"),
+        work=REQUEST_SIZE, order=Order(overtakes=(ApiKey.WRITE_TXN_MARKERS,))),
+    Api(ApiKey.DESCRIBE_TRANSACTIONS, Lazy(_describe_transactions), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            Need(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "", Without.ENTRY),
+            Need(Operation.DESCRIBE, ResourceType.TOPIC, "transaction_states.topics.topic", Without.HIDDEN),
+        ),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=InPieces(10), order=IN_ORDER),
+    Api(ApiKey.LIST_TRANSACTIONS, Lazy(_list_transactions), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            Need(Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, "transaction_states.transactional_id",
+                 Without.HIDDEN),
+        ),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=OWN_TURNS, order=IN_ORDER),
+)
+# fmt: on

@@ -1,0 +1,143 @@
+"""Builds what a node serves from the declarations of its APIs: each handler behind the rules that its API declares.
+
+This happens once, when the node is made.  A rule that an API does not need adds no wrapper, so a Produce on a node
+without an authorizer goes straight to its handler.  `core/api.py` shows the order of the rules.
+"""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any
+
+from odradek.core.api import Api, InPieces, Lazy, Level, PartitionQuota
+from odradek.core.broker import Broker, Handler
+from odradek.core.configs import BrokerConfig
+from odradek.core.connections.served import ServedApi
+from odradek.core.connections.session import Call, Handlers
+from odradek.core.errors import Refused
+from odradek.core.machine import Out
+from odradek.core.quorum import level
+from odradek.core.requests import forward, mutations, pieces
+from odradek.core.requests.versions import served_range
+from odradek.core.security.throttling import Exempt, Meter, Quota
+from odradek.core.types import Now
+from odradek.core.wire.refusal import refusal
+
+
+def for_clients(apis: Mapping[int, Api], config: BrokerConfig) -> Handlers:
+    """What a node serves on its listeners for clients, by key and version."""
+    table = {}
+    for key, api in apis.items():
+        routed = _forwarding(api, _local_handler(api))
+        overtakes = frozenset(map(int, api.order.overtakes))
+        quota = _quota(api)
+        for version in _versions(key):
+            handler = _guarded(api, version, routed, config)
+            if isinstance(api.work, InPieces):
+                handler = pieces.in_pieces(api, api.work.entry_work, handler)
+            served = table[key, version] = ServedApi(key, version, handler, overtakes)
+            served.quota = quota
+            served.forwarded = api.answered_by.controller
+            served.advertised_if = api.advertised_if
+    return table
+
+
+def for_controllers(apis: Mapping[int, Api], config: BrokerConfig) -> Handlers:
+    """What a node serves on the listeners of the controllers, by key and version.  These listeners check rights and
+    feature levels, but they forward nothing, delay nothing, and serve each request whole."""
+    table = {}
+    for key, api in apis.items():
+        handler = _local_handler(api)
+        for version in _versions(key):
+            served = table[key, version] = ServedApi(key, version, _guarded(api, version, handler, config), None)
+            served.forwarded = api.answered_by.controller
+    return table
+
+
+def for_own_requests(apis: Mapping[int, Api]) -> dict[int, Handler]:
+    """The handlers of requests that a node sends to itself, by key.  No rights are checked."""
+    return {key: _local_handler(api) for key, api in apis.items()}
+
+
+def serve_own_request(handlers: Mapping[int, Handler], broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Answer a request that a node sends to itself, with the handlers of `for_own_requests`."""
+    handlers[call.api_key](broker, call, now, out)
+
+
+def _versions(key: int) -> range:
+    lowest, highest = served_range(key)
+    return range(lowest, highest + 1)
+
+
+def _quota(api: Api) -> Quota:
+    """What the node that has the client's connection charges."""
+    if isinstance(api.quota, Exempt):
+        return Quota(Meter.REQUEST_TIME, api.quota)
+    if isinstance(api.quota, PartitionQuota):
+        return Quota(Meter.CHANGED_PARTITIONS)
+    return api.quota
+
+
+def _local_handler(api: Api) -> Handler:
+    """The handler behind the rules of the node that answers: the feature level and the quota on partitions."""
+    handler = _loading(api.handler) if isinstance(api.handler, Lazy) else api.handler
+    if isinstance(api.quota, PartitionQuota):
+        handler = mutations.metered(api.quota, handler)
+    if isinstance(api.level, Level):
+        handler = partial(_serve_from_level, api.level, api.answered_by.controller, handler)
+    return handler
+
+
+def _loading(lazy: Lazy) -> Handler:
+    handler: Handler | None = None
+
+    def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
+        nonlocal handler
+        if handler is None:
+            handler = lazy.load()
+        handler(broker, call, now, out)
+
+    return serve
+
+
+def _serve_from_level(
+    needed: Level, by_controller: bool, handler: Handler, broker: Broker, call: Call, now: Now, out: Out
+) -> None:
+    """Reject a request while the cluster is below the level of its API.
+
+    The active controller judges by the metadata that it decides with.  Any other node leaves a request for the
+    controller to the handler, which answers NOT_CONTROLLER: the level that this node knows may be out of date.
+    """
+    metadata = broker.metadata
+    try:
+        if not by_controller:
+            level.require(metadata.image, needed.level, needed.subject)
+        elif metadata.controller is not None:
+            level.require(metadata.controller.image, needed.level, needed.subject)
+    except Refused as refused:
+        broker.reply(call, refusal(call.body, call.version, needed.code, refused.message), out)
+        return
+    handler(broker, call, now, out)
+
+
+def _forwarding(api: Api, handler: Handler) -> Handler:
+    if not api.answered_by.controller:
+        return handler
+    forwarding = forward.passing_on(handler)
+    if api.answered_by.unless is None:
+        return forwarding
+    return partial(_forward_unless, api.answered_by.unless, handler, forwarding)
+
+
+def _forward_unless(
+    is_local: Callable[[Any], bool], local: Handler, forwarding: Handler, broker: Broker, call: Call, now: Now, out: Out
+) -> None:
+    handler = local if is_local(call.body) else forwarding
+    handler(broker, call, now, out)
+
+
+def _guarded(api: Api, version: int, handler: Handler, config: BrokerConfig) -> Handler:
+    if not config.authorizer_class_name:
+        return handler
+    from odradek.core.requests.guard import guarded  # noqa: PLC0415 - a node without an authorizer starts without it
+
+    return guarded(api, version, handler)
