@@ -275,7 +275,7 @@ class Node:
             log.quarantine(f"sending {event.file} from byte {event.at} failed: {event.why}", out)
 
     def _space_measured(self, event: ev.SpaceMeasured, now: Now, out: Out) -> None:
-        self.broker.space = event
+        self.broker.space = event._replace(usable=self.store.committer.fullness.usable_bytes(event.usable))
 
     def _certificate_loaded(self, event: ev.CertificateLoaded, now: Now, out: Out) -> None:
         self.broker.certificates[event.listener] = event

@@ -1,7 +1,7 @@
 """A full disk, and the reserve file that is removed to make room.
 
 Knows: whether ordinary appends find room, and when to try again.  Does not know: which append found none.
-Invariant: `full` ends only when the whole reserve could be written again, which proves that there is room.
+Invariant: `full` ends only when the whole reserve and some more could be written, which proves that there is room.
 """
 
 from typing import Final
@@ -15,6 +15,10 @@ from odradek.core.machine import Out
 from odradek.core.types import MS, Buffer, FileName, Instant, Now
 
 RESERVE: Final[FileName] = "reserve"
+
+HEADROOM_DIVISOR: Final = 4
+"""A full disk must take the reserve and this part of it on top.  The reserve alone fits as soon as it was removed, and
+would leave no byte for records."""
 
 CALM_RETRIES: Final = 4
 """The operator is told that there is room when every append found some for this many times `full_retry_ms`: removing
@@ -43,6 +47,16 @@ class Fullness:
         self._tried: Instant = 0
         self.scarce = False
         """From the first append that found no room until the operator is told that there is room again."""
+
+    @property
+    def _reserve_file_bytes(self) -> int:
+        """The reserve is written in whole blocks."""
+        size = self._limits.disk_reserve_bytes
+        return size if size <= MIB else size - size % MIB
+
+    def usable_bytes(self, free_bytes: int) -> int:
+        """How many of the free bytes of the file system records can take: those of a removed reserve do not count."""
+        return max(0, free_bytes - self._limits.disk_reserve_bytes) if self.full else free_bytes
 
     def begin(self, now: Now, out: Out) -> None:
         """An append found no room."""
@@ -73,16 +87,19 @@ class Fullness:
             out.note(ROOM, level="warning")
 
     def take(self, out: Out) -> None:
-        """Fill the reserve file."""
+        """Fill the reserve file; on a full disk with headroom, which `taken` gives back."""
         size = self._limits.disk_reserve_bytes
         block = bytes(min(size, MIB))
         chunks: list[Buffer] = [block] * (size // len(block)) if block else []
+        if self.full and block:
+            chunks.append(bytes(size // HEADROOM_DIVISOR))
         out.do(Truncate(RESERVE, 0, Dropped("", RESERVE)))
         out.do(Append(RESERVE, tuple(chunks), ReserveTaken()))
 
     def taken(self, out: Out) -> None:
         self.held = True
         if self.full:
+            out.do(Truncate(RESERVE, self._reserve_file_bytes, Dropped("", RESERVE)))
             self.full = False
             self.retry_due = self._tried + CALM_RETRIES * self._limits.full_retry_ms * MS
             out.tell(SpaceChanged(False))

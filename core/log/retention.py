@@ -28,6 +28,11 @@ def advance_start(log: Log, offset: Offset, high_watermark: Offset, now: Now, ou
     if log.closed:
         raise log.refusal()
 
+    # Whoever deletes all records wants the space.  Only a closed segment can be removed, so the active one is rolled.
+    active = log.active
+    is_ordinary = not (log.config.system or log.config.tiered or log.cleaning or log.quarantined)
+    if is_ordinary and offset >= log.end and active is not None and active.size == active.written.position:
+        log.roll(now, out)
     _start_at(log, offset, now, out)
 
 
@@ -73,8 +78,8 @@ def _expired_until(log: Log, now: Now, high_watermark: Offset, ms: int, size: in
 
 
 def _is_purged(log: Log, segment: Segment) -> bool:
-    """Whether all its records are before the log's start.  DeleteRecords leaves such a segment if it is the active
-    one.  It is removed whatever its age and the cleanup policy; Kafka keeps it until it is closed or expired."""
+    """Whether all its records are before the log's start.  DeleteRecords leaves such a segment if it cannot roll
+    it.  It is removed whatever its age and the cleanup policy; Kafka keeps it until it is closed or expired."""
     return segment.next <= log.start and 0 < segment.size == segment.written.position
 
 

@@ -5,18 +5,23 @@ Invariant: without --execute nothing is deleted.
 """
 
 import sys
+from collections.abc import Iterable, Mapping, Sequence
 from time import time
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.text import sized
 from odradek.io.cli.listings import output_option, show_rows
 from odradek.io.cli.places import FORM, places_named
 from odradek.io.cli.terminal import Parser, client, reaching
-from odradek.io.client import TopicPartition
-from odradek.io.client.admin.logs import delete_records, log_dirs, replica_sizes
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.logs import delete_records, log_dirs, read_log_dirs, replica_sizes
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.tiers import remote_logs
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.moments import FORMS, TIME, BadMoment, moment, resolved
+
+SIZES_WAIT_S = 3.0
+NAMED_MAX = 3
 
 
 def size(argv: list[str]) -> int:
@@ -87,12 +92,57 @@ def trim(argv: list[str]) -> int:
         for place in places:
             if starts[place] > last[place]:
                 raise Failed(f"{place} ends at offset {last[place]}: use --before end to delete all its records")
+        sizes_before = _stored_bytes(connected, places)
         results = delete_records(connected, starts) if chosen.execute else starts
+        sizes_after = _stored_bytes(connected, places) if chosen.execute else {}
     rows = [(*place, first[place], at, last[place]) for place, at in results.items() if isinstance(at, int)]
     show_rows(chosen.output, "TOPIC PARTITION OLD-START NEW-START END", rows)
+    moved = [place for place, at in results.items() if isinstance(at, int) and at > first[place]]
+    partly = [place for place in moved if starts[place] < last[place]]
+    if moved and chosen.execute:
+        print(_freed(moved, sizes_before, sizes_after), file=sys.stderr)
+    if partly:
+        print(_kept(partly, sizes_after if chosen.execute else sizes_before), file=sys.stderr)
     for result in results.values():
         if isinstance(result, ClientError):
             raise result
     if not chosen.execute:
         print("Nothing was changed: add --execute to delete the records.", file=sys.stderr)
     return 0
+
+
+def _stored_bytes(connected: Client, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+    """The bytes of all replicas of each partition, as far as brokers report them in time: the user may lack the right,
+    and a broker that hangs must not use up the time of the deletion."""
+    try:
+        with connected.deadline.within(min(SIZES_WAIT_S, connected.deadline.left_s / 4)):
+            sizes = replica_sizes(read_log_dirs(connected).succeeded)
+    except ClientError:
+        return {}
+    return {partition: sum(sizes[partition].values()) for partition in partitions if partition in sizes}
+
+
+def _freed(
+    partitions: Sequence[TopicPartition], before: Mapping[TopicPartition, int], after: Mapping[TopicPartition, int]
+) -> str:
+    """A sentence about the space that the deletion has freed."""
+    if not all(partition in before and partition in after for partition in partitions):
+        return "The brokers did not report their sizes, so the freed space is not known."
+    freed = sum(max(0, before[partition] - after[partition]) for partition in partitions)
+    if not freed:
+        return "No space was freed yet."
+    return (
+        f"Freed {sized(freed)} over all replicas. The files are removed after file.delete.delay.ms (by default a "
+        "minute); Odradek removes them at once from a full disk."
+    )
+
+
+def _kept(partitions: Sequence[TopicPartition], sizes: Mapping[TopicPartition, int]) -> str:
+    """A sentence about the partitions in which deleted records can share a segment with records that stay."""
+    names = [f"{one} ({sized(sizes[one])})" if one in sizes else str(one) for one in partitions[:NAMED_MAX]]
+    more = f" and {len(partitions) - NAMED_MAX} more" if len(partitions) > NAMED_MAX else ""
+    return (
+        f"Space is freed only in whole segments (segment.bytes, by default 1 GiB). In {', '.join(names)}{more}, the "
+        "segment with the new start stays on the disk until all its records are deleted or expired. With --before "
+        "end, all records are deleted and all their space is freed."
+    )

@@ -30,7 +30,7 @@ def test_the_reserve_is_tried_again_when_it_is_time_and_not_before() -> None:
     cut, filled = late.effects
     assert isinstance(cut, Truncate)
     assert isinstance(filled, Append)
-    assert sum(len(chunk) for chunk in filled.chunks) == LIMITS.disk_reserve_bytes
+    assert sum(len(chunk) for chunk in filled.chunks) == LIMITS.disk_reserve_bytes * 5 // 4
     assert filled.then == ReserveTaken()
     assert (fullness.full, fullness.retry_due) == (True, None)
 
@@ -40,6 +40,14 @@ def test_a_reserve_that_fits_ends_the_emergency() -> None:
     fullness.begin(Now(0, 0), Out())
     fullness.taken(out)
     assert (fullness.full, fullness.held) == (False, True)
+    assert [effect[:2] for effect in out.effects] == [(RESERVE, LIMITS.disk_reserve_bytes)], "the headroom is cut off"
+
+
+def test_the_space_of_a_removed_reserve_is_not_reported_as_free() -> None:
+    fullness = Fullness(LIMITS)
+    assert fullness.usable_bytes(4 << 20) == 4 << 20
+    fullness.begin(Now(0, 0), Out())
+    assert (fullness.usable_bytes(4 << 20), fullness.usable_bytes(1 << 20)) == (1 << 20, 0)
 
 
 def test_a_disk_that_fills_up_again_and_again_is_told_of_once() -> None:

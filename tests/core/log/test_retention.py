@@ -140,13 +140,36 @@ def test_old_producers_are_forgotten_on_the_way() -> None:
     assert 9 not in world.log("t").producers.by_id
 
 
+def test_deleting_all_records_removes_the_active_segment_at_once() -> None:
+    world = filled(20)
+    log, out = world.log("t"), Out()
+    log.advance_start(40, 40, world.now, out)
+    world.take(out)
+    world.rest()
+    again = world.power().log("t")
+    assert (log.size, again.start, again.end, again.size) == (0, 40, 40, 0)
+
+
+def test_the_reserve_alone_does_not_end_a_full_disk() -> None:
+    world = filled(40, limits=attrs.evolve(TINY, disk_reserve_bytes=4000))
+    world.rest()
+    world.disk.capacity = world.disk.used
+    world.append("t", batch())
+    for _ in range(10):
+        world.run()
+        assert world.log("t").ledger.fullness.full
+        world.pass_time(200)
+
+
 @pytest.mark.parametrize("deletes", [True, False])
 @pytest.mark.parametrize("written_since", [False, True])
-def test_a_purged_segment_leaves_the_disk_at_the_next_check(deletes: bool, written_since: bool) -> None:
+def test_a_purged_segment_that_was_left_goes_at_the_next_check(deletes: bool, written_since: bool) -> None:
     world = filled(20)
     log, out = world.log("t"), Out()
     purged = log.segments[-1]
+    log.cleaning = True
     log.advance_start(40, 40, world.now, out)
+    log.cleaning = False
     if written_since:
         log.roll(world.now, out)
     world.take(out)
