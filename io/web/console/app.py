@@ -155,9 +155,13 @@ def console(
 def _backend(
     connect: Callable[[], Client], options: Options, registry: RegistryClient | None, links: dict[str, str]
 ) -> Iterator[Backend]:
+    examiner = connect()
+    connection_options = [("-b", ",".join(map(str, examiner.addresses)))]
+    if examiner.security:  # Visitors have logins of their own.
+        connection_options.append(("--command-config", "FILE"))
     with (
         Watch(connect(), options.interval_s) as watch,
-        HealthWatch(connect()).repeating(options.interval_s) as health,
+        HealthWatch(examiner, connection_options=connection_options).repeating(options.interval_s) as health,
         closing(Pool(connect)) as pool,
     ):
         yield Backend(options, watch, health, pool, registry, None if registry is None else Decoder(registry), links)

@@ -27,7 +27,7 @@ from odradek.io.web.console.survey import Survey
 OFFLINE, BELOW_MINIMUM, UNDER_REPLICATED = TROUBLES = ("without a leader", "below minimum ISR", "under-replicated")
 """The worst first."""
 
-_TROUBLE_OF = {
+TROUBLE_OF = {
     findings.OFFLINE: OFFLINE,
     findings.BELOW_MIN_ISR: BELOW_MINIMUM,
     findings.UNDER_REPLICATED: UNDER_REPLICATED,
@@ -86,6 +86,8 @@ class GroupRow(NamedTuple):
     trend: float | None
     lags: Series | None
     detail: GroupLag
+    is_current: bool = True
+    """False if its coordinator or one of its partitions could not be read: its figures are those of an earlier time."""
 
 
 class DiskRow(NamedTuple):
@@ -105,7 +107,8 @@ class NodeRow(NamedTuple):
 
     id: int
     known: Node | None
-    up: bool
+    up: bool | None
+    """None while the cluster cannot be read."""
     leaders: int
     replicas: int
     disks: list[DiskRow]
@@ -156,7 +159,8 @@ def snapshot_of(report: Report, survey: Survey, sizes: Sizes, history: History) 
         described=survey.described,
         topics=topics,
         groups={
-            name: _group(group, history.lags.get(name), history.trend(name)) for name, group in report.groups.items()
+            name: _group(group, report, history.lags.get(name), history.trend(name))
+            for name, group in report.groups.items()
         },
         nodes=nodes,
         moves=[_move(place, move, sizes.get(place, {})) for place, move in survey.moves.items()],
@@ -172,7 +176,7 @@ def _partitions(topic: Topic, report: Report, survey: Survey, sizes: Sizes) -> l
         place = TopicPartition(topic.name, one.number)
         adding = survey.moves[place].adding if place in survey.moves else ()
         kind = partition_trouble(one, adding, survey.isr_min.get(topic.name, 0))
-        trouble = "" if kind is None else _TROUBLE_OF[kind]
+        trouble = "" if kind is None else TROUBLE_OF[kind]
         size = max(sizes[place].values()) if place in sizes else None
         start, end = report.reading.starts.get(place), report.reading.ends.get(place)
         remote = survey.remote[place].bytes if place in survey.remote else None
@@ -203,11 +207,12 @@ def total(numbers: Iterable[int | None]) -> int | None:
     return sum(known) if known else None
 
 
-def _group(one: GroupLag, lags: Series | None, trend: float | None) -> GroupRow:
+def _group(one: GroupLag, report: Report, lags: Series | None, trend: float | None) -> GroupRow:
     group, worst = one.group, one.worst
     status = None if worst is None else verdict(worst)
     lag, seconds = (one.lag, one.seconds) if one.partitions else (None, None)
-    return GroupRow(group.name, group.state, len(group.members), status, lag, seconds, trend, lags, one)
+    is_current = all(report.is_current(group.name, partition) for partition in one.partitions)
+    return GroupRow(group.name, group.state, len(group.members), status, lag, seconds, trend, lags, one, is_current)
 
 
 def verdict(one: PartitionLag) -> Status | None:

@@ -24,6 +24,7 @@ from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.tools.health.findings import Health
 from odradek.io.tools.health.watch import HealthWatch
 from odradek.io.tools.moments import BadMoment, time_ms
+from odradek.io.web.console.agreement import corrected
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.options import Options
 from odradek.io.web.console.pool import Pool
@@ -78,6 +79,8 @@ class Visit:
         self.posted = request.method == "POST"
         self.automatic = "x-refresh" in request.headers
         self.shows_snapshot = False
+        self._health: Health | None = None
+        """The one result of health from which this page is made."""
         self.may_write = self.options.writable or user in self.options.writers
         self.given = dict(request.query_params)
         # Each cluster has cookies for its own path.  A browser sends those first, and the parser keeps the last.
@@ -97,11 +100,14 @@ class Visit:
     def snapshot(self) -> Snapshot:
         """A page that refreshes itself never causes a request to the cluster."""
         self.shows_snapshot = True
-        return self.backend.watch.latest if self.automatic else self.backend.watch.recent()
+        snapshot = self.backend.watch.latest if self.automatic else self.backend.watch.recent()
+        self._health = self._health or self.backend.health.latest
+        return corrected(snapshot, self._health)
 
     def health(self) -> Health | None:
-        """As `snapshot`; None while no result is current."""
-        return self.backend.health.latest if self.automatic else self.backend.health.current()
+        """As `snapshot`; None while no result is current.  Call it before `snapshot`, which then agrees with it."""
+        self._health = self.backend.health.latest if self.automatic else self.backend.health.current()
+        return self._health
 
     # -- parameters
 

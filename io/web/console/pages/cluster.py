@@ -13,6 +13,7 @@ SHOWN = 5
 
 
 def overview(visit: Visit) -> Response:
+    health = visit.health()
     snapshot = visit.snapshot()
     topics = [one for one in snapshot.topics.values() if not one.internal]
     disks = [disk for node in snapshot.nodes for disk in node.disks]
@@ -20,7 +21,7 @@ def overview(visit: Visit) -> Response:
     return visit.render(
         "overview",
         snapshot=snapshot,
-        health=visit.health(),
+        health=health,
         history=visit.backend.watch.history,
         topics=topics,
         stored=total(disk.size for disk in disks),
@@ -31,8 +32,9 @@ def overview(visit: Visit) -> Response:
 
 
 def nodes(visit: Visit) -> Response:
+    health = visit.health()
     snapshot = visit.snapshot()
-    return visit.render("cluster", snapshot=snapshot, health=visit.health(), table=listing(visit, snapshot.troubled))
+    return visit.render("cluster", snapshot=snapshot, health=health, table=listing(visit, snapshot.troubled))
 
 
 def broker(visit: Visit) -> Response:

@@ -29,7 +29,8 @@ def partitions(visit: Visit) -> Response:
     snapshot, topic = _row(visit)
     table = listing(visit, topic.partitions, name=lambda one: str(one.number))
     nodes = sorted({node for one in table.rows for node in one.replicas})
-    return visit.render("partitions", snapshot=snapshot, topic=topic, table=table, nodes=nodes)
+    down = {node.id for node in snapshot.nodes if node.up is False}
+    return visit.render("partitions", snapshot=snapshot, topic=topic, table=table, nodes=nodes, down=down)
 
 
 def consumers(visit: Visit) -> Response:

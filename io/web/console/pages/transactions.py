@@ -5,6 +5,7 @@ from starlette.responses import Response
 from odradek.io.client.admin.groups import by_topic, merged
 from odradek.io.client.admin.txns import ONGOING, describe_transaction, transactions_by_broker
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.health.findings import HANGING_TRANSACTION
 from odradek.io.web.console.listing import listing
 from odradek.io.web.console.pages.access import unavailable
 from odradek.io.web.console.visit import Visit
@@ -30,4 +31,8 @@ def listed(visit: Visit) -> Response:
             except ClientError as error:
                 errors.append(error)
     failure = errors[0] if errors else None
-    return visit.render("transactions", failure=failure, table=table, ongoing=ongoing, empty=empty, by_topic=by_topic)
+    health = visit.backend.health.latest
+    hanging = [finding for finding in (health.findings if health else ()) if finding.kind is HANGING_TRANSACTION]
+    return visit.render(
+        "transactions", failure=failure, table=table, ongoing=ongoing, empty=empty, by_topic=by_topic, hanging=hanging
+    )

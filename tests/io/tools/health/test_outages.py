@@ -4,6 +4,7 @@ import html
 import json
 import os
 import re
+import shlex
 import shutil
 import sys
 from contextlib import ExitStack
@@ -63,6 +64,26 @@ OUTAGES = {
 }
 
 
+def advice_of(odradek):
+    """The commands that each finding recommends, as arguments.  Health gets the brokers with `-b`."""
+    ran = odradek("cluster", "health", "-o", "json", "-b", os.environ["ODRADEK_BROKERS"])
+    findings = json.loads(ran.lines[-1])["findings"]
+    return {one["finding"]: [shlex.split(command)[1:] for command in one["commands"]] for one in findings}
+
+
+def follow_advice(odradek, finding, cures=True):
+    """Run the commands of a finding as printed, where no variable names the brokers.  Returns their output."""
+    commands = advice_of(odradek)[finding]
+    assert commands
+    assert all("-b" in command for command in commands)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delenv("ODRADEK_BROKERS")
+        printed = "".join(odradek.ok(*command).out for command in commands)
+    if cures:
+        wait_until(lambda: finding not in advice_of(odradek), f"{finding} stays")
+    return printed
+
+
 @pytest.fixture
 def witness(odradek, monkeypatch):
     """`witness(nodes)` starts a console, and returns `expect(outage)`."""
@@ -91,8 +112,16 @@ def witness(odradek, monkeypatch):
         def by_console():
             page = html.unescape(get(port, "/cluster")[1]).lower()
             words = {"healthy": ("healthy.", "nearly full"), "unknown": ("health unknown.",)}.get(said.status)
+            if said.status == "unknown" and '">up<' in page:
+                return False
             if words:
                 return any(one in page for one in words)
+            down = set(re.findall(r"broker (\d+) (?:is down|does not answer)", page))
+            assert down.isdisjoint(re.findall(r'broker (\d+) <span class="badge good">', page)), "a card contradicts"
+            if "no-quorum" in page:
+                assert ">controller<" not in page
+            if "partitions-offline" in page and 'class="badge bad">without a leader' not in page:
+                return False
             return "needs attention." in page and "healthy." not in page and said.words.lower() in page
 
         for check in (by_command, by_metrics, by_console):
@@ -115,7 +144,7 @@ def test_the_outages_of_a_cluster(odradek, witness):
 
         odradek.ok("partition", "reassign", "__consumer_offsets:0=1", "--wait")
         expect("an internal topic is thin")
-        odradek.ok("topic", "alter", "__consumer_offsets", "--replicas", 3)
+        follow_advice(odradek, "internal-topic-replicas")
 
         three.pause()
         expect("a node hangs")
@@ -130,6 +159,7 @@ def test_the_outages_of_a_cluster(odradek, witness):
         odradek.ok("partition", "elect", "t:0")
         three.kill()
         expect("the only replica is lost")
+        assert "lone" in follow_advice(odradek, "partitions-offline", cures=False)
         two.kill()
         expect("two nodes are killed")
         one.kill()
@@ -147,7 +177,7 @@ def test_the_outages_of_one_node(odradek, witness, tmp_path):
         broker.command = SERVE
         broker.restart()
         expect("an upgrade is not finished")
-        odradek.ok("cluster", "upgrade")
+        follow_advice(odradek, "upgrade-unfinished")
         expect("none")
 
         odradek.ok("topic", "create", "t")
@@ -164,7 +194,7 @@ def test_the_outages_of_one_node(odradek, witness, tmp_path):
             shutil.rmtree(Path(broker.data_dir, name))
         broker.start()
         expect("a transaction hangs")
-        odradek.ok("txn", "abort", "-t", "t", "-p", 0, "--start-offset", 0)
+        follow_advice(odradek, "hanging-transaction")
 
         (segment,) = Path(broker.data_dir, log).glob("*.log")
         with segment.open("r+b") as file:
@@ -173,6 +203,12 @@ def test_the_outages_of_one_node(odradek, witness, tmp_path):
             lambda: odradek("consume", "t", "-e", "--timeout", 0.2).code and "is damaged" in broker.log(), "the damage"
         )
         expect("a log is damaged")
+        (repair,) = advice_of(odradek)["quarantine"]
+        broker.stop()
+        assert "lost topic=t" in odradek.ok(*repair).out
+        odradek.ok(*repair, "--execute")
+        broker.start()
+        expect("none")
 
 
 def test_a_full_disk(witness):
