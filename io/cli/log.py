@@ -122,7 +122,7 @@ def repair(argv: list[str]) -> int:
     roots = [chosen.directory, *map(Path, further_nodes(chosen.directory).values())]
     plans = [_repair(root, choice, chosen) for root in roots]
     if chosen.topic is not None and not any(plan.selected for plan in plans):
-        raise Failed(f"{chosen.directory} has no such log: `odradek log verify -v` lists its logs")
+        raise Failed(f"{chosen.directory} has no such log: `odradek log verify {chosen.directory} -v` lists its logs")
     if not chosen.execute and any(plan.patches for plan in plans):
         print(UNCHANGED, file=sys.stderr)
     if any(plan.refused for plan in plans):

@@ -16,13 +16,15 @@ A command that serves until ^C goes on in the background as soon as it is ready 
 """
 
 import re
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from odradek.io.testing import Cluster
+from odradek.io.testing import SERVE, Cluster
 from tests.docs.markdown import ROOT, Block, blocks
 from tests.docs.session import Session
 from tests.support.scraping import wait_until
+from tests.support.small_disk import on_a_small_disk
 
 INSTALLS = "needs a package index; .ci/run installs the package in the same way"
 BUCKET = "a session runs no URL but those of local servers; tests/io/tools/test_from_bucket.py has these commands"
@@ -67,6 +69,16 @@ class Page:
         """Run the next block."""
         return self._perform(self.left[0])
 
+    def lines(self, *beginnings: str) -> str:
+        """Run single commands of the page in another order than the page's, as a tired reader would: for each
+        beginning, the first remaining line that has it.  A command may be refused, and its block remains."""
+        printed = ""
+        for beginning in beginnings:
+            lines = (line.removeprefix("$ ") for block in self.left for line in block.text.splitlines())
+            line = next(line for line in lines if line.startswith(beginning))
+            printed += self.shell(f"{{ {line}\n}} || echo refused")
+        return printed
+
     def replace(self, old: str, new: str) -> None:
         """Change the remaining blocks where a reader would put in a value of their own."""
         assert any(old in block.text for block in self.left), f"{self.name} has no further block with {old!r}"
@@ -84,9 +96,18 @@ class Page:
         """Start a broker at `localhost:9092`, with its data in `odradek-data`."""
         self.shell(f"odradek serve --override offsets.topic.num.partitions=2 {options}")
 
-    def cluster(self, nodes: int = 3, config: dict[str, str] | None = None) -> Cluster:
+    def cluster(
+        self,
+        nodes: int = 3,
+        config: dict[str, str] | None = None,
+        small_disks: bool = False,
+        command: Sequence[str] = SERVE,
+    ) -> Cluster:
         """Start nodes at `localhost:9092`, `:9093`, …, which the scenario can kill, damage and restart."""
-        return self._stack.enter_context(Cluster(nodes, config=config, base_port=9092 + self.session.shift))
+        cluster = Cluster(nodes, config=config, command=command, base_port=9092 + self.session.shift)
+        for node in cluster.nodes if small_disks else ():
+            on_a_small_disk(node)
+        return self._stack.enter_context(cluster)
 
     def stop_servers(self) -> None:
         """End the commands that serve until ^C; each must exit with 0."""

@@ -19,7 +19,9 @@ def on_a_small_disk(broker):
         pytest.skip("no small file system can be mounted here")
     expect_errors("the disk is full")
     os.makedirs(broker.data_dir)
-    mount = f'mount -t tmpfs -o size=30m tmpfs "{broker.data_dir}" && exec "$@"'
+    data = broker.data_dir  # A node of a cluster is formatted before it starts, so its files are carried over.
+    mount = f'cp -r "{data}" "{data}.formatted" && mount -t tmpfs -o size=30m tmpfs "{data}"'
+    mount += f' && cp -r "{data}.formatted/." "{data}" && exec "$@"'
     broker.command = (*INSIDE, mount, "sh", *SERVE)
     return broker
 

@@ -77,7 +77,7 @@ def _receive(machine: AskingMachine, ended: SimpleQueue[Ended], wait_ns: int) ->
         ask, response = ended.get(timeout=max(0, wait_ns) / 1e9)
         while True:
             if isinstance(response, ClientError):
-                why = str(response).partition(": is a broker running there?")[0]
+                why = response.reason if isinstance(response, Unreachable) else str(response)
                 machine.failed(ask, why, clock(), unsupported=isinstance(response, Unsupported))
             elif isinstance(response, Exception):
                 raise response

@@ -6,10 +6,10 @@ import re
 import yaml
 
 from odradek.io.base.properties import read_properties
-from odradek.io.testing import Broker
-from tests.docs.scenarios.records import AWKWARD, read, values, write
+from odradek.io.testing import SERVE, Broker, Cluster
+from tests.docs.scenarios.records import AWKWARD, read, values, write, write_until_refused
 from tests.support.node_errors import expect_errors
-from tests.support.small_disk import fill, on_a_small_disk
+from tests.support.releases import MADE_UP
 
 
 def node(page):
@@ -134,6 +134,7 @@ def balance(page):
     write(cluster.bootstrap_servers, "events")
     before = read(cluster.bootstrap_servers, "events")
     page.replace("cluster rebalance", "cluster rebalance --sample 0")
+    page.lines("odradek cluster rebalance --sample 0 --remove-broker")  # The page's later steps fill broker 3 again.
 
     page.run()
 
@@ -144,14 +145,17 @@ def balance(page):
 
 
 def backup(page):
-    page.serve()
+    page.cluster(config={"offsets.topic.num.partitions": "2"})
     page.shell("odradek topic create events -p 3 -c retention.ms=-1")
     write(page.session.broker, "events")
     page.shell("odradek consume events -g readers -e >/dev/null; echo unread | odradek produce events")
 
-    with Broker() as new:
+    with Cluster(config={"offsets.topic.num.partitions": "2"}) as new:
         page.replace("new:9092", new.bootstrap_servers)
+        restore = next(line for line in page.left[0].text.splitlines() if line.startswith("odradek restore tuesday -b"))
+        assert page.lines("odradek restore tuesday -b", "odradek backup tuesday").count("refused") >= 2, "too early"
         page.run()
+        assert "refused" in page.shell(f"{restore} || echo refused"), "a second restore would double the records"
 
         restored = read(new.bootstrap_servers, "events")
         assert len(restored) == len(AWKWARD) + 1
@@ -228,7 +232,11 @@ def add_remove_nodes(page):
 
     page.run("Adding a node")
     page.wait_for("controller 4 does not vote", "odradek cluster health")
+    (advice,) = re.findall(r"`(odradek cluster add-controller .*?)`", page.shell("odradek cluster health || true"))
+    page.shell(f"ODRADEK_BROKERS= {advice.replace('FILE', 'node4.properties')} --dry-run")
     assert "leads 4 voters" in page.run("Adding a voter")
+    page.lines("odradek cluster unregister")  # Too early: node 3 runs, votes and has replicas.
+    page.lines("odradek cluster rebalance --remove-broker", "odradek cluster rebalance --remove-broker")
     page.run("Removing a voter")
     page.step()
     page.shell("kill ${servers[2]}; wait ${servers[2]}")
@@ -256,15 +264,43 @@ def replace_disk(page):
 
 
 def disk_full(page):
-    broker = Broker()
-    broker.port = 9092 + page.session.shift
-    with on_a_small_disk(broker):
-        fill(broker, "events")
+    """All three disks fill, with the default size of segments."""
+    expect_errors("the disk is full")
+    cluster = page.cluster(small_disks=True)
+    page.shell("until odradek topic create events --if-not-exists; do sleep 0.2; done")
+    acknowledged = write_until_refused(cluster.bootstrap_servers, "events")
+    page.wait_for("disk-full", "odradek cluster health")
 
-        assert "HEALTHY" in page.run()
+    page.run("Find what takes the space")
+    page.lines("odradek topic alter")  # Too early, and of no use now.
+    assert "No space was freed" in page.step()
+    assert "Freed" in page.lines("odradek topic delete-records events --before end")  # The page repeats it.
+    assert "HEALTHY" in page.run()
 
-        page.shell("echo again | odradek produce events")
-        assert page.shell("odradek consume events -e | tail -n 1") == "again\n"
+    page.shell("echo again | odradek produce events")
+    assert page.shell("odradek consume events -e") == "again\n"
+    with Broker() as other:
+        page.shell(f"odradek restore saved-events -r 1 -b {other.bootstrap_servers}")
+        assert set(acknowledged) <= set(values(other.bootstrap_servers, "events"))
+
+
+def upgrades(page):
+    """The reader tries the last step after each restart."""
+    cluster = page.cluster(command=MADE_UP)
+    page.shell("until odradek topic create events --if-not-exists; do sleep 0.2; done")
+    for number, node in enumerate(cluster.nodes):
+        page.shell(f"echo {number} | odradek produce events")
+        if number:
+            assert "refused" in page.lines("odradek cluster upgrade")
+        node.command = SERVE
+        node.restart()
+        assert "HEALTHY" in page.lines("odradek cluster health")
+
+    page.lines("odradek cluster upgrade")
+    page.run()
+
+    page.wait_for("HEALTHY", "odradek cluster health")
+    assert values(cluster.bootstrap_servers, "events") == [b"0", b"1", b"2"]
 
 
 def damage(page):
@@ -276,8 +312,10 @@ def damage(page):
         path.write_bytes(path.read_bytes().replace(b"\x06250\x00", b"\x06XXX\x00"))
     page.serve()
 
+    assert "refused" in page.lines("odradek log repair odradek-data --execute"), "the node still runs"
     assert "events-0" in page.step()
     page.stop_servers()
+    page.lines("odradek log verify")
     page.run()
 
     page.shell("echo 400 | odradek produce events; odradek restore before-repair --prefix old- --topic other")

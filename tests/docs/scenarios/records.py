@@ -22,6 +22,20 @@ def write(broker, topic, records=AWKWARD):
     assert errors == [None] * len(records)
 
 
+def write_until_refused(broker, topic):
+    """Write values of 200 kB until one is not acknowledged in time.  Returns those that were."""
+    producer = Producer({"bootstrap.servers": broker, "message.timeout.ms": 5000, "linger.ms": 0, "log_level": 0})
+    acknowledged, errors = [], []
+    for number in range(1000):
+        value = b"%d " % number + b"x" * 200_000
+        producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error))
+        producer.flush(PATIENCE_S)
+        if errors[-1] is not None:
+            return acknowledged
+        acknowledged.append(value)
+    raise AssertionError("no record was refused")
+
+
 def read(broker, topic):
     """Partition, key, value, headers and timestamp of each committed record, in the order of partitions and offsets."""
     settings = {"group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}
