@@ -180,7 +180,7 @@ def update(view: View, request: UpdateFeaturesRequest, fixed: Mapping[str, int])
     for one in request.feature_updates:
         if one.feature in asked:
             raise Refused(ErrorCode.INVALID_REQUEST, f"Feature {shown(one.feature)} is in the request more than once.")
-        why = _why_not(view, one, fixed)
+        why = _why_not(view, one, fixed) or _why_too_early(view.image, one, request)
         if why is not None:
             raise Refused(
                 ErrorCode.INVALID_UPDATE_VERSION,
@@ -195,6 +195,20 @@ def update(view: View, request: UpdateFeaturesRequest, fixed: Mapping[str, int])
     )
     return Decision(
         () if request.validate_only else records, UpdateFeaturesResponse(error_message=None, results=results)
+    )
+
+
+def _why_too_early(image: Image, wanted: FeatureUpdateKey, request: UpdateFeaturesRequest) -> str | None:
+    """Why a feature must wait for a higher level of `odradek.version`; None if it need not.  The release of the current
+    level refuses to run in a cluster that has a feature it does not know, so that feature would end the way back."""
+    needed = _SINCE.get(wanted.feature, level.FIRST)
+    requested = [update.max_version_level for update in request.feature_updates if update.feature == level.FEATURE]
+    is_raised = wanted.max_version_level > image.features.get(wanted.feature, 0)
+    if not is_raised or max([level.current(image), *requested]) >= needed:
+        return None
+    return (
+        f"It needs level {needed} of {level.FEATURE}, and this cluster has level {level.current(image)}: run "
+        "'odradek cluster upgrade', which raises both and ends the way back to the earlier release."
     )
 
 

@@ -168,3 +168,22 @@ def test_a_removed_controller_stops_holding_back_an_upgrade_before_the_level_of_
     cluster.commit(decision)
     update(cluster, ("f", 4))
     assert cluster.image.features["f"] == 4
+
+
+@pytest.mark.parametrize(
+    ("name", "needed"), [("transaction.version", 2), ("group.version", 3), ("share.version", 3), ("streams.version", 3)]
+)
+def test_a_feature_waits_for_the_level_of_the_release_that_added_it(
+    cluster_of: Callable[..., Any], name: str, needed: int
+) -> None:
+    """Otherwise the earlier release would not start again, although nobody has run `cluster upgrade`."""
+    cluster = cluster_of(0)
+    cluster.join(0, features=tuple(told(*supported) for supported in features.supported(Limits())))
+    update(cluster, ("odradek.version", needed - 1))
+    with pytest.raises(Refused, match=f"It needs level {needed} of odradek.version"):
+        update(cluster, (name, 1))
+    update(cluster, (name, 0))
+    assert name not in cluster.image.features
+
+    update(cluster, (name, 1), ("odradek.version", needed))
+    assert cluster.image.features[name] == 1
