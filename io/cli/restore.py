@@ -8,8 +8,10 @@ from odradek.io.base.text import shown
 from odradek.io.cli.backup import topic_option
 from odradek.io.cli.listings import output_option, show_result
 from odradek.io.cli.progress import Progress, StatusLine
+from odradek.io.cli.restore_report import WITH_DAMAGE, damage_summary, resumable
 from odradek.io.cli.terminal import Parser, client, counted, pair, reaching, run, warn
 from odradek.io.tools.backup.archive import read_manifest
+from odradek.io.tools.backup.damage import DamageReport
 from odradek.io.tools.backup.keeping import keepable
 from odradek.io.tools.backup.restore import Choice, check_cluster, check_files, load, wanted, without_own_settings
 from odradek.io.tools.backup.rules import SavedRules, check_rules, write_rules
@@ -29,14 +31,16 @@ def restore(argv: list[str]) -> int:
 
         return restore_bucket.restore(chosen, choice)
     manifest = wanted(read_manifest(chosen.home), choice)
+    damage = DamageReport()
     with StatusLine(results=sys.stderr if chosen.output == "json" else None) as status:
-        checked = check_files(chosen.home, manifest, status)
+        checked = check_files(chosen.home, manifest, damage, status)
     warn(f"the backup is not complete: {shown(one)}" for one in manifest.omitted)
     counts = {"topics": len(manifest.topics), "groups": len(manifest.groups)}
     content = f"{len(manifest.topics)} topics and {len(manifest.groups)} groups"
     if chosen.verify:
-        show_result(chosen.output, f"The backup is intact: {content}.", **counts, result="intact")
-        return 0
+        warn(damage.lines())
+        text = f"The backup is {'damaged' if damage else 'intact'}: {content}."
+        return _conclude(chosen.output, text, counts, "intact", damage)
     rules = SavedRules(manifest.rules.acls if chosen.acls else (), manifest.rules.quotas if chosen.quotas else {})
     with client(chosen) as connected:
         manifest = without_own_settings(connected, manifest, status)
@@ -45,13 +49,11 @@ def restore(argv: list[str]) -> int:
         kept = keepable(connected, manifest, missing, not chosen.new_offsets, status)
         progress = Progress("restored", quiet=not sys.stderr.isatty())
         try:
-            load(connected, chosen.home, manifest, checked, missing, progress, status, kept)
-            write_rules(connected, rules)
-        except BaseException:
-            progress.end()
-            print("The restore is incomplete: --resume continues it.", file=sys.stderr)
-            raise
-        progress.end()
+            with resumable(progress):
+                load(connected, manifest, checked, missing, progress, status, kept)
+                write_rules(connected, rules)
+        finally:
+            warn(damage.lines())
     text = f"Restored {content}; {progress.records} records were written."
     for flag, what, some in (("acls", "ACLs", manifest.rules.acls), ("quotas", "quotas", manifest.rules.quotas)):
         if getattr(chosen, flag):
@@ -59,8 +61,16 @@ def restore(argv: list[str]) -> int:
             text += f" Restored {len(some)} {what}."
         elif some:
             status.warn(f"The backup also has {len(some)} {what}: --{flag} restores them.")
-    show_result(chosen.output, text, **counts, records=progress.records, result="restored")
-    return 0
+    return _conclude(chosen.output, text, counts | {"records": progress.records}, "restored", damage)
+
+
+def _conclude(output: str, text: str, counts: dict[str, int], result: str, damage: DamageReport) -> int:
+    """Print the result, and return the exit code."""
+    if damage:
+        text += f" {damage_summary(damage)}"
+        result = WITH_DAMAGE[result]
+    show_result(output, text, **counts, **damage.fields(), result=result)
+    return 1 if damage else 0
 
 
 def _options(argv: list[str]) -> argparse.Namespace:

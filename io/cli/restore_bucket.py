@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from time import time
 from typing import NamedTuple
 
-from odradek.core.config.remote import KEY_SECRET, REMOTE, TIMEOUT, URL
+from odradek.core.config.remote import KEYS, REMOTE, TIMEOUT, URL, bucket_address
 from odradek.core.config.setting import ConfigError, read
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.properties import BadProperties, read_properties
@@ -19,19 +19,22 @@ from odradek.io.broker.objects.store import ObjectStore
 from odradek.io.broker.providers import PROVIDERS, resolved
 from odradek.io.cli.listings import show_result
 from odradek.io.cli.progress import Progress, StatusLine
+from odradek.io.cli.restore_report import WITH_DAMAGE, damage_summary, resumable
 from odradek.io.cli.tables import table
 from odradek.io.cli.terminal import client, warn
 from odradek.io.client import Client
 from odradek.io.tools.backup import from_bucket
 from odradek.io.tools.backup.bucket import Bucket
+from odradek.io.tools.backup.damage import OffsetRange
 from odradek.io.tools.backup.from_bucket import Restoration
 from odradek.io.tools.backup.lost_cluster import NOTHING, LostCluster, LostLog
 from odradek.io.tools.backup.restore import Choice
+from odradek.io.tools.backup.undescribed import RECOVERED
 
 
 class Part(NamedTuple):
     """One line of the report.  `as_of_ms`: the part has all that the lost cluster had then.  `lost_offsets` are known
-    to have been used, and their records are not in the bucket."""
+    to have been used, and the bucket has no intact records for them."""
 
     part: str
     name: str | None
@@ -50,24 +53,35 @@ def restore(chosen: argparse.Namespace, choice: Choice) -> int:
         stack.callback(progress.end)
         connected = None if chosen.verify or chosen.list else stack.enter_context(client(chosen))
         lost = _only(bucket, chosen.incarnation.lower(), connected)
-        plan = from_bucket.planned(lost, choice, not chosen.no_acls, status)
-        warn(f"an older description is used: {one}" for one in lost.remains.warnings)
-        if chosen.verify:
-            from_bucket.verify(plan, progress)
-        elif connected is not None:
-            from_bucket.check(connected, plan, chosen.resume)
-            try:
-                from_bucket.apply(connected, plan, progress, status)
-            except BaseException:
-                progress.end()
-                print("The restore is incomplete: --resume continues it.", file=sys.stderr)
-                raise
+        try:
+            plan = from_bucket.planned(lost, choice, not chosen.no_acls, status)
+            if chosen.verify:
+                from_bucket.verify(plan, progress)
+            elif connected is None:
+                from_bucket.check_sizes(plan)
+            else:
+                from_bucket.check(connected, plan, chosen.resume)
+                with resumable(progress):
+                    from_bucket.apply(connected, plan, progress, status)
+        finally:
+            progress.end()
+            status.show("")
+            warn(lost.remains.damage.lines())
+    if any(topic.folder.startswith(RECOVERED) for topic in plan.manifest.topics.values()) and plan.damage:
+        warn([f"no intact description names the topics {RECOVERED}ID: check their settings and replicas"])
     result = "intact" if chosen.verify else "listed" if chosen.list else "restored"
     _report(chosen.output, plan, result, progress.records)
-    return 1 if chosen.verify and lost.remains.warnings else 0
+    return 1 if plan.damage and not chosen.list else 0
 
 
 def _store(chosen: argparse.Namespace) -> tuple[ObjectStore, float]:
+    try:
+        bucket_address(chosen.from_bucket)
+    except ConfigError:
+        raise Usage(
+            "--from-bucket must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///DIRECTORY, "
+            "with letters, digits and _.=- in the names; keys belong in the file of --store-config"
+        ) from None
     try:
         properties = read_properties(chosen.store_config) if chosen.store_config else {}
         properties = {key: text for key, text in properties.items() if key.startswith(("remote.storage.", PROVIDERS))}
@@ -79,9 +93,7 @@ def _store(chosen: argparse.Namespace) -> tuple[ObjectStore, float]:
     except BadProperties as error:
         raise Failed(str(error)) from None
     except ConfigError as error:
-        if error.name == URL and "must be" in error.message:
-            raise Usage(error.message.replace(URL, "--from-bucket", 1)) from None
-        hint = "" if chosen.store_config or KEY_SECRET not in error.message else ", in the file of --store-config"
+        hint = "" if chosen.store_config or error.name not in KEYS else ", in the file of --store-config"
         raise Failed(f"{error.name}: {error.message}{hint}") from None
 
 
@@ -98,10 +110,11 @@ def _only(bucket: Bucket, beginning: str, connected: Client | None) -> LostClust
         raise Failed(f"the bucket has no description {which}: name the URL that was its {URL}")
     if len(found) > 1:
         rows = [
-            (one.remains.incarnation.hex(), shown(one.image.cluster_id), len(one.image.topics), *_when(one.at))
+            (one.remains.incarnation.hex(), shown(one.image.cluster_id), len(one.image.topics), *_when(one.at or None))
             for one in found
         ]
         print(table(("INCARNATION", "CLUSTER-ID", "TOPICS", "AS-OF", "AGE"), rows), end="", file=sys.stderr)
+        warn(line for cluster in found for line in cluster.remains.damage.lines())
         raise Failed(f"{len(found)} clusters have used this bucket: choose one with --incarnation")
     return found[0]
 
@@ -119,6 +132,9 @@ def _report(output: str, plan: Restoration, result: str, records: int) -> None:
         "intact": f"All objects are intact: {content}.",
         "restored": f"Restored {content}; {records} records were written.",
     }
+    if plan.damage:
+        last["intact"] = f"The bucket is damaged: {content}."
+        last[result] += f" {damage_summary(plan.damage)}"
     show_result(
         output,
         table(("PART", "CONTENT", "AS-OF", "AGE", "SIZE", "LOST-OFFSETS"), rows) + last[result],
@@ -128,7 +144,8 @@ def _report(output: str, plan: Restoration, result: str, records: int) -> None:
         groups=len(manifest.groups),
         records=records,
         parts=[one._asdict() for one in parts],
-        result=result,
+        **plan.damage.fields(),
+        result=WITH_DAMAGE.get(result, result) if plan.damage else result,
     )
 
 
@@ -141,17 +158,26 @@ def _parts(plan: Restoration) -> Iterator[Part]:
         "quota": len(plan.rules.quotas),
     }
     yield Part(
-        "metadata", None, ", ".join(plural(count, what) for what, count in counts.items() if count), plan.lost.at
+        "metadata",
+        None,
+        ", ".join(plural(count, what) for what, count in counts.items() if count),
+        plan.lost.at or None,
     )
     if plan.manifest.groups:
         yield Part("offsets", None, plural(len(plan.manifest.groups), "group"), plan.lost.groups_at)
-    yield from (_topic(name, logs) for name, logs in plan.logs.items())
+    lost_ranges = plan.damage.lost_ranges()
+    for name, logs in plan.logs.items():
+        yield _topic(name, logs, [found for found in lost_ranges if found.topic == name])
 
 
-def _topic(name: str, logs: Sequence[LostLog]) -> Part:
+def _topic(name: str, logs: Sequence[LostLog], damaged: Sequence[OffsetRange]) -> Part:
     source = next((log.source for log in logs if log.source != NOTHING), "no records")
     at = min(log.at or 0 for log in logs) or None
-    return Part("topic", name, source, at, sum(log.bytes for log in logs), sum(log.end - log.saved for log in logs))
+    never_saved = sum(log.end - log.saved for log in logs)
+    unreadable = sum(
+        max(0, min(found.last_offset + 1, logs[found.partition].saved) - found.first_offset) for found in damaged
+    )
+    return Part("topic", name, source, at, sum(log.bytes for log in logs), never_saved + unreadable)
 
 
 def _size(count: int | None) -> str | None:

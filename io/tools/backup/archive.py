@@ -8,20 +8,16 @@ import hashlib
 import json
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from odradek.core.records.batch import CODEC_NAMES, HEADER_BYTES, Header, check_crc, parse
-from odradek.core.records.read import Record
+from odradek.core.records.batch import CODEC_NAMES
 from odradek.io.base.errors import Failed
 from odradek.io.base.system_support import UNIX
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.groups import Committed
-from odradek.io.client.errors import ClientError
-from odradek.io.client.producer import encoded_size
-from odradek.io.client.unpack import unpacked
 from odradek.io.tools.backup.rules import SavedRules, as_rows, of_rows
 from odradek.io.tools.json_files import json_file
 
@@ -75,15 +71,6 @@ class SavedTopic(NamedTuple):
     @property
     def is_compacted(self) -> bool:
         return "compact" in self.configs.get("cleanup.policy", "")
-
-
-class Contents(NamedTuple):
-    """What a restore must know of a log: about how many bytes its largest record has uncompressed, and the codec of
-    the largest record that was compressed; the time of its first record."""
-
-    largest_record: int = 0
-    codec: int = 0
-    first_ms: int = -1
 
 
 class Manifest(NamedTuple):
@@ -223,57 +210,7 @@ def _text(value: object) -> str:
     return value
 
 
-def verify(path: Path, log: SavedLog) -> None:
-    """Raises `Failed` or OSError."""
-    for one, part in files_of(path, log):
-        with one.open("rb") as file:
-            if hashlib.file_digest(file, "sha256").hexdigest() != part.sha256:
-                raise Failed(f"{one} is damaged: its checksum differs; --topic restores the other topics")
-
-
-def contents(path: Path, place: TopicPartition, log: SavedLog) -> Contents:
-    """Read all records of a verified file.  Raises `Failed` if a restore could not read one."""
-    largest = largest_packed = codec = 0
-    first_ms = None
-    try:
-        for compression, record in _records(path, place, log):
-            first_ms = record.timestamp if first_ms is None else first_ms
-            size = encoded_size(record)
-            largest = max(largest, size)
-            if compression and size > largest_packed:
-                largest_packed, codec = size, compression
-    except ClientError as error:
-        raise Failed(f"{path}: {error}; --topic restores the other topics") from None
-    return Contents(largest, codec, -1 if first_ms is None else first_ms)
-
-
-def saved_records(path: Path, place: TopicPartition, log: SavedLog) -> Iterator[Record]:
-    """The records of a verified file, with their old offsets."""
-    return (record for _, record in _records(path, place, log))
-
-
-def _records(path: Path, place: TopicPartition, log: SavedLog) -> Iterator[tuple[int, Record]]:
-    """Each record with the codec of its batch."""
-    wanted = log.start
-    for header, batch in saved_batches(path, log, wanted):
-        for record in unpacked(place, batch, wanted, record_bytes_max=RECORD_BYTES_MAX):
-            if wanted <= record.offset < log.end:
-                wanted = record.offset + 1
-                yield header.compression, record
-
-
-def saved_batches(path: Path, log: SavedLog, offset: int) -> Iterator[tuple[Header, bytearray]]:
-    """The batches of a verified log that reach `offset` or beyond."""
-    for one, part in files_of(path, log):
-        with one.open("rb") as file:
-            while part.end > offset and (head := file.read(HEADER_BYTES)):
-                if len(head) < HEADER_BYTES or not HEADER_BYTES <= parse(head).size <= log.largest:
-                    raise Failed(f"{one} is damaged before byte {file.tell()}")
-                header = parse(head)
-                if header.next_offset <= offset:
-                    file.seek(header.size - HEADER_BYTES, os.SEEK_CUR)
-                    continue
-                batch = bytearray(head) + file.read(header.size - HEADER_BYTES)
-                if not check_crc(batch):
-                    raise Failed(f"{one} cannot be read: the batch at offset {header.base_offset} is damaged")
-                yield header, batch
+def has_checksum(file: Path, part: SavedPart) -> bool:
+    """Whether the file has the SHA-256 that the manifest names.  Raises OSError."""
+    with file.open("rb") as opened:
+        return hashlib.file_digest(opened, "sha256").hexdigest() == part.sha256

@@ -1,28 +1,24 @@
-"""Reads what a cluster left in its bucket: its description, and the batches of its logs.
+"""Reads the objects of a bucket for a restore, and finds the description that a cluster left there.
 
-Knows: the objects, and their checksums.  Does not know: any running cluster.
-Invariant: it never changes the bucket.  No byte is passed on unchecked.
+A restore goes past an object only if it is proven to be absent or damaged (`Gone`).  Every other failure is `Failed`,
+which stops the restore, because a later attempt may succeed.  The bucket is never changed.
 """
 
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import suppress
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
-from odradek.core.events import DENIED, MISSING
-from odradek.core.log import producer_table
-from odradek.core.log.producer_txns import TxnMarker, marker_batch
-from odradek.core.log.tier import Tier
-from odradek.core.records.batch import Damage, check_all, place
-from odradek.core.tiering import description, formats, manifest, names
-from odradek.core.tiering.description import CopiedLog, CopiedPiece, DescribedCluster, DescriptionName, LeaderEnds
-from odradek.core.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
-from odradek.core.types import Buffer, TopicPartition
+from odradek.core.events import DENIED, MISSING, UNAVAILABLE
+from odradek.core.records.batch import Damage
+from odradek.core.tiering import description, formats
+from odradek.core.tiering.description import DescribedCluster, DescriptionName, LeaderEnds
+from odradek.core.tiering.formats import DamagedObject
 from odradek.io.base.errors import Failed
 from odradek.io.broker.objects.store import ObjectStore, StoreFailure
+from odradek.io.tools.backup.damage import BadObject, DamageReport
 
 PAGE_NAMES = 1000
 AT_ONCE = 4
@@ -30,15 +26,23 @@ AT_ONCE = 4
 
 PAUSE_S_MAX = 2.0
 
+READS_MAX = 5
+"""An object is read at most so often to get the same wrong bytes twice."""
+
 T = TypeVar("T")
 
 
-class Gone(Failed):
-    """An object is missing or damaged."""
+class Gone(Exception):
+    """An object is proven to be missing or damaged.  `problem` is that of `BadObject`; `data` is what was read."""
+
+    def __init__(self, problem: str, data: bytes = b"") -> None:
+        super().__init__(problem)
+        self.problem = problem
+        self.data = data
 
 
 class Missing(Gone):
-    """There is no such object."""
+    """The store has no such object, and does not list it either."""
 
 
 class Bucket:
@@ -60,11 +64,31 @@ class Bucket:
             after = page[-1][0]
 
     def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
-        """The result of `decode`, which raises `DamagedObject`.  Raises `Gone` or `Failed`."""
+        """The result of `decode`, which raises `DamagedObject` or `Damage`.  Raises `Gone` or `Failed`.
+
+        Bytes can be changed on their way, so an object counts as damaged only when two reads give the same bytes.
+        """
+        previous = None
+        for _ in range(READS_MAX):
+            data = self._patiently(f"read {name}", partial(self._get, name, at, size))
+            try:
+                return decode(data)
+            except (DamagedObject, Damage) as error:
+                if data == previous:
+                    raise Gone(f"is damaged: {error.why if isinstance(error, Damage) else error}", data) from None
+            previous = data
+        raise Failed(f"cannot read {name}: each of {READS_MAX} reads gave other bytes; check the way to the bucket")
+
+    def _get(self, name: str, at: int, size: int) -> bytes:
+        """A proxy or a gateway can answer "not found" by mistake, so the listing of the folder must agree."""
         try:
-            return decode(bytes(self._patiently(f"read {name}", partial(self._store.get, name, at, size))))
-        except (DamagedObject, Damage) as error:
-            raise Gone(f"the object {name} is damaged: {error}") from None
+            return bytes(self._store.get(name, at, size))
+        except StoreFailure as failure:
+            if failure.why != MISSING:
+                raise
+            if name in dict(self._store.listing(name.rpartition("/")[0], name[:-1], PAGE_NAMES)):
+                raise StoreFailure(UNAVAILABLE, "the store lists the object, but does not find it") from None
+        raise Missing("is missing")
 
     def _patiently(self, what: str, ask: Callable[[], T]) -> T:
         pause_s, until = 0.05, time.monotonic() + self._patience_s
@@ -72,8 +96,6 @@ class Bucket:
             try:
                 return ask()
             except StoreFailure as failure:
-                if failure.why == MISSING:
-                    raise Missing(f"cannot {what}: there is no such object") from None
                 if failure.why == DENIED:
                     raise Failed(f"cannot {what}: {failure}; check the keys, and their rights") from None
                 if time.monotonic() + pause_s > until:
@@ -98,129 +120,59 @@ def in_order(tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
 
 
 class Remains:
-    """What one incarnation left.  `warnings` names the objects in whose place an older one was read."""
+    """The description that one incarnation left.  `damage` collects all that a restore finds wrong with its objects."""
 
     def __init__(self, bucket: Bucket, incarnation: bytes) -> None:
         self.bucket = bucket
         self.incarnation = incarnation
-        self.warnings: list[str] = []
-        self._sizes: dict[str, dict[DescriptionName, int]] = {}
-        self.refresh()
+        self.damage = DamageReport()
+        self.sizes: dict[str, dict[DescriptionName, int]] = {}
+        """The objects of each subject with their sizes, as they were listed last."""
+        for name, size in self._listed(description.folder_of(incarnation)):
+            self.sizes.setdefault(name.subject, {})[name] = size
 
-    def refresh(self, subject: str = "") -> None:
-        """List the description, or one subject of it."""
-        for text, size in self.bucket.listing(f"{description.folder_of(self.incarnation)}/{subject}".rstrip("/")):
-            name = description.parse_name(text)
-            if name is not None and name.kind != description.PIECE:
-                self._sizes.setdefault(name.subject, {})[name] = size
+    def refresh(self, subject: str) -> None:
+        """List one subject again."""
+        self.sizes[subject] = dict(self._listed(f"{description.folder_of(self.incarnation)}/{subject}"))
 
-    def _newest(self, subject: str, decode: Callable[[bytes], T]) -> tuple[DescriptionName, T] | None:
-        for name, size in sorted(self._sizes.get(subject, {}).items(), reverse=True):
-            try:
-                return name, self.bucket.read(name.text, max(1, size), decode)
-            except Gone as error:
-                self.warnings.append(str(error))
-        return None
+    def _listed(self, folder: str) -> Iterator[tuple[DescriptionName, int]]:
+        for text, size in self.bucket.listing(folder):
+            if (name := description.parse_name(text)) is not None:
+                yield name, size
+
+    def newest_first(self, subject: str, kind: str) -> list[DescriptionName]:
+        """The names of the objects of one kind in one subject."""
+        return sorted((name for name in self.sizes.get(subject, ()) if name.kind == kind), reverse=True)
+
+    def read(self, name: DescriptionName, decode: Callable[[bytes], T]) -> T:
+        """Read a listed object, as `Bucket.read` does."""
+        try:
+            return self.bucket.read(name.text, max(1, self.sizes[name.subject][name]), decode)
+        except Gone as gone:
+            if name.kind != description.PIECE and gone.data and gone.data == formats.sealed(gone.data[:-4]):
+                why = "its checksum is right, but this release cannot read it: use the release of the lost cluster"
+                raise Failed(f"cannot read {name.text}: {why}") from None
+            raise
 
     def cluster(self) -> tuple[DescriptionName, DescribedCluster] | None:
-        return self._newest(description.CLUSTER, description.decode_cluster)
+        """The newest intact description of the metadata."""
+        for name in self.newest_first(description.CLUSTER, description.CLUSTER):
+            try:
+                return name, self.read(name, description.decode_cluster)
+            except Gone as gone:
+                problem = f"{gone.problem}; the latest changes of topics, users and settings may be lost"
+                self.damage.bad_objects[name.text] = BadObject(name.text, problem)
+        return None
 
     def ends(self) -> list[LeaderEnds]:
         """All reports of all brokers, the oldest first: a partition that has just moved may be in no newer one."""
         found = []
-        for name, size in sorted(pair for some in self._sizes.values() for pair in some.items()):
-            if name.kind == description.ENDS:
-                try:
-                    with suppress(Missing):  # A broker that still runs has replaced it.
-                        found.append(self.bucket.read(name.text, max(1, size), description.decode_ends))
-                except Gone as error:
-                    self.warnings.append(str(error))
-        return sorted(found, key=lambda one: one.at)
-
-    def copy(self, partition: TopicPartition) -> CopiedLog | None:
-        found = self._newest(description.subject_of(partition), description.decode_copy)
-        return None if found is None else found[1]
-
-    # Batches -----------------------------------------------------------------------------------------------------
-
-    def copied_batches(self, partition: TopicPartition, copy: CopiedLog, offset: int) -> Iterator[Buffer]:
-        """Chunks of whole batches of a compacted log, from the piece that holds `offset`."""
-        return in_order(partial(self._piece, partition, piece) for piece in copy.pieces if piece.next > offset)
-
-    def _piece(self, partition: TopicPartition, piece: CopiedPiece) -> bytes:
-        def checked(data: bytes) -> bytes:
-            runs = check_all(data)
-            if len(data) != piece.size or not runs[0].first <= piece.base < runs[-1].next == piece.next:
-                raise DamagedObject(f"it does not hold the offsets {piece.base} to {piece.next - 1}")
-            return data
-
-        name = DescriptionName(self.incarnation, description.subject_of(partition), piece.stamp, description.PIECE)
-        return self.bucket.read(name.text, piece.size, checked)
-
-
-class RemoteLog:
-    """The tier of one partition.  `markers` end the transactions that reach beyond it, as their producers did."""
-
-    def __init__(self, remains: Remains, partition: TopicPartition, tier: Tier) -> None:
-        self._bucket = remains.bucket
-        self._folder = names.folder_of(remains.incarnation, partition, tier.generation)
-        self._tier = tier
-        self._root = self._bucket.read(tier.manifest, tier.manifest_size, formats.decode_manifest)
-        self.markers = [one for last in self._segments(tier.end - 1) for one in self._markers(last)]
-
-    def batches(self, offset: int) -> Iterator[Buffer]:
-        """Chunks of whole batches, from the one that holds `offset`."""
-        yield from in_order(partial(self._part, *part) for part in self._parts(offset))
-        yield from self.markers[max(0, offset - self._tier.end) :]
-
-    def _segments(self, offset: int) -> Iterator[ManifestEntry]:
-        def open_page(page: ManifestEntry) -> manifest.Entries:
-            return self._bucket.read(page.name(self._folder), page.stored, formats.decode_manifest)
-
-        return manifest.segments(self._root, lambda entry: entry.next > offset, open_page)
-
-    def _index(self, segment: ManifestEntry) -> SegmentIndex:
-        return self._bucket.read(segment.name(self._folder), segment.stored, formats.decode_index)
-
-    def _parts(self, offset: int) -> Iterator["_Part"]:
-        for segment in self._segments(offset):
-            parts: dict[int, list[ChunkEntry]] = {}
-            for chunk in self._index(segment).chunks:
-                if chunk.next > offset:
-                    parts.setdefault(chunk.part, []).append(chunk)
-            yield from (_Part(segment.name(self._folder, names.part_kind(at)), some) for at, some in parts.items())
-
-    def _part(self, name: str, chunks: list[ChunkEntry]) -> bytes:
-        first = chunks[0].at
-
-        def checked(data: bytes) -> bytes:
-            for chunk in chunks:
-                formats.check_chunk(chunk, memoryview(data)[chunk.at - first : chunk.at - first + chunk.size])
-            return data
-
-        return self._bucket.read(name, chunks[-1].at + chunks[-1].size - first, checked, first)
-
-    def _markers(self, last: ManifestEntry) -> Iterator[bytearray]:
-        """Only records with a known outcome are uploaded, and the index names every abort."""
-        index, end = self._index(last), self._tier.end
-        if not index.producers:
-            return
-        table = self._bucket.read(last.name(self._folder, names.PRODUCERS), index.producers, _producers)
-        aborted = {one.producer_id for one in index.aborted if one.marker >= end}
-        for offset, (producer_id, state) in enumerate(sorted(table.in_transactions().items()), end):
-            marker = TxnMarker(producer_id, state.epoch, producer_id not in aborted, max(0, state.coordinator_epoch))
-            batch = marker_batch(marker, last.aged)
-            place(batch, offset, last.epoch)
-            yield batch
-
-
-class _Part(NamedTuple):
-    name: str
-    chunks: list[ChunkEntry]
-
-
-def _producers(snapshot: bytes) -> producer_table.ProducerTable:
-    found = producer_table.decode(snapshot)
-    if found is None:
-        raise DamagedObject("the checksum is wrong")
-    return found[1]
+        for name in sorted(name for names in self.sizes.values() for name in names if name.kind == description.ENDS):
+            try:
+                found.append(self.read(name, description.decode_ends))
+            except Missing:
+                continue  # A broker that still runs has replaced it.
+            except Gone as gone:
+                problem = f"{gone.problem}; offsets whose records were never uploaded may be used again"
+                self.damage.bad_objects[name.text] = BadObject(name.text, problem)
+        return sorted(found, key=lambda report: report.at)

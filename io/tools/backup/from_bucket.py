@@ -1,16 +1,18 @@
 """Makes a lost cluster again in a new one, from its bucket.
 
-Knows: the order of the steps.  Does not know: objects (`lost_cluster`), how batches are appended (`placing`).
-Invariant: all but the records is read and checked before the first change.  Every step may be repeated.
+All but the records is read and checked before the first change, and every step may be repeated.  Objects that are
+missing or damaged stop nothing: they and the offsets that they cost are collected in `Restoration.damage`.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from odradek.core.config.remote import URL
+from odradek.core.config.tiering import ENABLE
+from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, Resource
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.security.sasl.scram import BY_CODE
+from odradek.core.tiering.description import CLUSTER, folder_of
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.client import Client
@@ -19,11 +21,14 @@ from odradek.io.client.admin.groups import commit
 from odradek.io.client.admin.mirrors import describe_mirrors, has_mirrors
 from odradek.io.client.admin.users import import_credential, users
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.backup import undescribed
 from odradek.io.tools.backup.archive import Manifest
 from odradek.io.tools.backup.bucket import Bucket, Remains
+from odradek.io.tools.backup.damage import BadObject, DamageReport, PartitionDamage
 from odradek.io.tools.backup.lost_cluster import LostCluster, LostLog
 from odradek.io.tools.backup.placing import LogToPlace, NewTopic, id_of, place_topic
 from odradek.io.tools.backup.restore import Choice, check_cluster, restore_share_group, wanted
+from odradek.io.tools.backup.resumed import report_earlier_losses
 from odradek.io.tools.backup.rules import SavedRules, check_rules, write_rules
 from odradek.io.tools.health.examination import state_at
 from odradek.io.tools.reporting import Reporter, Tally
@@ -48,6 +53,11 @@ class Restoration(NamedTuple):
             if kind != TOPIC_RESOURCE and (kind != BROKER_RESOURCE or not name)
         }
 
+    @property
+    def damage(self) -> DamageReport:
+        """The damage that has been found so far."""
+        return self.lost.remains.damage
+
     def origin(self, name: str) -> str:
         topic = self.lost.image.topics[self.manifest.topics[name].folder]
         return f"bucket/{self.lost.remains.incarnation.hex()}/{topic.topic_id.hex()}"
@@ -61,10 +71,24 @@ def clusters_in(bucket: Bucket, beginning: str, connected: Client | None) -> Ite
     for incarnation in incarnations:
         if incarnation.hex().startswith(beginning) and incarnation.hex() != own:
             remains = Remains(bucket, incarnation)
-            if found := remains.cluster():
-                yield LostCluster(remains, found[0].stamp.applied, found[1])
-            elif remains.warnings:
-                raise Failed(remains.warnings[0] + ("" if beginning else "; --incarnation chooses another cluster"))
+            if (lost := _described(remains)) is not None:
+                yield lost
+
+
+def _described(remains: Remains) -> LostCluster | None:
+    """None for a cluster that has stored no description."""
+    found = remains.cluster()
+    if found is not None and not remains.damage:
+        return LostCluster(remains, found[0].stamp.applied, found[1])
+    if not remains.sizes:
+        return None
+    described = undescribed.completed(remains, None if found is None else found[1])
+    if found is None and not remains.newest_first(CLUSTER, CLUSTER):
+        if not described.image.topics:
+            return None  # Its brokers have only just begun.
+        folder = f"{folder_of(remains.incarnation)}/{CLUSTER}/"
+        remains.damage.bad_objects[folder] = BadObject(folder, "is missing")
+    return LostCluster(remains, -1 if found is None else found[0].stamp.applied, described)
 
 
 def _incarnation_of(connected: Client) -> str:
@@ -79,7 +103,7 @@ def planned(lost: LostCluster, choice: Choice, acls: bool, reporter: Reporter) -
     manifest, logs = wanted(lost.manifest(choice.groups, is_whole), choice), {}
     for name, topic in manifest.topics.items():
         reporter.show(f"reading the description of {name}")
-        logs[name] = lost.logs(topic.folder)
+        logs[name] = lost.logs(topic.folder, name)
     reporter.show("")
     rest = lost.image if is_whole else Image("")
     return Restoration(
@@ -95,6 +119,13 @@ def verify(plan: Restoration, progress: Tally) -> None:
                 progress.add(0, len(chunk))
 
 
+def check_sizes(plan: Restoration) -> None:
+    """Find the damage that a listing of the bucket shows.  Only the records near it are read.  Raises `Failed`."""
+    for logs in plan.logs.values():
+        for log in logs:
+            log.check_sizes()
+
+
 def check(connected: Client, plan: Restoration, resume: bool) -> None:
     """Raises `Failed` or `ClientError` if the cluster cannot take all of it."""
     if not has_mirrors(connected):
@@ -102,7 +133,7 @@ def check(connected: Client, plan: Restoration, resume: bool) -> None:
     try:
         missing = check_cluster(connected, plan.manifest, resume)
     except ClientError as error:
-        if URL not in str(error):
+        if error.code != ErrorCode.INVALID_CONFIG or not _fits_without_tiering(connected, plan.manifest, resume):
             raise
         raise Failed(f"{error}; or restore to local disks with -c remote.storage.enable=false") from None
     begun = describe_mirrors(connected, plan.manifest.topics, partitions=False)
@@ -115,6 +146,15 @@ def check(connected: Client, plan: Restoration, resume: bool) -> None:
         raise Failed(f"{error}; --no-acls leaves out the {len(plan.rules.acls)} ACLs") from None
 
 
+def _fits_without_tiering(connected: Client, manifest: Manifest, resume: bool) -> bool:
+    local = {name: topic._replace(configs=topic.configs | {ENABLE: "false"}) for name, topic in manifest.topics.items()}
+    try:
+        check_cluster(connected, manifest._replace(topics=local, groups={}), resume)
+    except (ClientError, Failed):
+        return False
+    return True
+
+
 def apply(connected: Client, plan: Restoration, progress: Tally, reporter: Reporter) -> None:
     """Make the changes.  Quotas and ACLs come last, so that they do not hold up this client."""
     for (kind, name), values in plan.settings.items():
@@ -124,9 +164,10 @@ def apply(connected: Client, plan: Restoration, progress: Tally, reporter: Repor
             if error.retriable:
                 raise
             reporter.warn(f"Warning: settings were not restored: {error}")
+    earlier_ends = {}
     for name, topic in plan.manifest.topics.items():
-        logs = [LogToPlace(log.new_start, log.end, log.batches) for log in plan.logs[name]]
-        place_topic(connected, NewTopic(name, topic.replicas, topic.configs, logs), plan.origin(name), progress)
+        new_topic = NewTopic(name, topic.replicas, topic.configs, list(map(_to_place, plan.logs[name])))
+        earlier_ends[name] = place_topic(connected, new_topic, plan.origin(name), progress)
     for group, offsets in plan.manifest.groups.items():
         # Before the start of its log, a consumer might skip to the end by `auto.offset.reset`.
         numbers = {at: max(one.offset, plan.logs[at.topic][at.partition].new_start) for at, one in offsets.items()}
@@ -136,7 +177,15 @@ def apply(connected: Client, plan: Restoration, progress: Tally, reporter: Repor
         else:
             commit(connected, group, numbers, metadata={at: one.metadata for at, one in offsets.items()})
     _add_users(connected, plan.rest.credentials.users.values(), reporter)
+    for name, topic in plan.manifest.topics.items():
+        for number, (log, end) in enumerate(zip(plan.logs[name], earlier_ends[name], strict=True)):
+            damage = PartitionDamage(plan.damage, name, number)
+            report_earlier_losses(connected, _to_place(log), min(end, log.saved), topic.is_compacted, damage)
     write_rules(connected, plan.rules)
+
+
+def _to_place(log: LostLog) -> LogToPlace:
+    return LogToPlace(log.new_start, log.end, log.batches)
 
 
 def _add_users(connected: Client, credentials: Collection[UserScramCredentialRecord], reporter: Reporter) -> None:

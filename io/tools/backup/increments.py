@@ -11,10 +11,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from odradek.core.records.batch import parse
-from odradek.io.base.errors import Failed
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.fetcher import Fetcher
-from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic, files_of, log_path, part_path, verify
+from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic, files_of, has_checksum, log_path, part_path
 from odradek.io.tools.reporting import Reporter
 
 
@@ -42,8 +41,10 @@ def take_over(
     if topic.is_compacted or planned.is_compacted or old.start > log.start or old.last_offset < log.start:
         return log
     try:
-        verify(old_path, old)
-    except (Failed, OSError):
+        is_intact = all(has_checksum(file, part) for file, part in files_of(old_path, old))
+    except OSError:
+        is_intact = False
+    if not is_intact:
         reporter.warn(f"odradek: {place} is damaged in {earlier.home}: it is saved anew")
         return log
     if old.end > log.end or not _has_last_batch(connected, place, old):

@@ -5,9 +5,8 @@ Invariant: the records of a batch stay as they are.  A batch loses its producer:
 producer continues in a restored topic.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
-from pathlib import Path
 
 from odradek.core.records.batch import HEADER_BYTES, TRANSACTIONAL_BIT, pack, seal
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, NO_SEQUENCE, Buffer
@@ -17,8 +16,10 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import alter_mirrors, describe_mirrors, has_mirrors
 from odradek.io.client.admin.offsets import LATEST, offsets_at
 from odradek.io.client.errors import is_denied
-from odradek.io.tools.backup.archive import Manifest, SavedLog, log_path, saved_batches
+from odradek.io.tools.backup.archive import Manifest, SavedLog
+from odradek.io.tools.backup.backup_log import BackupLog
 from odradek.io.tools.backup.placing import LogToPlace, NewTopic, id_of, place_topic
+from odradek.io.tools.backup.resumed import report_earlier_losses
 from odradek.io.tools.reporting import Reporter, Tally
 
 
@@ -59,18 +60,18 @@ def _origin(manifest: Manifest, name: str) -> str:
     return f"backup/{manifest.cluster_id}/{manifest.at_ms}/{manifest.topics[name].folder}"
 
 
-def keep(connected: Client, home: Path, manifest: Manifest, name: str, progress: Tally) -> None:
-    """Restore one topic, or complete it."""
+def keep(connected: Client, manifest: Manifest, name: str, files: Sequence[BackupLog], progress: Tally) -> None:
+    """Restore one topic from the files of its partitions, or complete it."""
     topic = manifest.topics[name]
-    logs = [
-        LogToPlace(log.start, log.end, partial(_anonymous, log_path(home, topic.folder, number), log))
-        for number, log in enumerate(topic.logs)
-    ]
-    place_topic(connected, NewTopic(name, topic.replicas, topic.configs, logs), _origin(manifest, name), progress)
+    logs = [LogToPlace(log.saved.start, log.saved.end, partial(_anonymous, log)) for log in files]
+    new_topic = NewTopic(name, topic.replicas, topic.configs, logs)
+    earlier_ends = place_topic(connected, new_topic, _origin(manifest, name), progress)
+    for log, end, backup_log in zip(logs, earlier_ends, files, strict=True):
+        report_earlier_losses(connected, log, end, topic.is_compacted, backup_log.damage)
 
 
-def _anonymous(path: Path, log: SavedLog, offset: int) -> Iterator[Buffer]:
-    for header, batch in saved_batches(path, log, offset):
+def _anonymous(log: BackupLog, offset: int) -> Iterator[Buffer]:
+    for header, batch in log.batches(offset):
         if header.has_producer:
             plain = header._replace(producer_id=NO_PRODUCER, producer_epoch=NO_EPOCH, base_sequence=NO_SEQUENCE)
             batch[:HEADER_BYTES] = pack(plain._replace(attributes=header.attributes & ~TRANSACTIONAL_BIT))

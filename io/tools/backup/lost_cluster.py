@@ -16,6 +16,7 @@ from odradek.core.coordinator.groups import schema
 from odradek.core.coordinator.shares.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.errors import Refused
 from odradek.core.log.producer_txns import read_marker
+from odradek.core.mirror.settings import VITAL
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, TopicImage, is_true
 from odradek.core.quorum.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.records.batch import parse
@@ -28,8 +29,11 @@ from odradek.io.client import TopicPartition
 from odradek.io.client.admin.groups import Committed
 from odradek.io.client.admin.throttles import SENDERS, TAKERS
 from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic
-from odradek.io.tools.backup.bucket import Remains, RemoteLog, in_order
-from odradek.io.tools.backup.save import VITAL, Offsets
+from odradek.io.tools.backup.bucket import Remains, in_order
+from odradek.io.tools.backup.copied_log import CopyReader
+from odradek.io.tools.backup.damage import PartitionDamage
+from odradek.io.tools.backup.remote_log import RemoteLog
+from odradek.io.tools.backup.save import Offsets
 
 TIERED, COPIED, NOTHING = "tiered", "compacted", "none"
 """Where the records of a log come from."""
@@ -54,6 +58,8 @@ class LostLog(NamedTuple):
     bytes: int = 0
     at: WallMs | None = None
     batches: Batches = lambda offset: ()
+    check_sizes: Callable[[], None] = lambda: None
+    """Adds to the report of damage what a listing of the bucket can show."""
 
     @property
     def new_start(self) -> int:
@@ -90,27 +96,39 @@ class LostCluster:
         groups, shares = self._groups() if with_groups else ({}, {})
         return Manifest(self.image.cluster_id, self.at, topics, groups, shares=shares)
 
-    def logs(self, name: str) -> list[LostLog]:
-        """The partitions of a topic.  Call `manifest` first.  Raises `Failed`."""
+    def logs(self, name: str, new_name: str = "") -> list[LostLog]:
+        """The partitions of a topic.  Damage is reported under its `new_name`, if it has one.  Call `manifest` first.
+        Raises `Failed`."""
         topic = self.image.topics[name]
-        return list(in_order(partial(self._log, topic, number) for number in range(len(topic.partitions))))
+        numbers = range(len(topic.partitions))
+        return list(in_order(partial(self._log, topic, number, new_name or name) for number in numbers))
 
-    def _log(self, topic: TopicImage, number: int) -> LostLog:
+    def _reported_span(self, partition: ById) -> range:
+        """From the highest log start offset to the highest high watermark that a leader has reported."""
+        spans = [report.spans[partition] for report in self._ends if partition in report.spans]
+        return range(max((start for start, _ in spans), default=0), max((end for _, end in spans), default=0))
+
+    def _log(self, topic: TopicImage, number: int, new_name: str) -> LostLog:
         partition = ById(topic.topic_id, number)
+        damage = PartitionDamage(self.remains.damage, new_name, number)
         spans = [(one.at, *one.spans[partition]) for one in self._ends if partition in one.spans]
-        start = max((start for _, start, _ in spans), default=0)
-        end = max((high for _, _, high in spans), default=0)
+        reported = self._reported_span(partition)
+        start = reported.start
+        end = reported.stop
         committed = self._committed.get(TopicPartition(topic.name, number), ())
         end = max([end, *(offset for offset in committed if offset <= end + AHEAD_MAX)])
         tier = self.image.tiers.get(partition)
-        copy = self.remains.copy(partition) if tier is None else None
+        reader = CopyReader(self.remains, partition, reported, damage) if tier is None else None
         if tier is not None and tier.manifest and max(start, tier.start) < tier.end:
-            remote = RemoteLog(self.remains, partition, tier)
+            start = max(start, tier.start)
+            remote = RemoteLog(self.remains, partition, tier, start, damage)
             end = max(end, tier.end + len(remote.markers))
-            log = LostLog(TIERED, max(start, tier.start), tier.end, end, tier.size, None, remote.batches)
-        elif copy is not None and max(start, copy.start) < copy.end:
-            batches, size = partial(self.remains.copied_batches, partition, copy), sum(one.size for one in copy.pieces)
-            log = LostLog(COPIED, max(start, copy.start), copy.end, max(end, copy.end), size, copy.at, batches)
+            log = LostLog(TIERED, start, tier.end, end, tier.size, None, remote.batches, remote.check_sizes)
+        elif reader is not None and (copy := reader.copy) is not None and max(start, copy.start) < copy.end:
+            size = sum(piece.size for piece in copy.pieces)
+            start = max(start, copy.start)
+            end = max(end, copy.end)
+            log = LostLog(COPIED, start, copy.end, end, size, copy.at, reader.batches, reader.check_sizes)
         else:
             start = max(start, 0 if tier is None else tier.start)
             log = LostLog(NOTHING if tier is None else TIERED, start, start, max(start, end))
@@ -142,11 +160,15 @@ class LostCluster:
         """The batches of each partition of an internal topic.  Adds to `times` when each was complete."""
         topic = self.image.topics.get(name)
         partitions = [ById(topic.topic_id, number) for number in range(len(topic.partitions))] if topic else []
-        for partition, copy in zip(
-            partitions, in_order(partial(self.remains.copy, one) for one in partitions), strict=True
-        ):
-            times.append(_complete_at(self._ends, partition, copy))
-            yield () if copy is None else self.remains.copied_batches(partition, copy, copy.start)
+
+        def open_copy(partition: ById) -> CopyReader:
+            damage = PartitionDamage(self.remains.damage, name, partition.partition)
+            return CopyReader(self.remains, partition, self._reported_span(partition), damage)
+
+        readers = in_order(partial(open_copy, partition) for partition in partitions)
+        for partition, reader in zip(partitions, readers, strict=True):
+            times.append(_complete_at(self._ends, partition, reader.copy))
+            yield reader.batches(0)
 
     def _note(self, found: Offsets, group: str, topic: str, number: int, committed: Committed) -> None:
         if topic in self.image.topics and number < len(self.image.topics[topic].partitions):

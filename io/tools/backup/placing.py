@@ -45,19 +45,21 @@ class NewTopic(NamedTuple):
     logs: Sequence[LogToPlace]
 
 
-def place_topic(client: Client, topic: NewTopic, origin: str, progress: Tally) -> None:
+def place_topic(client: Client, topic: NewTopic, origin: str, progress: Tally) -> list[int]:
     """Create a topic, or continue with one of this `origin`; fill it, abort its open transactions, and open it.
-    Raises `ClientError` or `Failed`."""
+    Returns for each partition the offset up to which earlier runs had filled it.  Raises `ClientError` or `Failed`."""
     known = describe_mirrors(client, [topic.name], partitions=False).get(topic.name)
     if known is not None and known.state != w.MIRRORING and known.source_topic_id == id_of(origin):
         promote_mirrors(client, {topic.name: None}).checked()
-        return
+        return [log.end for log in topic.logs]
     generations = {topic.name: alter_mirrors(client, [_attaching(topic, origin)]).checked()[topic.name].generation}
     places = [TopicPartition(topic.name, number) for number in range(len(topic.logs))]
     asking = {place: w.MirrorAppend(partition_index=place.partition) for place in places}
-    for place, position in append_mirrors(client, generations, asking).checked().items():
+    positions = append_mirrors(client, generations, asking).checked()
+    for place, position in positions.items():
         _fill(client, generations, place, topic.logs[place.partition], position, progress)
     promote_mirrors(client, generations).checked()
+    return [positions[place].end_offset for place in places]
 
 
 def id_of(origin: str) -> bytes:
@@ -69,7 +71,7 @@ def _attaching(topic: NewTopic, origin: str) -> w.MirrorChange:
     """A log begins with its first batch, although the first records of that may be deleted."""
     starts = []
     for number, log in enumerate(topic.logs):
-        first = next((header.base_offset for header, _ in _batches(log, log.start)), log.start)
+        first = next((header.base_offset for header, _ in batches_from(log, log.start)), log.start)
         starts.append(w.MirrorStart(partition_index=number, start_offset=min(first, log.start)))
     return w.MirrorChange(
         name=topic.name,
@@ -125,7 +127,7 @@ def _requests(log: LogToPlace, offset: int) -> Iterator[tuple[bytearray, list[He
     """The batches from `offset` on, for one request at a time; the last request has none.  They lose their leader
     epochs, which mean nothing here."""
     records, headers = bytearray(), list[Header]()
-    for header, batch in _batches(log, offset):
+    for header, batch in batches_from(log, offset):
         if records and len(records) + len(batch) > REQUEST_BYTES:
             yield records, headers
             records, headers = bytearray(), []
@@ -138,8 +140,8 @@ def _requests(log: LogToPlace, offset: int) -> Iterator[tuple[bytearray, list[He
     yield bytearray(), []
 
 
-def _batches(log: LogToPlace, offset: int) -> Iterator[tuple[Header, memoryview]]:
-    """Those that have offsets from `offset` to before the end."""
+def batches_from(log: LogToPlace, offset: int) -> Iterator[tuple[Header, memoryview]]:
+    """The batches that have offsets from `offset` to before the end of the log."""
     for chunk in log.batches(offset) if offset < log.end else ():
         view, found = memoryview(chunk), scan(chunk)
         for at, header in found:

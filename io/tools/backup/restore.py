@@ -24,17 +24,9 @@ from odradek.io.client.admin.topics import create_topics
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import first_record
 from odradek.io.client.producer import Delivery, Producer
-from odradek.io.tools.backup.archive import (
-    RECORD_BYTES_MAX,
-    Contents,
-    Manifest,
-    SavedLog,
-    SavedTopic,
-    contents,
-    log_path,
-    saved_records,
-    verify,
-)
+from odradek.io.tools.backup.archive import RECORD_BYTES_MAX, Manifest, SavedTopic, log_path
+from odradek.io.tools.backup.backup_log import BackupLog, Contents
+from odradek.io.tools.backup.damage import DamageReport, PartitionDamage
 from odradek.io.tools.backup.keeping import foreign, keep
 from odradek.io.tools.backup.save import selected
 from odradek.io.tools.offset_reset import require_empty
@@ -90,15 +82,17 @@ def wanted(manifest: Manifest, chosen: Choice) -> Manifest:
     return manifest._replace(topics=topics, groups=groups, shares=shares)
 
 
-def check_files(home: Path, manifest: Manifest, reporter: Reporter) -> dict[TopicPartition, Contents]:
-    """Compare the checksums, and read every record.  Raises `Failed` or OSError."""
+def check_files(
+    home: Path, manifest: Manifest, damage: DamageReport, reporter: Reporter
+) -> dict[TopicPartition, BackupLog]:
+    """Compare the checksums, read every record, and add what is wrong to `damage`.  Raises `Failed` or OSError."""
     found = {}
     for name, topic in manifest.topics.items():
         for number, log in enumerate(topic.logs):
-            path, place = log_path(home, topic.folder, number), TopicPartition(name, number)
-            reporter.show(f"checking {place}")
-            verify(path, log)
-            found[place] = contents(path, place, log)
+            partition = TopicPartition(name, number)
+            reporter.show(f"checking {partition}")
+            path = log_path(home, topic.folder, number)
+            found[partition] = BackupLog(path, log, PartitionDamage(damage, name, number))
     return found
 
 
@@ -146,11 +140,11 @@ def _create(connected: Client, name: str, topic: SavedTopic, configs: Mapping[st
         raise error
 
 
-def _loading(name: str, topic: SavedTopic, checked: Mapping[TopicPartition, Contents]) -> dict[str, str]:
+def _loading(name: str, topic: SavedTopic, checked: Mapping[TopicPartition, BackupLog]) -> dict[str, str]:
     """The settings until all records are written.  The largest record must fit even if it does not shrink as it did
     for its producer, whose codec and level may have been others."""
     largest = max(
-        (checked[TopicPartition(name, number)].largest_record for number in range(len(topic.logs))), default=0
+        (checked[TopicPartition(name, number)].contents.largest_record for number in range(len(topic.logs))), default=0
     )
     room = min(INT32_MAX, max(BATCH_BYTES_DEFAULT, largest + largest // 4 + 1024))
     found = WHILE_LOADING | {"max.message.bytes": str(room)}
@@ -167,9 +161,8 @@ def _loading(name: str, topic: SavedTopic, checked: Mapping[TopicPartition, Cont
 
 def load(
     connected: Client,
-    home: Path,
     manifest: Manifest,
-    checked: Mapping[TopicPartition, Contents],
+    checked: Mapping[TopicPartition, BackupLog],
     missing: list[str],
     progress: Tally,
     reporter: Reporter,
@@ -186,13 +179,13 @@ def load(
         _create(connected, name, manifest.topics[name], manifest.topics[name].configs | loading[name], dry=False)
     loaded: dict[TopicPartition, _Load] = {}
     for name, topic in manifest.topics.items():
+        partitions = [TopicPartition(name, number) for number in range(len(topic.logs))]
         if name in kept:
-            keep(connected, home, manifest, name, progress)
+            keep(connected, manifest, name, [checked[partition] for partition in partitions], progress)
             continue
-        for number, log in enumerate(topic.logs):
-            place = TopicPartition(name, number)
-            loaded[place] = _Load(connected, place, progress, None if name in missing else loading[name])
-            loaded[place].run(log_path(home, topic.folder, number), log, checked[place].codec, marks.get(place, ()))
+        for partition in partitions:
+            loaded[partition] = _Load(connected, partition, progress, None if name in missing else loading[name])
+            loaded[partition].run(checked[partition], marks.get(partition, ()))
 
     def new_offset(place: TopicPartition, old: int) -> int:
         log = manifest.topics[place.topic].logs[place.partition]
@@ -211,7 +204,7 @@ def load(
             change_configs(connected, TOPIC, name, {key: topic.configs.get(key) for key in loading[name]})
             if any(loaded[place].count != log.end for place, log in zip(places, topic.logs, strict=True)):
                 reporter.say(f"Topic {name} has new offsets: they begin at 0 and have no gaps.")
-        _warn_of_age(name, topic, [checked[place] for place in places], reporter)
+        _warn_of_age(name, topic, [checked[place].contents for place in places], reporter)
 
 
 def restore_share_group(
@@ -245,10 +238,10 @@ class _Load:
         self._progress = progress
         self._end = offsets_at(connected, {place: LATEST})[place]
 
-    def run(self, path: Path, log: SavedLog, codec: int, marks: Iterable[int]) -> None:
-        producer = Producer(self._client, compression=codec, told=self._delivered)
+    def run(self, log: BackupLog, marks: Iterable[int]) -> None:
+        producer = Producer(self._client, compression=log.contents.codec, told=self._delivered)
         waiting, present = sorted(marks, reverse=True), self._end
-        for record in saved_records(path, self._place, log):
+        for record in log.records():
             while waiting and waiting[-1] <= record.offset:
                 self.translated[waiting.pop()] = self.count
             if self.count == present and self._settings is not None:

@@ -16,6 +16,7 @@ from pathlib import Path
 from time import monotonic, time
 from typing import BinaryIO, NamedTuple
 
+from odradek.core.mirror.settings import VITAL
 from odradek.core.records.batch import parse
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.groups import ListGroupsRequest
@@ -34,9 +35,6 @@ from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic, fold
 from odradek.io.tools.backup.increments import EarlierBackup, take_over
 from odradek.io.tools.backup.rules import read_rules
 from odradek.io.tools.reporting import Reporter, Tally
-
-VITAL = ("cleanup.policy", "retention.ms", "retention.bytes", "message.timestamp.type")
-"""These are saved also if they come from the broker: another default would lose or change records."""
 
 CATCH_UPS_MAX = 20
 OFFSETS_TOPIC = "__consumer_offsets"

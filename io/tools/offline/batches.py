@@ -63,3 +63,10 @@ def _damage(data: bytes, header: Header, before: Header | None) -> str:
     if before is not None and header.leader_epoch < before.leader_epoch:
         return f"a batch of epoch {header.leader_epoch} follows one of epoch {before.leader_epoch}"
     return ""
+
+
+def disk_fault(error: OSError) -> str:
+    """Why a read failed.  A missing permission says nothing about the data, so that error is raised again."""
+    if isinstance(error, PermissionError):
+        raise error
+    return error.strerror or str(error)

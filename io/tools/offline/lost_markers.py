@@ -51,6 +51,11 @@ def endings(lost: LostRange, producers: Producers, commit: bool) -> list[Ending]
     return sorted(found, key=lambda one: lost.end if one.offset is None else one.offset)
 
 
+def may_hold_markers(lost: LostRange) -> bool:
+    """False if the damaged bytes show that none of their batches is a marker."""
+    return _suspects(lost) != []
+
+
 def _suspects(lost: LostRange) -> list[tuple[bytes, Header]] | None:
     """The damaged batches that look like markers; None if the headers do not explain the range."""
     if lost.first == lost.end or (lost.end - lost.first == 1 and lost.size > MARKER_BYTES_MAX):

@@ -17,6 +17,7 @@ from odradek.core.log.store import Store
 from odradek.core.machine import Out
 from odradek.core.types import FileName, Now
 from odradek.io.broker.datadir import LOCK
+from odradek.io.tools.offline.batches import disk_fault
 
 
 class OfflineDisk(Protocol):
@@ -39,13 +40,6 @@ def is_in_use(root: Path) -> bool:
     except FileNotFoundError:
         return False
     return False
-
-
-def disk_fault(error: OSError) -> str:
-    """A missing permission says nothing about the data."""
-    if isinstance(error, PermissionError):
-        raise error
-    return error.strerror or str(error)
 
 
 def perform_all(store: Store, disk: OfflineDisk, now: Now, out: Out) -> Iterator[Note]:

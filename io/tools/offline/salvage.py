@@ -6,7 +6,7 @@ Invariant: the batches and gaps of a log follow one another without a hole, and 
 
 import re
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from odradek.core.limits import MIB
 from odradek.core.log.epochs import BEHIND_ALL
@@ -14,8 +14,7 @@ from odradek.core.log.inventory import base_of, revision_of
 from odradek.core.log.segment import log_file
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.types import FileName, Offset
-from odradek.io.tools.offline.batches import BATCH_BYTES_MAX
-from odradek.io.tools.offline.recovering import OfflineDisk, disk_fault
+from odradek.io.tools.offline.batches import BATCH_BYTES_MAX, disk_fault
 
 BLOCK_BYTES = 4096
 RECORD_BYTES_MIN = 7
@@ -26,10 +25,17 @@ _MAY_BEGIN = re.compile(rb"(?=\x00.{7}[\x00-\x0f].{3}[\x00-\x7f].{3}\x02)", re.D
 """Base offset, length, leader epoch and magic of a batch."""
 
 
+class ReadableFiles(Protocol):
+    """The files of a data directory or of a backup, or an object of a bucket."""
+
+    def read(self, file: FileName, at: int, size: int) -> bytes:
+        """Up to `size` bytes from position `at`.  Raises OSError for blocks that cannot be read."""
+
+
 class SegmentBytes:
     """A file of `size` bytes.  Blocks that the disk cannot read are zeros."""
 
-    def __init__(self, disk: OfflineDisk, file: FileName, size: int) -> None:
+    def __init__(self, disk: ReadableFiles, file: FileName, size: int) -> None:
         self.file = file
         self.size = size
         self._disk = disk
@@ -89,7 +95,7 @@ class LostRange(NamedTuple):
 
 
 def salvage(
-    disk: OfflineDisk, name: str, sizes: dict[FileName, int], extent: tuple[Offset, Offset]
+    disk: ReadableFiles, name: str, sizes: dict[FileName, int], extent: tuple[Offset, Offset]
 ) -> Iterator[IntactBatch | LostRange]:
     """The content of the log whose segments have these `sizes`, and which is known to have had the offsets `extent`.
     Files that compaction or retention has replaced do not appear."""
@@ -109,7 +115,7 @@ def salvage(
         appended = (one for one, other in newest.items() if one > base and not revision_of(other))
         limit = BEHIND_ALL if revision_of(file) else next(appended, BEHIND_ALL)
         at = 0
-        for found in _batches(source, base, limit):
+        for found in intact_batches(source, base, limit):
             if found.at > at:
                 yield LostRange(source, at, found.at - at, end, found.header.base_offset)
             yield found
@@ -143,28 +149,44 @@ def _last(rest: LostRange, known_end: Offset) -> LostRange:
     return rest._replace(end=max(end, known_end))
 
 
-def _batches(source: SegmentBytes, offset: Offset, limit: Offset) -> Iterator[IntactBatch]:
-    """The intact batches of a file that holds offsets from `offset` to before `limit`."""
+def intact_batches(source: SegmentBytes, offset: Offset, limit: Offset, gaps: bool = False) -> Iterator[IntactBatch]:
+    """The intact batches of a file that holds offsets from `offset` to before `limit`.  With `gaps` the file may leave
+    out offsets between its batches, as that of a backup does."""
     at = 0
     while at < source.size:
         header = source.intact(at)
         found: IntactBatch | None
-        if header is not None and header.base_offset == offset and header.next_offset <= limit:
+        fits = header is not None and (
+            header.base_offset == offset or (gaps and _follows_gap(source, at, offset, limit))
+        )
+        if header is not None and fits and header.next_offset <= limit:
             found = IntactBatch(source, at, header)
         else:
-            found = next((one for one in _after_damage(source, at, offset) if one.header.next_offset <= limit), None)
+            candidates = _after_damage(source, at, offset, gaps)
+            found = next((batch for batch in candidates if batch.header.next_offset <= limit), None)
         if found is None:
             return
         yield found
         at, offset = found.at + found.header.size, found.header.next_offset
 
 
-def _after_damage(source: SegmentBytes, damaged: int, offset: Offset) -> Iterable[IntactBatch]:
+def _follows_gap(source: SegmentBytes, at: int, offset: Offset, limit: Offset) -> bool:
+    """Whether the base offset of the batch at `at` is plausible: it is after `offset`, and the batch does not reach
+    into the next one."""
+    header = source.header(at)
+    if header is None or header.base_offset <= offset:
+        return False
+    following = source.intact(at + header.size)
+    return following is None or not offset < following.base_offset < min(header.next_offset, limit)
+
+
+def _after_damage(source: SegmentBytes, damaged: int, offset: Offset, gaps: bool) -> Iterable[IntactBatch]:
     """Batches that may be the next.  The value of a record may look like a batch, and the CRC does not cover the base
     offset: so a batch counts only if the damaged headers lead to it, or if the file goes on as it should after it."""
     for began, claimed in claimed_batches(source, damaged, offset):
         header = source.intact(began + claimed.size)
-        if header is not None and header.base_offset == claimed.next_offset:
+        skipped = -1 if header is None else header.base_offset - claimed.next_offset
+        if header is not None and (skipped == 0 or (gaps and skipped > 0)):
             yield IntactBatch(source, began + claimed.size, header)
         if header is not None:
             break
@@ -176,5 +198,7 @@ def _after_damage(source: SegmentBytes, damaged: int, offset: Offset) -> Iterabl
                 continue
             following = source.header(at + header.size)
             last = at + header.size == source.size
-            if (last or (following is not None and following.base_offset == header.next_offset)) and source.intact(at):
+            gap = -1 if following is None else following.base_offset - header.next_offset
+            goes_on = gap == 0 or (gaps and gap > 0 and source.intact(at + header.size) is not None)
+            if (last or goes_on) and source.intact(at):
                 yield IntactBatch(source, at, header)

@@ -23,11 +23,11 @@ from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.types import Now
 from odradek.io.broker.datadir import LOCK, Unusable
 from odradek.io.tools.offline import bookkeeping
-from odradek.io.tools.offline.batches import Remainder, batches
+from odradek.io.tools.offline.batches import Remainder, batches, disk_fault
 from odradek.io.tools.offline.decoding import Row
 from odradek.io.tools.offline.directory import StoredLogs, segments
 from odradek.io.tools.offline.overlay import Overlay
-from odradek.io.tools.offline.recovering import disk_fault, is_in_use, perform_all, read_all
+from odradek.io.tools.offline.recovering import is_in_use, perform_all, read_all
 
 NOW = Now(0, 0)
 RUNNING = "a node runs on this directory: each file is checked by itself, so missing files and tails are not noticed"

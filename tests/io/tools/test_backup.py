@@ -178,14 +178,25 @@ def test_nothing_is_overwritten(odradek, name, saved):
     assert odradek.ok("consume", f"r{name}", "-e").lines == ["other"]
 
 
-def test_damage_is_found_before_anything_is_created(odradek, name, saved):
-    assert "intact" in odradek.ok("restore", saved, "--verify").out
-    (log,) = saved.glob("*/*.log")
-    log.write_bytes(log.read_bytes()[:-1])
+@pytest.mark.parametrize("way", [(), ("--new-offsets",)])
+def test_a_restore_goes_past_damaged_batches_and_missing_files(odradek, name, tmp_path, way):
+    odradek.ok("topic", "create", name, "-p", 2)
+    for partition, value in ((0, b"first"), (0, b"second"), (0, b"third"), (1, b"other")):
+        odradek.ok("produce", name, "-p", partition, stdin=value)
+    home = tmp_path / "b"
+    odradek.ok("backup", home, "--topic", name)
+    assert "intact" in odradek.ok("restore", home, "--verify").out
+    damaged, missing = sorted(home.glob("*/*.log"))
+    damaged.write_bytes(damaged.read_bytes().replace(b"second", b"SECOND"))
+    missing.unlink()
 
-    assert "checksum differs" in odradek("restore", saved, "--prefix", "r").err
-    assert f"r{name}" not in odradek.ok("topic", "list").lines
-    assert "did not finish" in odradek("restore", log.parent).err
+    for more in (("--verify",), way, (*way, "--resume")):
+        ran = odradek("restore", home, "--prefix", "r", "--json", *more)
+        lost = [tuple(found.values()) for found in ran.objects[0]["lost"]]
+        assert (ran.code, lost) == (1, [(f"r{name}", 0, 1, 1), (f"r{name}", 1, 0, 0)])
+        assert ("checksum differs" in ran.err, "is missing" in ran.err) == (True, True)
+    assert odradek.ok("consume", f"r{name}", "-e").lines == ["first", "third"]
+    assert "did not finish" in odradek("restore", damaged.parent).err
 
 
 def test_large_and_old_records_are_restored_with_a_warning(odradek, at_broker, name, tmp_path):

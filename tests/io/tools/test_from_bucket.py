@@ -6,9 +6,15 @@ from unittest.mock import Mock
 
 import pytest
 
+from odradek.core.events import DENIED, MISSING, TIMED_OUT
+from odradek.core.log.producer_txns import read_marker
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
+from odradek.core.records.batch import scan
+from odradek.core.tiering.formats import decode_manifest, encode_manifest
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.scram import AlterUserScramCredentialsRequest
+from odradek.io.base.errors import Failed
+from odradek.io.broker.objects.store import StoreFailure
 from odradek.io.cli.progress import Progress
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import list_acls
@@ -18,6 +24,7 @@ from odradek.io.client.admin.quotas import list_quotas
 from odradek.io.client.admin.share_groups import share_offsets
 from odradek.io.client.admin.users import set_password, upsertion, users
 from odradek.io.testing import Broker
+from odradek.io.tools.backup.bucket import Bucket, Gone
 from odradek.io.tools.backup.from_bucket import planned
 from odradek.io.tools.backup.restore import Choice
 from odradek.io.web.registry.rules.state import State
@@ -227,6 +234,105 @@ def test_a_cluster_whose_description_is_damaged_is_not_passed_over(odradek, buck
 
     assert (ran.code, "is damaged" in ran.err, "--incarnation" in ran.err) == (1, True, True)
     odradek.ok(*restoring(bucket, "--list", "--incarnation", intact.name))
+
+
+def test_a_restore_goes_past_damage_and_a_resumed_one_still_names_it(odradek, bucket):
+    parts = sorted(max(bucket.glob("*/logs/*"), key=lambda folder: len(list(folder.iterdir()))).glob("*.log"))
+    removed = parts[-2].read_bytes()
+    parts[-2].unlink()
+    (report,) = odradek.ok(*restoring(bucket, "--list", "--json")).objects
+    (hole,) = report["lost"]
+    lost_offsets = range(hole["first_offset"], hole["last_offset"] + 1)
+    assert [found["topic"] for found in report["bad_objects"]] == [hole["topic"]] == ["old"]
+    with Broker() as new:
+        at = ("-b", new.bootstrap_servers)
+        words = restoring(bucket, "-c", "remote.storage.enable=false", "--no-acls", "--json", *at)
+        for more in ((), ("--resume",), ("--resume",)):
+            ran = odradek(*words, *more)
+            assert (ran.code, ran.objects[0]["lost"]) == (1, [hole])
+            if more:
+                parts[-2].write_bytes(removed)
+
+        assert "an earlier run skipped them" in ran.err
+        offsets = odradek.ok("consume", "old", "-e", "-f", "%o ", *at).out.split()
+        assert offsets == [str(offset) for offset in range(7, 40) if offset not in lost_offsets]
+
+
+@pytest.fixture(scope="module")
+def transactions():
+    """Two producers take turns.  The values of aborted records begin with `no`."""
+    lab = tiered_lab(DESCRIBING | ONE_LOG)
+    client = lab.connect()
+    create(client, "t", **TIERED)
+    client.ask(coordinating("a", 4, kind=1), 4)
+    producers = [another(lab, name) for name in "ab"]
+    for turn in range(8):
+        commits = (turn % 2 == 0, turn % 3 == 0)
+        for producer, commits_it in zip(producers, commits, strict=True):
+            producer.write((b"yes" if commits_it else b"no") + b"." * 100)
+        for producer, commits_it in zip(producers, commits, strict=True):
+            assert producer.end(commit=commits_it) == 0
+    lab.sleep(4 * ROUND_MS)
+    return lab.objects
+
+
+def outcomes(objects):
+    """Whether a restore commits each record, by offset; and its report."""
+    cluster = lost(objects)
+    log = cluster.logs(next(name for name in cluster.image.topics if name.startswith(("t", "recovered"))))[0]
+    data = b"".join(log.batches(log.start))
+    found, pending = {}, {}
+    for at, header in scan(data):
+        if header.is_control:
+            found |= dict.fromkeys(pending.pop(header.producer_id, ()), read_marker(data[at : at + header.size]).commit)
+        else:
+            pending.setdefault(header.producer_id, []).append(header.base_offset)
+    assert not pending
+    return found, cluster.remains.damage
+
+
+@pytest.mark.parametrize("share", [None, 0.0, 0.3, 0.6, 0.99])
+def test_one_bad_object_changes_no_outcome_and_costs_only_the_offsets_that_are_named(transactions, share):
+    """The object is removed, or the byte at this share of its size is changed."""
+    expected, damage = outcomes(transactions)
+    assert (len(expected) > 10, bool(damage)) == (True, False)
+    for name in (name for name in transactions if "/logs/" in name):
+        objects = dict(transactions)
+        data = bytearray(objects.pop(name))
+        if share is not None:
+            data[int(share * len(data))] ^= 0x40
+            objects[name] = bytes(data)
+        found, damage = outcomes(objects)
+        named = {n for hole in damage.lost_ranges() for n in range(hole.first_offset, hole.last_offset + 1)}
+        doubted = {n for txn in damage.in_doubt for n in range(txn.first_offset, txn.last_offset + 1)}
+
+        assert found.keys() == expected.keys() - named, name
+        assert {offset for offset in found if found[offset] != expected[offset]} <= doubted, name
+        assert (not doubted and list(damage.bad_objects) == [name]) if name.endswith(".log") else not named, name
+
+
+def test_records_come_back_without_a_description_and_without_the_list_of_a_compacted_log(objects):
+    cluster = lost({name: data for name, data in objects.items() if not name.endswith((".cluster", ".copy"))})
+    described = lost(objects)
+    for name in ("old", "table"):
+        (log,) = cluster.logs(f"recovered-{described.image.topics[name].topic_id.hex()}")
+        (whole,) = described.logs(name)
+        assert b"".join(log.batches(log.start)) == b"".join(whole.batches(whole.start))
+    assert (len(cluster.remains.damage.bad_objects), cluster.remains.damage.lost) == (2, {})
+
+
+def test_only_an_object_that_is_proven_bad_is_passed():
+    def read(*results, listed=()):
+        store = Mock(get=Mock(side_effect=results), listing=Mock(return_value=listed))
+        return Bucket(store, 0).read("folder/name", 8, decode_manifest)
+
+    assert read(b"changed on its way", encode_manifest(())) == ()
+    for results in ((b"damaged", b"damaged"), (StoreFailure(MISSING),)):
+        with pytest.raises(Gone):
+            read(*results)
+    for results in ([b"%d" % n for n in range(9)], *([StoreFailure(why)] for why in (DENIED, TIMED_OUT, MISSING))):
+        with pytest.raises(Failed):
+            read(*results, listed=[("folder/name", 8)])
 
 
 def test_verify_names_every_object_that_is_damaged_or_missing(odradek, bucket):

@@ -1,0 +1,150 @@
+"""Reads the files of one partition of a backup, past those that are missing or damaged.
+
+The manifest has a SHA-256 of each file.  If that is wrong, the checksums of the batches decide which of them are
+intact.  A backup has no aborted records and no markers, so a hole leaves no transaction open.
+"""
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import BinaryIO, NamedTuple
+
+from odradek.core.records.batch import HEADER_BYTES, Damage, Header, check_crc, parse
+from odradek.core.records.read import Record
+from odradek.io.base.errors import Failed
+from odradek.io.client import TopicPartition
+from odradek.io.client.errors import ClientError
+from odradek.io.client.producer import encoded_size
+from odradek.io.client.unpack import unpacked
+from odradek.io.tools.backup.archive import MANIFEST, RECORD_BYTES_MAX, SavedLog, SavedPart, files_of, has_checksum
+from odradek.io.tools.backup.damage import PartitionDamage
+from odradek.io.tools.offline.salvage import SegmentBytes, intact_batches
+
+
+class Contents(NamedTuple):
+    """What a restore must know of the records of a log."""
+
+    largest_record: int = 0
+    """About how many bytes the largest record has uncompressed."""
+    codec: int = 0
+    """The codec of the largest record that was compressed."""
+    first_ms: int = -1
+    """The timestamp of the first record."""
+
+
+class _OpenFile(NamedTuple):
+    """A file for `SegmentBytes`.  An error of the disk or of a network file system proves no damage, so it stops."""
+
+    opened: BinaryIO
+
+    def read(self, file: str, at: int, size: int) -> bytes:
+        try:
+            self.opened.seek(at)
+            return self.opened.read(size)
+        except OSError as error:
+            raise Failed(f"cannot read {file}: {error.strerror}") from None
+
+
+class BackupLog:
+    """Checks all files of a log when it is made, and adds what is wrong to `damage`.  `path` is the log's own file.
+    Raises `Failed` or OSError."""
+
+    def __init__(self, path: Path, log: SavedLog, damage: PartitionDamage) -> None:
+        self.saved = log
+        self.damage = damage
+        self._files = files_of(path, log)
+        self._damaged: set[Path] = set()
+        for file, part in list(self._files):
+            self._check(file, part)
+        self.contents = self._contents()
+
+    def batches(self, offset: int) -> Iterator[tuple[Header, bytearray]]:
+        """The intact batches that reach beyond `offset`."""
+        for file, part in self._files:
+            if part.end <= offset:
+                continue
+            if file in self._damaged:
+                yield from (found for found in self._salvaged(file, part) if found[0].next_offset > offset)
+                continue
+            try:
+                yield from self._all_batches(file, offset)
+            except Damage as error:
+                raise Failed(f"{file} has changed since it was checked: {error.why}") from None
+
+    def records(self) -> Iterator[Record]:
+        """The records of the intact batches, with their old offsets."""
+        return (record for _, record in self._records_with_codecs())
+
+    def _check(self, file: Path, part: SavedPart) -> None:
+        first = max(part.start, self.saved.start)
+        try:
+            # A file is read a second time before it counts as damaged.
+            if not has_checksum(file, part) and not has_checksum(file, part):
+                raise Damage(0, "its checksum differs")
+            for _ in self._all_batches(file, first):
+                pass
+        except FileNotFoundError:
+            (file.parent.parent / MANIFEST).stat()  # Its disk may have been unmounted.
+            self._files.remove((file, part))
+            self.damage.add_bad_object(str(file), "is missing", first, part.end)
+            self.damage.add_lost(first, part.end)
+        except Damage as error:
+            self._damaged.add(file)
+            self.damage.add_bad_object(str(file), f"is damaged: {error.why}", first, part.end)
+
+    def _all_batches(self, file: Path, offset: int) -> Iterator[tuple[Header, bytearray]]:
+        """The batches of a file that reach beyond `offset`.  Raises `Damage`."""
+        with file.open("rb") as opened:
+            while head := opened.read(HEADER_BYTES):
+                if len(head) < HEADER_BYTES or not HEADER_BYTES <= parse(head).size <= self.saved.largest:
+                    raise Damage(opened.tell(), f"the batch before byte {opened.tell()} cannot be read")
+                header = parse(head)
+                if header.next_offset <= offset:
+                    opened.seek(header.size - HEADER_BYTES, os.SEEK_CUR)
+                    continue
+                batch = bytearray(head) + opened.read(header.size - HEADER_BYTES)
+                if not check_crc(batch):
+                    raise Damage(opened.tell(), f"the batch at offset {header.base_offset} cannot be read")
+                yield header, batch
+
+    def _salvaged(self, file: Path, part: SavedPart) -> Iterator[tuple[Header, bytearray]]:
+        """The intact batches of a damaged file.  Reports the offsets between them where bytes are not accounted for."""
+        with file.open("rb") as opened:
+            source = SegmentBytes(_OpenFile(opened), str(file), os.fstat(opened.fileno()).st_size)
+            head = source.intact(0)
+            begins_inside = head is not None and head.base_offset < part.start < head.next_offset
+            offset = head.base_offset if head is not None and begins_inside else part.start
+            position = 0
+            for _, at, header in intact_batches(source, offset, part.end, gaps=True):
+                if at > position:
+                    self.damage.add_lost(max(offset, self.saved.start), header.base_offset)
+                yield header, bytearray(source.read(at, header.size))
+                position = at + header.size
+                offset = header.next_offset
+            if position < part.bytes:
+                self.damage.add_lost(max(offset, self.saved.start), part.end)
+
+    def _contents(self) -> Contents:
+        """Read all records.  Raises `Failed` if an intact batch cannot be unpacked."""
+        largest = largest_compressed = codec = 0
+        first_ms = None
+        try:
+            for compression, record in self._records_with_codecs():
+                first_ms = record.timestamp if first_ms is None else first_ms
+                size = encoded_size(record)
+                largest = max(largest, size)
+                if compression and size > largest_compressed:
+                    largest_compressed = size
+                    codec = compression
+        except ClientError as error:
+            raise Failed(f"{self._files[0][0].parent}: {error}; --topic restores the other topics") from None
+        return Contents(largest, codec, -1 if first_ms is None else first_ms)
+
+    def _records_with_codecs(self) -> Iterator[tuple[int, Record]]:
+        partition = TopicPartition(self.damage.topic, self.damage.partition)
+        wanted = self.saved.start
+        for header, batch in self.batches(wanted):
+            for record in unpacked(partition, batch, wanted, record_bytes_max=RECORD_BYTES_MAX):
+                if wanted <= record.offset < self.saved.end:
+                    wanted = record.offset + 1
+                    yield header.compression, record

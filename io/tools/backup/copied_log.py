@@ -1,0 +1,116 @@
+"""Reads the copy of one compacted partition from a bucket, past objects that are missing or damaged.
+
+A copy is a list of pieces, and a piece holds whole batches.  If the newest list cannot be used, the pieces in the
+partition's folder are read to find their offsets.  Pieces from before and after a pass of compaction may overlap then;
+either has the right records for its offsets.
+"""
+
+from collections.abc import Iterator
+from functools import partial
+
+from odradek.core.log.epochs import BEHIND_ALL
+from odradek.core.tiering import description
+from odradek.core.tiering.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName
+from odradek.core.tiering.formats import DamagedObject
+from odradek.core.types import Buffer, TopicPartition
+from odradek.io.base.errors import Failed
+from odradek.io.tools.backup.bucket import Gone, Missing, Remains, in_order
+from odradek.io.tools.backup.damage import PartitionDamage
+from odradek.io.tools.backup.holes import BatchRun, JoinedLog, salvaged, whole_run
+
+
+class CopyReader:
+    """`copy` lists the pieces; it is None if the bucket has no copy of this partition.  `reported` are the offsets that
+    its leaders have reported; they stand in for those of a list that is lost."""
+
+    def __init__(self, remains: Remains, partition: TopicPartition, reported: range, damage: PartitionDamage) -> None:
+        self._remains = remains
+        self._subject = description.subject_of(partition)
+        self._reported = reported
+        self._damage = damage
+        self.copy = self._newest_list()
+
+    def batches(self, offset: int) -> Iterator[Buffer]:
+        """Whole batches, several at a time, at least from the one that holds `offset`."""
+        if self.copy is not None:
+            yield from JoinedLog(self._runs, self.copy.start, self.copy.end, self._damage).batches(offset)
+
+    def check_sizes(self) -> None:
+        """Report what a listing of the folder can show: pieces that are missing, or have a wrong size."""
+        sizes = self._remains.sizes.get(self._subject, {})
+        if self.copy is not None and any(sizes.get(self._name(piece)) != piece.size for piece in self.copy.pieces):
+            for _ in self.batches(0):
+                pass
+
+    def _name(self, piece: CopiedPiece) -> DescriptionName:
+        return DescriptionName(self._remains.incarnation, self._subject, piece.stamp, PIECE)
+
+    def _newest_list(self, refreshed: bool = False) -> CopiedLog | None:
+        remains = self._remains
+        lists = remains.newest_first(self._subject, COPY)
+        if not lists and not remains.newest_first(self._subject, PIECE):
+            return None
+        try:
+            if not lists:
+                raise Missing("has no list of its pieces")
+            return remains.read(lists[0], description.decode_copy)
+        except Gone as gone:
+            if isinstance(gone, Missing) and not refreshed:  # A broker that still runs may have stored another list.
+                remains.refresh(self._subject)
+                return self._newest_list(refreshed=True)
+            copy = self._list_from_pieces()
+            name = lists[0].text if lists else f"{description.folder_of(remains.incarnation)}/{self._subject}/"
+            self._damage.add_bad_object(name, gone.problem, copy.start, copy.end)
+            self._damage.add_lost(max(copy.start, copy.end), self._reported.stop)
+            return copy
+
+    def _list_from_pieces(self) -> CopiedLog:
+        """Of pieces that begin at the same offset, the newest comes first.  One that adds no offset is left out."""
+        found = in_order(partial(self._measured, name) for name in self._remains.newest_first(self._subject, PIECE))
+        pieces: list[CopiedPiece] = []
+        for piece in sorted((piece for piece in found if piece is not None), key=lambda piece: piece.base):
+            if not pieces or piece.next > pieces[-1].next:
+                pieces.append(piece)
+        return CopiedLog(0, self._reported.start, tuple(pieces))
+
+    def _measured(self, name: DescriptionName) -> CopiedPiece | None:
+        """The entry that a list would have for the intact batches of a piece; None if it has none."""
+        try:
+            runs = [self._remains.read(name, whole_run)]
+        except Gone as gone:
+            self._damage.add_bad_object(name.text, gone.problem)
+            runs = [run for run in salvaged(gone.data, 0, BEHIND_ALL) if run.data]
+        size = self._remains.sizes[self._subject][name]
+        return CopiedPiece(name.stamp, runs[0].first, runs[-1].end, size) if runs else None
+
+    def _runs(self, offset: int) -> Iterator[BatchRun]:
+        assert self.copy is not None
+        readers = (partial(self._piece, piece) for piece in self.copy.pieces if piece.next > offset)
+        return (run for runs in in_order(readers) for run in runs if run.end > offset)
+
+    def _piece(self, piece: CopiedPiece) -> list[BatchRun]:
+        """The intact batches of a piece."""
+
+        def decode(data: bytes) -> BatchRun:
+            run = whole_run(data)
+            if len(data) != piece.size or not run.first <= piece.base < run.end == piece.next:
+                raise DamagedObject(f"it does not hold the offsets {piece.base} to {piece.next - 1}")
+            return run
+
+        name = self._name(piece).text
+        try:
+            return [self._remains.bucket.read(name, piece.size, decode)]
+        except Gone as gone:
+            if isinstance(gone, Missing) and self._was_replaced(piece):
+                raise Failed(f"cannot read {name}: its cluster still runs, and has replaced it") from None
+            self._damage.add_bad_object(name, gone.problem, piece.base, piece.next)
+            return list(salvaged(gone.data, piece.base, piece.next))
+
+    def _was_replaced(self, piece: CopiedPiece) -> bool:
+        """Whether the bucket has a newer list by now, which does without this piece."""
+        folder = f"{description.folder_of(self._remains.incarnation)}/{self._subject}"
+        lists = [(name, size) for name, size in self._remains.bucket.listing(folder) if name.endswith(f".{COPY}")]
+        try:
+            return bool(lists) and piece not in self._remains.bucket.read(*lists[-1], description.decode_copy).pieces
+        except Gone:
+            return False

@@ -1,0 +1,124 @@
+"""The damage that a restore has found in a backup or a bucket, and the records that it costs.
+
+A bad object and a lost range are different things.  A damaged index costs no record, because the batches can be read
+without it; a damaged segment costs only the batches whose checksums are wrong.
+
+A restore may read an object several times, and from several threads.  So every method of `DamageReport` is one
+assignment to a dictionary, and may be repeated.
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from odradek.io.base.text import shown
+
+
+class BadObject(NamedTuple):
+    """An object of a bucket, or a file of a backup, that is proven absent or damaged."""
+
+    name: str
+    problem: str
+    """Completes a sentence that begins with the name: "is missing", "is damaged: ..."."""
+    topic: str | None = None
+    partition: int | None = None
+    first_offset: int | None = None
+    """With `last_offset`, the offsets that the object holds or describes.  Not all of them need be lost."""
+    last_offset: int | None = None
+
+
+class OffsetRange(NamedTuple):
+    """The offsets of one partition from `first_offset` to `last_offset`, both included."""
+
+    topic: str
+    partition: int
+    first_offset: int
+    last_offset: int
+
+
+class DamageReport:
+    """All that one run has found."""
+
+    def __init__(self) -> None:
+        self.bad_objects: dict[str, BadObject] = {}
+        self.lost: dict[OffsetRange, None] = {}
+        """Offsets whose records cannot be read."""
+        self.skipped_earlier: dict[OffsetRange, None] = {}
+        """Offsets that an interrupted run left empty, and whose records can be read now."""
+        self.in_doubt: dict[OffsetRange, None] = {}
+        """Transactions whose markers may be lost, each from its first to its last intact record.  They are aborted."""
+
+    def __bool__(self) -> bool:
+        return bool(self.bad_objects or self.lost or self.skipped_earlier or self.in_doubt)
+
+    def lost_ranges(self) -> list[OffsetRange]:
+        """All offsets whose records the restored topics lack because of damage."""
+        return _merged(self.lost | self.skipped_earlier)
+
+    def fields(self) -> dict[str, list[dict[str, object]]]:
+        """The report for scripts; empty if there is no damage."""
+        if not self:
+            return {}
+        return {
+            "bad_objects": [self.bad_objects[name]._asdict() for name in sorted(self.bad_objects)],
+            "lost": [found._asdict() for found in self.lost_ranges()],
+            "aborted_in_doubt": [found._asdict() for found in sorted(self.in_doubt)],
+        }
+
+    def lines(self) -> Iterator[str]:
+        """The report for people: the causes first, then what they cost."""
+        for _, bad in sorted(self.bad_objects.items()):
+            owner = "" if bad.topic is None else f" (topic {shown(bad.topic)}, partition {bad.partition}"
+            owner += "" if bad.first_offset is None else f", offsets {bad.first_offset} to {bad.last_offset}"
+            yield f"{bad.name}{owner}{')' if owner else ''} {bad.problem}"
+        for found in _merged(self.lost):
+            yield f"lost: {_described(found)}"
+        for found in _merged(self.skipped_earlier):
+            advice = "an earlier run skipped them, but they can be read now: delete the topic, and restore it again"
+            yield f"lost: {_described(found)}; {advice}"
+        for found in sorted(self.in_doubt):
+            yield f"aborted: a transaction in {_described(found)}, because its outcome may be among the lost offsets"
+
+
+class PartitionDamage(NamedTuple):
+    """Adds to a report for one partition.  Its methods take the offsets from `first` to before `end`."""
+
+    report: DamageReport
+    topic: str
+    partition: int
+
+    def add_bad_object(self, name: str, problem: str, first: int = 0, end: int = 0) -> None:
+        """Without a range, nothing says which offsets the object had."""
+        offsets = (first, end - 1) if first < end else (None, None)
+        self.report.bad_objects[name] = BadObject(name, problem, self.topic, self.partition, *offsets)
+
+    def add_lost(self, first: int, end: int) -> None:
+        self._add(self.report.lost, first, end)
+
+    def add_skipped_earlier(self, first: int, end: int) -> None:
+        self._add(self.report.skipped_earlier, first, end)
+
+    def add_in_doubt(self, first: int, end: int) -> None:
+        self._add(self.report.in_doubt, first, end)
+
+    def _add(self, ranges: dict[OffsetRange, None], first: int, end: int) -> None:
+        if first < end:
+            ranges[OffsetRange(self.topic, self.partition, first, end - 1)] = None
+
+
+def _merged(ranges: dict[OffsetRange, None]) -> list[OffsetRange]:
+    """The ranges in order.  Those that overlap or touch become one."""
+    merged: list[OffsetRange] = []
+    for found in sorted(ranges):
+        last = merged[-1] if merged else None
+        is_same_partition = last is not None and (last.topic, last.partition) == (found.topic, found.partition)
+        if last is not None and is_same_partition and found.first_offset <= last.last_offset + 1:
+            merged[-1] = last._replace(last_offset=max(last.last_offset, found.last_offset))
+        else:
+            merged.append(found)
+    return merged
+
+
+def _described(found: OffsetRange) -> str:
+    return (
+        f"topic {shown(found.topic)}, partition {found.partition}, offsets {found.first_offset} to {found.last_offset}"
+    )

@@ -1,0 +1,203 @@
+"""Joins the intact batches of a log in a bucket, and ends the transactions whose markers may lie in its holes.
+
+The batches of a stored log follow one another without a gap, so every offset that no intact batch covers is lost: a
+hole.  A transaction that is open before a hole may have had its marker there.  Without a marker it would end as the
+next transaction of its producer does, which could show aborted records or hide committed ones.  So it gets a marker at
+one of the lost offsets:
+
+* The index of an uploaded segment names every aborted transaction that overlaps it, with the offset of its marker.
+  Such a marker is written where it was.
+* Only records with a known outcome are uploaded, so a transaction that the index does not name was committed.  If it
+  goes on after the hole, an early COMMIT only divides it into two.
+* Without an index the outcome is unknown.  The transaction is aborted and reported, as `odradek log repair` does.
+
+Invariant: the same objects give the same batches at the same offsets, from whichever offset they are read.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import NamedTuple
+
+from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, read_marker
+from odradek.core.records.batch import Damage, Header, check_all, place, scan
+from odradek.core.types import Buffer
+from odradek.io.tools.backup.damage import PartitionDamage
+from odradek.io.tools.offline.lost_markers import may_hold_markers
+from odradek.io.tools.offline.salvage import LostRange, SegmentBytes, intact_batches
+
+
+class BatchRun(NamedTuple):
+    """Consecutive intact batches with the offsets from `first` to before `end`."""
+
+    first: int
+    end: int
+    data: Buffer
+    """Empty for damaged batches whose headers show that none of them is a marker."""
+    aborted: tuple[Aborted, ...] | None = None
+    """The aborted transactions of their segment; None if no index says which these are."""
+
+
+class _OpenTransaction(NamedTuple):
+    first_offset: int
+    last_batch: Header
+    aborted: tuple[Aborted, ...] | None
+    """The aborted transactions of the last segment that has both a batch of this transaction and an index ..."""
+    indexed_offset: int
+    """... and the offset of that batch."""
+
+    @property
+    def abort_offset(self) -> int | None:
+        """The offset of its marker, if it is known to be aborted."""
+        own = (found for found in self.aborted or () if found.producer_id == self.last_batch.producer_id)
+        return next((found.marker for found in own if found.first <= self.indexed_offset < found.marker), None)
+
+
+class _BytesInMemory(NamedTuple):
+    data: Buffer
+
+    def read(self, file: str, at: int, size: int) -> bytes:
+        return bytes(self.data[at : at + size])
+
+
+def whole_run(data: bytes) -> BatchRun:
+    """The run of an object that holds only batches.  Raises `Damage` unless all are intact."""
+    epochs = check_all(data)
+    if not epochs:
+        raise Damage(0, "it is empty")
+    return BatchRun(epochs[0].first, epochs[-1].next, data)
+
+
+def salvaged(data: Buffer, first: int, end: int, aborted: tuple[Aborted, ...] | None = None) -> Iterator[BatchRun]:
+    """The intact batches in bytes that should hold offsets between `first` and `end`.  They may begin at a later offset
+    than `first`, or inside a batch that holds it."""
+    source = SegmentBytes(_BytesInMemory(data), "", len(data))
+    head = source.intact(0)
+    if head is not None and first < head.next_offset <= end:
+        second = source.intact(head.size)
+        if second is None or second.base_offset == head.next_offset:
+            first = head.base_offset
+    position = 0
+    for _, at, header in intact_batches(source, first, end):
+        if at > position and not may_hold_markers(
+            LostRange(source, position, at - position, first, header.base_offset)
+        ):
+            yield BatchRun(first, header.base_offset, b"")
+        yield BatchRun(header.base_offset, header.next_offset, source.read(at, header.size), aborted)
+        position = at + header.size
+        first = header.next_offset
+
+
+class JoinedLog:
+    """The offsets from `start` to before `end`.  `read_runs(offset)` yields the runs that reach beyond an offset,
+    ordered by their first offsets; they may overlap."""
+
+    def __init__(
+        self, read_runs: Callable[[int], Iterable[BatchRun]], start: int, end: int, damage: PartitionDamage
+    ) -> None:
+        self._read_runs = read_runs
+        self._start = start
+        self._end = end
+        self._damage = damage
+
+    def batches(self, offset: int) -> Iterator[Buffer]:
+        """Whole batches, several at a time, at least from the one that holds `offset`.  If a hole follows `offset`, the
+        log is read from its start, because only that shows which transactions are open."""
+        if offset > self._start:
+            for run in self._read_runs(offset) if offset < self._end else ():
+                if run.first > offset or not run.data:
+                    break
+                yield run.data
+                offset = max(offset, run.end)
+            if offset >= self._end:
+                return
+        yield from self._from_start({})
+
+    def final_markers(self) -> list[bytearray]:
+        """Read the whole log.  Returns markers for the transactions that are open at its end."""
+        transactions: dict[int, _OpenTransaction] = {}
+        for _ in self._from_start(transactions):
+            pass
+        return [self._marker(open_one, offset) for offset, open_one in enumerate(transactions.values(), self._end)]
+
+    def _from_start(self, transactions: dict[int, _OpenTransaction]) -> Iterator[Buffer]:
+        """Keeps the open `transactions` up to date, by producer id."""
+        offset = self._start
+        for run in self._read_runs(offset):
+            if run.first >= self._end:
+                break
+            if run.first > offset:
+                yield from self._pass_hole(offset, run.first, transactions)
+                offset = run.first
+            if run.end <= offset:
+                continue
+            if run.data:
+                yield _replayed(run, offset, transactions)
+            else:
+                self._damage.add_lost(offset, min(run.end, self._end))
+            offset = run.end
+        if offset < self._end:
+            yield from self._pass_hole(offset, self._end, transactions)
+
+    def _pass_hole(self, first: int, end: int, transactions: dict[int, _OpenTransaction]) -> Iterator[Buffer]:
+        """Report the offsets from `first` to before `end` as lost, and yield the markers that take their place."""
+        self._damage.add_lost(first, end)
+        ending: dict[int, int] = {}  # Producer ids by the offsets of their markers.
+        unplaced = []
+        for producer_id, transaction in transactions.items():
+            if (offset := transaction.abort_offset) is None:
+                unplaced.append(producer_id)
+            elif first <= offset < end:
+                ending[offset] = producer_id
+        free_count = end - first - len(ending)
+        if len(unplaced) > free_count:
+            unplaced = self._most_in_need(unplaced, free_count, end)
+        free_offsets = (offset for offset in range(first, end) if offset not in ending)
+        ending |= dict(zip(free_offsets, unplaced, strict=False))
+        for producer_id in unplaced[free_count:]:
+            if transactions[producer_id].aborted is None:
+                self._report_in_doubt(transactions[producer_id])
+        for offset, producer_id in sorted(ending.items()):
+            yield self._marker(transactions.pop(producer_id), offset)
+
+    def _most_in_need(self, producer_ids: list[int], count: int, hole_end: int) -> list[int]:
+        """The hole has fewer offsets than there are transactions to end, so some of these go on after it.  Leave out
+        producers whose next marker is a COMMIT, until `count` are left.  Those with an ABORT next come first."""
+        waiting = dict.fromkeys(producer_ids)
+        aborting: list[int] = []
+        for run in self._read_runs(hole_end):
+            for at, header in scan(run.data):
+                if header.is_control and header.base_offset >= hole_end and header.producer_id in waiting:
+                    del waiting[header.producer_id]
+                    outcome = read_marker(run.data[at : at + header.size])
+                    if outcome is None or not outcome.commit:
+                        aborting.append(header.producer_id)
+                    if len(waiting) + len(aborting) <= count:
+                        return [*aborting, *waiting]
+        return [*aborting, *waiting]
+
+    def _marker(self, transaction: _OpenTransaction, offset: int) -> bytearray:
+        if transaction.aborted is None:
+            self._report_in_doubt(transaction)
+        last = transaction.last_batch
+        commit = transaction.aborted is not None and transaction.abort_offset is None
+        batch = marker_batch(TxnMarker(last.producer_id, last.producer_epoch, commit, 0), last.max_timestamp)
+        place(batch, offset, last.leader_epoch)
+        return batch
+
+    def _report_in_doubt(self, transaction: _OpenTransaction) -> None:
+        self._damage.add_in_doubt(max(self._start, transaction.first_offset), transaction.last_batch.next_offset)
+
+
+def _replayed(run: BatchRun, offset: int, transactions: dict[int, _OpenTransaction]) -> Buffer:
+    """The batches of a run from the one that holds `offset`, after they were applied to the open transactions."""
+    skipped_bytes = 0
+    for at, header in scan(run.data):
+        if header.next_offset <= offset:
+            skipped_bytes = at + header.size
+        elif header.is_control:
+            transactions.pop(header.producer_id, None)
+        elif header.is_transactional and header.count:
+            known = transactions.get(header.producer_id) or _OpenTransaction(header.base_offset, header, None, 0)
+            if run.aborted is not None:
+                known = known._replace(aborted=run.aborted, indexed_offset=header.base_offset)
+            transactions[header.producer_id] = known._replace(last_batch=header)
+    return memoryview(run.data)[skipped_bytes:]

@@ -1,0 +1,218 @@
+"""Reads the uploaded records of one tiered partition from a bucket, past objects that are missing or damaged.
+
+A manifest names pages and segments, and the index of a segment names its parts, which hold the batches.  Each of these
+objects can be done without.  The names in the partition's folder show the segments and their parts too, and every batch
+has a checksum of its own.  So only the loss of a part costs records, and of a damaged part only the damaged batches.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import cached_property, partial
+from typing import NamedTuple, TypeVar
+
+from odradek.core.log import producer_table
+from odradek.core.log.producer_txns import TxnMarker, marker_batch
+from odradek.core.log.tier import Tier
+from odradek.core.records.batch import place
+from odradek.core.tiering import formats, manifest, names
+from odradek.core.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
+from odradek.core.tiering.names import ObjectName
+from odradek.core.types import Buffer, TopicPartition
+from odradek.io.tools.backup.bucket import Gone, Remains, in_order
+from odradek.io.tools.backup.damage import PartitionDamage
+from odradek.io.tools.backup.holes import BatchRun, JoinedLog, salvaged, whole_run
+
+T = TypeVar("T")
+
+PartReader = Callable[[], list[BatchRun]]
+
+
+class _Segment(NamedTuple):
+    index: ObjectName
+    """The name of its index, which begins with its first offset.  Its other objects differ only in their kind."""
+    end: int
+    """The offset after its last record.  For a segment that no manifest describes, it ends here at the latest."""
+    entry: ManifestEntry | None
+    """None if it was found by listing the folder."""
+
+
+class RemoteLog:
+    """The offsets of a tier from `start` on.  `markers` end the transactions that reach beyond it, as their producers
+    did."""
+
+    def __init__(
+        self, remains: Remains, partition: TopicPartition, tier: Tier, start: int, damage: PartitionDamage
+    ) -> None:
+        self._bucket = remains.bucket
+        self._folder = names.folder_of(remains.incarnation, partition, tier.generation)
+        self._tier = tier
+        self._start = start
+        self._damage = damage
+        self._joined = JoinedLog(self._runs, start, tier.end, damage)
+        self._root = self._read(tier.manifest, tier.manifest_size, formats.decode_manifest, start, tier.end)
+        markers = self._stored_markers()
+        self.markers = self._joined.final_markers() if markers is None else markers
+
+    def batches(self, offset: int) -> Iterator[Buffer]:
+        """Whole batches, several at a time, at least from the one that holds `offset`."""
+        yield from self._joined.batches(offset)
+        yield from self.markers[max(0, offset - self._tier.end) :]
+
+    def check_sizes(self) -> None:
+        """Report what a listing of the folder can show: objects that are missing, or have a wrong size."""
+        offset = self._start
+        for segment in self._segments(offset):
+            if self._is_complete(segment):
+                self._damage.add_lost(offset, segment.index.offset)
+                offset = max(offset, segment.end)
+                continue
+            for runs in in_order(self._part_readers(segment, offset)):
+                for run in (run for run in runs if run.data):
+                    self._damage.add_lost(offset, min(run.first, self._tier.end))
+                    offset = max(offset, run.end)
+        self._damage.add_lost(offset, self._tier.end)
+
+    def _read(self, name: str, size: int, decode: Callable[[bytes], T], first: int, end: int) -> T | None:
+        """Read an object that describes the offsets from `first` to before `end`.  None if it is bad."""
+        try:
+            return self._bucket.read(name, size, decode)
+        except Gone as gone:
+            self._damage.add_bad_object(name, gone.problem, first, end)
+            return None
+
+    # Segments ----------------------------------------------------------------------------------------------------
+
+    @cached_property
+    def _listing(self) -> dict[ObjectName, dict[str, int]]:
+        """For the name of each index, stored or not: the sizes of its segment's objects by their kinds."""
+        found: dict[ObjectName, dict[str, int]] = {}
+        for text, size in self._bucket.listing(self._folder.rstrip("/")):
+            name = names.parse_name(text)
+            if name is not None and name.kind not in (names.MANIFEST, names.PAGE):
+                found.setdefault(name._replace(kind=names.INDEX), {})[name.kind] = size
+        return found
+
+    def _segments(self, offset: int) -> Iterator[_Segment]:
+        """The segments that may reach beyond `offset`, in order."""
+        if self._root is None:
+            return self._listed_segments(0, self._tier.end)
+        return self._segments_in(self._root, offset)
+
+    def _segments_in(self, entries: manifest.Entries, offset: int) -> Iterator[_Segment]:
+        for entry in entries:
+            if entry.next <= offset:
+                continue
+            if not entry.level:
+                index = ObjectName(self._folder, entry.base, entry.number, entry.salt, names.INDEX)
+                yield _Segment(index, entry.next, entry)
+                continue
+            page = self._read(entry.name(self._folder), entry.stored, formats.decode_manifest, entry.base, entry.next)
+            yield from (
+                self._listed_segments(entry.base, entry.next) if page is None else self._segments_in(page, offset)
+            )
+
+    def _listed_segments(self, first: int, end: int) -> Iterator[_Segment]:
+        """The folder may also have uploads that were never decided.  They hold committed records of the same log, so
+        they do no harm; of two that begin at the same offset, the later one is read first."""
+        indexes = sorted(self._listing, key=lambda name: (name.offset, -name.number))
+        return (_Segment(index, end, None) for index in indexes if first <= index.offset < end)
+
+    def _index(self, segment: _Segment) -> SegmentIndex | None:
+        """None if it is bad, or if an upload that no manifest names has none."""
+
+        def decode(data: bytes) -> SegmentIndex:
+            index = formats.decode_index(data)
+            if not index.chunks or index.chunks[0].base != segment.index.offset:
+                raise DamagedObject("it is the index of another segment")
+            return index
+
+        size = segment.entry.stored if segment.entry else self._listing[segment.index].get(names.INDEX)
+        if size is None:
+            return None
+        return self._read(segment.index.text, max(1, size), decode, segment.index.offset, segment.end)
+
+    def _listed_parts(self, segment: _Segment) -> dict[str, int]:
+        """The names and sizes of the parts that the folder has of a segment, in order."""
+        sizes = self._listing.get(segment.index, {})
+        kinds = sorted(sizes.keys() - {names.INDEX, names.PRODUCERS}, key=lambda kind: (len(kind), kind))
+        return {segment.index._replace(kind=kind).text: sizes[kind] for kind in kinds}
+
+    def _is_complete(self, segment: _Segment) -> bool:
+        index_size = self._listing.get(segment.index, {}).get(names.INDEX)
+        sizes = (index_size, sum(self._listed_parts(segment).values()))
+        return segment.entry is not None and sizes == (segment.entry.stored, segment.entry.size)
+
+    # Batches -----------------------------------------------------------------------------------------------------
+
+    def _runs(self, offset: int) -> Iterator[BatchRun]:
+        readers = (reader for segment in self._segments(offset) for reader in self._part_readers(segment, offset))
+        return (run for runs in in_order(readers) for run in runs if run.end > offset)
+
+    def _part_readers(self, segment: _Segment, offset: int) -> list[PartReader]:
+        index = self._index(segment)
+        if index is None:
+            return [partial(self._unindexed_part, segment, *part) for part in self._listed_parts(segment).items()]
+        parts: dict[str, list[ChunkEntry]] = {}
+        for chunk in index.chunks:
+            if chunk.next > offset:
+                parts.setdefault(segment.index._replace(kind=names.part_kind(chunk.part)).text, []).append(chunk)
+        return [partial(self._part, name, chunks, index) for name, chunks in parts.items()]
+
+    def _part(self, name: str, chunks: Sequence[ChunkEntry], index: SegmentIndex) -> list[BatchRun]:
+        """The intact batches of some consecutive chunks of one part."""
+        position = chunks[0].at
+
+        def bytes_of(chunk: ChunkEntry, data: bytes) -> memoryview:
+            return memoryview(data)[chunk.at - position : chunk.at - position + chunk.size]
+
+        def decode(data: bytes) -> list[BatchRun]:
+            for chunk in chunks:
+                formats.check_chunk(chunk, bytes_of(chunk, data))
+            return [BatchRun(chunks[0].base, chunks[-1].next, data, index.aborted)]
+
+        try:
+            return self._bucket.read(name, chunks[-1].at + chunks[-1].size - position, decode, position)
+        except Gone as gone:
+            self._damage.add_bad_object(name, gone.problem, chunks[0].base, chunks[-1].next)
+            data = gone.data
+        return [
+            run for chunk in chunks for run in salvaged(bytes_of(chunk, data), chunk.base, chunk.next, index.aborted)
+        ]
+
+    def _unindexed_part(self, segment: _Segment, name: str, size: int) -> list[BatchRun]:
+        """The intact batches of a part whose segment has no usable index."""
+        try:
+            return [self._bucket.read(name, max(1, size), whole_run)]
+        except Gone as gone:
+            self._damage.add_bad_object(name, gone.problem, segment.index.offset, segment.end)
+            return list(salvaged(gone.data, segment.index.offset, segment.end))
+
+    # The end -----------------------------------------------------------------------------------------------------
+
+    def _stored_markers(self) -> list[bytearray] | None:
+        """The final markers by the last segment's index and snapshot of producers; None if one of these is bad.  Only
+        records with a known outcome are uploaded, and the index names every abort."""
+        end = self._tier.end
+        last = next(self._segments(end - 1), None)
+        index = None if last is None or last.entry is None else self._index(last)
+        if last is None or last.entry is None or index is None:
+            return None
+        if not index.producers:
+            return []
+        name = last.index._replace(kind=names.PRODUCERS).text
+        table = self._read(name, index.producers, _decode_producers, last.index.offset, end)
+        if table is None:
+            return None
+        aborted = {transaction.producer_id for transaction in index.aborted if transaction.marker >= end}
+        markers = []
+        for offset, (producer_id, state) in enumerate(sorted(table.in_transactions().items()), end):
+            marker = TxnMarker(producer_id, state.epoch, producer_id not in aborted, max(0, state.coordinator_epoch))
+            markers.append(marker_batch(marker, last.entry.aged))
+            place(markers[-1], offset, last.entry.epoch)
+        return markers
+
+
+def _decode_producers(snapshot: bytes) -> producer_table.ProducerTable:
+    found = producer_table.decode(snapshot)
+    if found is None:
+        raise DamagedObject("the checksum is wrong")
+    return found[1]
