@@ -116,10 +116,17 @@ class Catalog:
             if name == METADATA_LOG or (partition is not None and partition.topic_id in self._image.topics_by_id):
                 continue
             if partition is not None and partition.topic_id in self._known:
+                topic = self._known[partition.topic_id]
+                out.note("log of a deleted topic removed", topic=topic, **self._content_of(name))
                 store.delete(name, now, out)
             else:
                 out.note("log of an unknown topic left alone", log=name)
         self._known.clear()
+
+    def _content_of(self, name: str) -> dict[str, object]:
+        """The fields of a note that say what is given up with a log."""
+        log = self._broker.store.logs.get(name)
+        return {"log": name} if log is None else {"log": name, "start": log.start, "end": log.end, "bytes": log.size}
 
     # The metadata ------------------------------------------------------------------------------------------------
 
@@ -250,7 +257,8 @@ class Catalog:
         name = log_name(partition)
         self._drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         if name in self._broker.store.logs:
-            out.note("replica removed", log=name)
+            topic = self._image.topics_by_id[partition.topic_id].name
+            out.note("replica removed", topic=topic, partition=partition.partition, **self._content_of(name))
             self._broker.store.delete(name, now, out)
 
     def _drop(self, partition: TopicPartition, code: ErrorCode, out: Out) -> None:
@@ -267,15 +275,17 @@ class Catalog:
         del broker.topics[topic.name]
         broker.deleted.add(topic.traffic)
         broker.copied.add(topic.copied)
+        deleted_bytes = 0
         for index in range(len(topic.leaders)):
             if topic.name in broker.coordinators:
                 broker.coordinators[topic.name].leaderless(index, now, out)
             partition = TopicPartition(topic_id, index)
             self._drop(partition, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, out)
             if log_name(partition) in broker.store.logs:
+                deleted_bytes += broker.store.logs[log_name(partition)].size
                 broker.store.delete(log_name(partition), now, out)
         topic_deleted(self._coordinator, topic.name, now, out)
-        out.note("topic deleted", topic=topic.name, partitions=len(topic.leaders))
+        out.note("topic deleted", topic=topic.name, partitions=len(topic.leaders), bytes=deleted_bytes)
 
     # Settings ----------------------------------------------------------------------------------------------------
 

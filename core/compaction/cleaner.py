@@ -220,7 +220,8 @@ class Cleaner:
 
         # Recovery can use the new description of the log only when all its bytes are durable.
         self._broker.store.committer.flush(log, out)
-        out.note("log compacted", log=log.name, upto=result.clean_end, before=before, after=after, ms=self.last_ms)
+        sizes = {"before": before, "after": after, "removed": result.removed}
+        out.note("log compacted", log=log.name, upto=result.clean_end, **sizes, ms=self.last_ms)
         if result.unreadable:
             out.note("unreadable batches not compacted", level="warning", log=log.name, count=result.unreadable)
 

@@ -622,11 +622,15 @@ class Scanner:
             # like corruption.
             effects += [Truncate(segment.file, segment.size, None), Sync(segment.file, None)]
             directory.files.put(segment.file, segment.size)
+        dropped = {"first_offset": log.end, "bytes": size - segment.size}
         for base in directory.files.bases(self.name):
             if base > segment.base or (base == segment.base and not kept):
+                dropped["bytes"] += directory.files.get(self._file(base)) if base > segment.base else 0
                 effects.append(Remove(self._file(base), None))
                 directory.files.drop(self._file(base))
-        self.out.note("torn tail dropped", log=self.name, segment=segment.base, at=segment.size, size=size, why=why)
+        self.out.note(
+            "torn tail dropped", log=self.name, segment=segment.base, at=segment.size, size=size, **dropped, why=why
+        )
         for value in (yield effects):
             if isinstance(value, Fault):
                 raise Unrecoverable(f"cutting {segment.file} failed: {value.why}")

@@ -59,6 +59,7 @@ class DeleteRecordsCall:
             leader = self._leader(name, asked.partition_index)
             stable = leader.log.stable(leader.high)
             upto = stable if asked.offset == HIGH_WATERMARK else asked.offset
+            start = leader.log.earliest
             if leader.log.config.tiered:
                 self.broker.use_tiering().delete_before(leader, upto, stable, now)
             else:
@@ -66,6 +67,10 @@ class DeleteRecordsCall:
         except Refused as refused:
             result.error_code = refused.code
             return result
+        if upto > start:
+            out.note(
+                "records deleted on request", topic=name, partition=asked.partition_index, start=start, before=upto
+            )
         leader.poke(out)
         self.count += 1
         self.awaited[self.count] = AwaitedDeletion(leader, upto, result)
