@@ -27,7 +27,7 @@ PartReader = Callable[[], list[BatchRun]]
 
 
 class _Segment(NamedTuple):
-    index: ObjectName
+    index_name: ObjectName
     """The name of its index, which begins with its first offset.  Its other objects differ only in their kind."""
     end: int
     """The offset after its last record.  For a segment that no manifest describes, it ends here at the latest."""
@@ -62,7 +62,7 @@ class RemoteLog:
         offset = self._start
         for segment in self._segments(offset):
             if self._is_complete(segment):
-                self._damage.add_lost(offset, segment.index.offset)
+                self._damage.add_lost(offset, segment.index_name.offset)
                 offset = max(offset, segment.end)
                 continue
             for runs in in_order(self._part_readers(segment, offset)):
@@ -121,23 +121,23 @@ class RemoteLog:
 
         def decode(data: bytes) -> SegmentIndex:
             index = formats.decode_index(data)
-            if not index.chunks or index.chunks[0].base != segment.index.offset:
+            if not index.chunks or index.chunks[0].base != segment.index_name.offset:
                 raise DamagedObject("it is the index of another segment")
             return index
 
-        size = segment.entry.stored if segment.entry else self._listing[segment.index].get(names.INDEX)
+        size = segment.entry.stored if segment.entry else self._listing[segment.index_name].get(names.INDEX)
         if size is None:
             return None
-        return self._read(segment.index.text, max(1, size), decode, segment.index.offset, segment.end)
+        return self._read(segment.index_name.text, max(1, size), decode, segment.index_name.offset, segment.end)
 
     def _listed_parts(self, segment: _Segment) -> dict[str, int]:
         """The names and sizes of the parts that the folder has of a segment, in order."""
-        sizes = self._listing.get(segment.index, {})
+        sizes = self._listing.get(segment.index_name, {})
         kinds = sorted(sizes.keys() - {names.INDEX, names.PRODUCERS}, key=lambda kind: (len(kind), kind))
-        return {segment.index._replace(kind=kind).text: sizes[kind] for kind in kinds}
+        return {segment.index_name._replace(kind=kind).text: sizes[kind] for kind in kinds}
 
     def _is_complete(self, segment: _Segment) -> bool:
-        index_size = self._listing.get(segment.index, {}).get(names.INDEX)
+        index_size = self._listing.get(segment.index_name, {}).get(names.INDEX)
         sizes = (index_size, sum(self._listed_parts(segment).values()))
         return segment.entry is not None and sizes == (segment.entry.stored, segment.entry.size)
 
@@ -154,7 +154,7 @@ class RemoteLog:
         parts: dict[str, list[ChunkEntry]] = {}
         for chunk in index.chunks:
             if chunk.next > offset:
-                parts.setdefault(segment.index._replace(kind=names.part_kind(chunk.part)).text, []).append(chunk)
+                parts.setdefault(segment.index_name._replace(kind=names.part_kind(chunk.part)).text, []).append(chunk)
         return [partial(self._part, name, chunks, index) for name, chunks in parts.items()]
 
     def _part(self, name: str, chunks: Sequence[ChunkEntry], index: SegmentIndex) -> list[BatchRun]:
@@ -183,8 +183,8 @@ class RemoteLog:
         try:
             return [self._bucket.read(name, max(1, size), whole_run)]
         except Gone as gone:
-            self._damage.add_bad_object(name, gone.problem, segment.index.offset, segment.end)
-            return list(salvaged(gone.data, segment.index.offset, segment.end))
+            self._damage.add_bad_object(name, gone.problem, segment.index_name.offset, segment.end)
+            return list(salvaged(gone.data, segment.index_name.offset, segment.end))
 
     # The end -----------------------------------------------------------------------------------------------------
 
@@ -198,8 +198,8 @@ class RemoteLog:
             return None
         if not index.producers:
             return []
-        name = last.index._replace(kind=names.PRODUCERS).text
-        table = self._read(name, index.producers, _decode_producers, last.index.offset, end)
+        name = last.index_name._replace(kind=names.PRODUCERS).text
+        table = self._read(name, index.producers, _decode_producers, last.index_name.offset, end)
         if table is None:
             return None
         aborted = {transaction.producer_id for transaction in index.aborted if transaction.marker >= end}

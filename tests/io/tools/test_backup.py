@@ -179,7 +179,7 @@ def test_nothing_is_overwritten(odradek, name, saved):
 
 
 @pytest.mark.parametrize("way", [(), ("--new-offsets",)])
-def test_a_restore_goes_past_damaged_batches_and_missing_files(odradek, name, tmp_path, way):
+def test_a_restore_goes_past_damaged_batches_and_missing_files(odradek, at_broker, name, tmp_path, way):
     odradek.ok("topic", "create", name, "-p", 2)
     for partition, value in ((0, b"first"), (0, b"second"), (0, b"third"), (1, b"other")):
         odradek.ok("produce", name, "-p", partition, stdin=value)
