@@ -48,7 +48,7 @@ CONSTANTS
 VARIABLES
     log,        \* the decisions: [reg, fenced, leaving] of the brokers, [replicas, adding, removing, isr, elr, last, risky,
                 \* leader, epoch, pepoch] of the partition, and the ghost since: in which broker epoch each member of the ISR
-                \* caught up
+                \* caught up.  fresh has the replicas that lost their log or were added, and were not in the ISR since
     high,       \* how many of them are committed
     life,       \* the broker epoch of each broker's process; 0 before it knows one
     seen,       \* how much of the log each broker has applied
@@ -66,7 +66,7 @@ Start ==
     LET l == CHOOSE b \in First : TRUE
     IN  [reg |-> [b \in Brokers |-> 1], fenced |-> {}, leaving |-> {},
          replicas |-> First, adding |-> {}, removing |-> {}, isr |-> First, elr |-> {}, last |-> {}, risky |-> FALSE,
-         leader |-> l, epoch |-> 1, pepoch |-> 1, since |-> [b \in Brokers |-> 1]]
+         fresh |-> {}, leader |-> l, epoch |-> 1, pepoch |-> 1, since |-> [b \in Brokers |-> 1]]
 
 Init ==
     /\ log = <<Start>>
@@ -86,7 +86,7 @@ InitLarge ==
     /\ led = {<<1, Start.leader, 1>>}
 
 (* The fields whose change is a change of the partition. *)
-Shape(s) == <<s.replicas, s.adding, s.removing, s.isr, s.elr, s.last, s.risky, s.leader>>
+Shape(s) == <<s.replicas, s.adding, s.removing, s.isr, s.elr, s.last, s.risky, s.leader, s.fresh>>
 
 (* The state s is appended.  An election, even of the previous leader, or the removal of a replica raises the epoch: by
    one for the whole decision. *)
@@ -107,6 +107,7 @@ Becomes(d, isr, lost, live) ==
         sync  == isr \intersect all
         new   == [d EXCEPT !.replicas = all, !.adding = IF done THEN {} ELSE @, !.removing = IF done THEN {} ELSE @]
         Lead(l) == [Settled(new, sync, all, lost, l) EXCEPT
+                       !.fresh = (@ \intersect all) \ (sync \union {l}),
                        !.since = [b \in Brokers |-> IF b \in sync THEN d.since[b] ELSE IF b = l THEN d.reg[b] ELSE 0]]
     IN  {Lead(l) : l \in Leaders(new, sync, all, lost, live)}
 
@@ -135,15 +136,21 @@ Return(b, e) ==
     /\ life[b] = 0     \* defensive: as in Register
     /\ \E s \in Anew(b, e) : \E t \in Led([s EXCEPT !.fenced = @ \ {b}]) : Decide(t)
 
-(* A process of b registers with another disk, so b has no records.  own: it is the controller's own process.  If the
-   partition waits for one of several replicas, b may stay among them.  A replica that is being added may be empty too. *)
+(* The log of b is lost.  The partition then waits for the first of these groups that has a replica with its log: the
+   last leaders, the eligible replicas, all replicas.  If every replica is fresh, the controller knows which of them may have
+   copied records; here it may wait for any. *)
+Forgets(d, b) ==
+    LET fresh == d.fresh \union {b}
+        lasts == CASE LastLeaders(d) \ fresh # {} -> {LastLeaders(d) \ fresh}
+                   [] d.elr \ fresh # {}          -> {d.elr \ fresh}
+                   [] d.replicas \ fresh # {}     -> {d.replicas \ fresh}
+                   [] OTHER                       -> (SUBSET d.replicas) \ {{}}
+    IN  {[d EXCEPT !.fresh = fresh, !.last = last] : last \in lasts}
+
+(* A process of b registers with another disk, so b has no records.  own: it is the controller's own process. *)
 Replace(b, e, own) ==
     LET d     == Registered(b, e)
-        older == d.replicas \ d.adding
-        heirs == IF older \subseteq {b} THEN d.replicas ELSE older
-        waits == {Emptied(d, b, heirs)} \union (IF Cardinality(d.last) > 1 THEN {d} ELSE {})
-        after == IF b \in d.isr \union d.elr \union d.last
-                 THEN UNION {Becomes(w, d.isr \ {b}, {b}, Live(d)) : w \in waits} ELSE {d}
+        after == IF b \in d.replicas THEN UNION {Becomes(w, d.isr \ {b}, {b}, Live(d)) : w \in Forgets(d, b)} ELSE {d}
     IN  /\ life[b] = 0     \* defensive: as in Register
         /\ \E s \in after : \E t \in (IF own THEN Led([s EXCEPT !.fenced = @ \ {b}]) ELSE {s}) : Decide(t)
 
@@ -197,7 +204,7 @@ AlterIsr(l, k, isr) ==
 GiveUp(b) ==
     /\ b \in Draft.isr \union Draft.elr     \* defensive: else nothing changes
     /\ (Draft.isr \union Draft.elr) \ {b} # {}     \* defensive: it would come back as the last leader
-    /\ \E s \in Becomes(Draft, Draft.isr \ {b}, {b}, Live(Draft) \ {b}) : Decide(s)
+    /\ \E s \in UNION {Becomes(w, Draft.isr \ {b}, {b}, Live(Draft) \ {b}) : w \in Forgets(Draft, b)} : Decide(s)
 
 (* MinIsr is smaller than it was. *)
 Ease == \E s \in Becomes(Draft, Draft.isr, {}, Live(Draft)) : Decide(s)
@@ -212,7 +219,8 @@ Elect(l) ==
 Reassign(target) ==
     LET before == Draft.replicas \ Draft.adding
         all    == target \union Draft.replicas
-        d      == [Draft EXCEPT !.replicas = all, !.adding = all \ before, !.removing = Draft.replicas \ target]
+        d      == [Draft EXCEPT !.replicas = all, !.adding = all \ before, !.removing = Draft.replicas \ target,
+                                !.fresh = @ \union (target \ Draft.replicas)]
     IN  \E s \in Becomes(d, Draft.isr, {}, Live(Draft)) : Write(s, TRUE)
 
 (* The reassignment is cancelled. *)
@@ -300,6 +308,9 @@ InSyncInThisLife == \A f \in Last.isr : Last.since[f] = Last.reg[f]
 
 (* Some replica is complete, or the partition knows which one to wait for. *)
 NothingIsForgotten == Last.isr \union Last.elr # {} \/ Last.last # {}
+
+(* The partition waits for a fresh replica, and so elects it, only if all replicas are fresh. *)
+FreshComesLast == Last.last \intersect Last.fresh # {} => (Last.replicas \ Last.adding) \subseteq Last.fresh
 
 PartitionEpochCounts ==
     Len(log) > 1 => \/ Last.pepoch = Prior.pepoch + 1

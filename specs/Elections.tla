@@ -42,9 +42,6 @@ Leaders(p, isr, all, lost, live) ==
 
 LastLeaders(p) == IF p.last # {} THEN p.last ELSE {p.leader}
 
-(* The disk of b was replaced.  If b was the last leader, any other replica has at least as much as b has now. *)
-Emptied(p, b, all) == IF b \in LastLeaders(p) /\ all # {b} THEN [p EXCEPT !.last = all \ {b}] ELSE p
-
 (* The partition with l, one of these, as its leader. *)
 Settled(p, isr, all, lost, l) ==
     LET elr   == Eligible(p, isr, all, lost)

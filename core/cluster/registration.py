@@ -17,8 +17,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from odradek.core.cluster.links import Unanswered
 from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
+from odradek.core.log.store import partition_of
 from odradek.core.machine import Out
-from odradek.core.quorum.brokers import UNWELCOME, unwelcome
+from odradek.core.quorum.brokers import EMPTY_DIRECTORY, UNWELCOME, unwelcome
 from odradek.core.quorum.features import supported
 from odradek.core.quorum.placement import machine_feature
 from odradek.core.raft.leader import RaftLeader
@@ -224,6 +225,10 @@ def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) 
     told = {one.name: one for one in config.advertised_listeners}
     before = broker.metadata.expected(elections=False).brokers.get(NodeId(config.node_id))
     kept = before is not None and whole and before.log_dirs in ((), (directory_id,))
+    previous_epoch = before.epoch if before is not None and kept else NO_OFFSET
+    directory = broker.store.directory
+    if before is None and directory is not None and not any(map(partition_of, (*directory.names, *broker.store.logs))):
+        previous_epoch = EMPTY_DIRECTORY
     return BrokerRegistrationRequest(
         broker_id=config.node_id,
         cluster_id=broker.cluster_id,
@@ -238,5 +243,5 @@ def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) 
         ),
         rack=config.broker_rack,
         log_dirs=(directory_id,),
-        previous_broker_epoch=before.epoch if before is not None and kept else NO_OFFSET,
+        previous_broker_epoch=previous_epoch,
     )

@@ -6,7 +6,7 @@ Invariant: a broker that is fenced or shutting down leads no partition and is in
 
 The `previous_broker_epoch` of a registration says whether the broker's logs are complete (KIP-966).  It is the last
 epoch of the broker if the logs have everything that they ever promised: after a clean stop, or after a kill if the
-system was not restarted.  Otherwise it is -1.
+system was not restarted.  Otherwise it is -1, or `EMPTY_DIRECTORY`.
 """
 
 from collections.abc import Container, Iterator
@@ -31,6 +31,10 @@ RESERVED_DIRECTORIES = 100
 """Directory ids below this number do not name a directory (KIP-858)."""
 
 FENCE, UNFENCE = 1, -1
+
+EMPTY_DIRECTORY: Final = -2
+"""The `previous_broker_epoch` of a broker that has no log of any partition, and knows of no earlier registration.  The
+id of a directory does not always show this: it can be formatted with its old id, or its broker was unregistered."""
 
 UNWELCOME: Final = {
     ErrorCode.INCONSISTENT_CLUSTER_ID: "the data directory belongs to another cluster",
@@ -73,9 +77,8 @@ def register(
         broker_epoch, fenced, leaving = old.epoch, old.fenced, old.in_controlled_shutdown
     else:
         assert old is None or broker_epoch > old.epoch, (broker_epoch, old)
-        view.label(None, "Return" if caught_up else "Register", node_id, broker_epoch)
         fenced, leaving = not caught_up, False
-        _restart(view, changes, request, old, caught_up)
+        _restart(view, changes, request, old, broker_epoch, caught_up)
     made = r.RegisterBrokerRecord(
         broker_id=node_id,
         incarnation_id=request.incarnation_id,
@@ -133,7 +136,12 @@ def _check_directories(image: Image, request: BrokerRegistrationRequest) -> None
 
 
 def _restart(
-    view: View, changes: Changes, request: BrokerRegistrationRequest, old: RegisteredBroker | None, caught_up: bool
+    view: View,
+    changes: Changes,
+    request: BrokerRegistrationRequest,
+    old: RegisteredBroker | None,
+    broker_epoch: int,
+    caught_up: bool,
 ) -> None:
     """A new process has replaced the old one, which no longer leads.  This holds even if its log is complete, because
     no broker leads the same epoch twice (KAFKA-18106).
@@ -145,6 +153,12 @@ def _restart(
     """
     node_id = NodeId(request.broker_id)
     replaced = old is not None and old.log_dirs not in ((), request.log_dirs)
+    if request.previous_broker_epoch == EMPTY_DIRECTORY and node_id in view.image.holds:
+        replaced = True
+    if replaced:
+        view.label(None, "Replace", node_id, broker_epoch, caught_up)
+    else:
+        view.label(None, "Return" if caught_up else "Register", node_id, broker_epoch)
     kept = old is not None and not replaced and request.previous_broker_epoch == old.epoch
     live = _others(view.image, node_id)
     for topic, number, partition in _having(view.image, node_id, replaced):
@@ -162,12 +176,11 @@ def _others(image: Image, node_id: NodeId) -> frozenset[NodeId]:
     return frozenset(one for one in image.live_brokers() if one != node_id)
 
 
-def _having(image: Image, node_id: NodeId, last: bool = False) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
-    """The partitions that the broker leads or could lead; with `last`, also those that wait for it because it led
-    last."""
+def _having(image: Image, node_id: NodeId, every: bool = False) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
+    """The partitions that the broker leads or could lead; with `every`, all of which it has a replica."""
     for found in image.partitions():
         partition = found[2]
-        if node_id in partition.isr or node_id in partition.elr or (last and node_id in partition.last_known_elr):
+        if node_id in partition.isr or node_id in partition.elr or (every and node_id in partition.replicas):
             yield found
 
 

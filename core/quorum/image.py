@@ -38,7 +38,7 @@ class PartitionImage(NamedTuple):
 
     `elr` has the eligible leader replicas (KIP-966): they are not in the ISR but have all committed records, because
     the high watermark has not moved since they left it.  `last_known_elr` has the last leader, while there is none; if
-    its disk was replaced, the other replicas.  `recovering`: the leader was elected although it may lack committed
+    its log is lost, the replicas that come next.  `recovering`: the leader was elected although it may lack committed
     records (KIP-704).
     """
 
@@ -52,6 +52,12 @@ class PartitionImage(NamedTuple):
     elr: tuple[NodeId, ...] = ()
     last_known_elr: tuple[NodeId, ...] = ()
     recovering: bool = False
+    catching_up: tuple[NodeId, ...] = ()
+    """The replicas that lost their log or were added, and have not been in the ISR since."""
+    empty: tuple[NodeId, ...] = ()
+    """Those of `catching_up` that certainly have no record, because there has been no leader to copy from."""
+    unclean_epoch: int = -1
+    """The newest leader epoch whose leader may have lacked committed records of earlier epochs; -1 if there is none."""
 
 
 class TopicImage:
@@ -353,6 +359,9 @@ class Image:
                 elr=_nodes(record.eligible_leader_replicas or ()),
                 last_known_elr=_nodes(record.last_known_elr or ()),
                 recovering=record.leader_recovery_state == r.RECOVERING,
+                catching_up=_nodes(record.catching_up or ()),
+                empty=_nodes(record.empty or ()),
+                unclean_epoch=record.unclean_epoch,
             )
         )
         self.partition_count += 1
@@ -463,9 +472,17 @@ def changed(old: PartitionImage, record: r.PartitionChangeRecord) -> PartitionIm
     the leader epoch grows."""
     elected = record.leader != r.LEADER_UNCHANGED
     same_state = record.leader_recovery_state == r.RECOVERY_UNCHANGED
+    replicas = old.replicas if record.replicas is None else _nodes(record.replicas)
+    isr = old.isr if record.isr is None else _nodes(record.isr)
+    catching_up = old.catching_up if record.catching_up is None else _nodes(record.catching_up)
+    empty = old.empty if record.empty is None else _nodes(record.empty)
+    if catching_up:
+        # A controller of an earlier release does not maintain these two fields.
+        catching_up = tuple([node for node in catching_up if node in replicas and node not in isr])
+        empty = () if isr else tuple([node for node in empty if node in catching_up])
     return PartitionImage(
-        old.replicas if record.replicas is None else _nodes(record.replicas),
-        old.isr if record.isr is None else _nodes(record.isr),
+        replicas,
+        isr,
         NodeId(record.leader) if elected else old.leader,
         old.leader_epoch + 1 if elected else old.leader_epoch,
         old.partition_epoch + 1,
@@ -474,6 +491,9 @@ def changed(old: PartitionImage, record: r.PartitionChangeRecord) -> PartitionIm
         old.elr if record.eligible_leader_replicas is None else _nodes(record.eligible_leader_replicas),
         old.last_known_elr if record.last_known_elr is None else _nodes(record.last_known_elr),
         old.recovering if same_state else record.leader_recovery_state == r.RECOVERING,
+        catching_up,
+        empty,
+        max(old.unclean_epoch, record.unclean_epoch),
     )
 
 
@@ -492,6 +512,9 @@ def partition_record(topic_id: TopicId, number: int, partition: PartitionImage) 
         leader=partition.leader,
         leader_epoch=partition.leader_epoch,
         partition_epoch=partition.partition_epoch,
+        catching_up=partition.catching_up or None,
+        empty=partition.empty or None,
+        unclean_epoch=partition.unclean_epoch,
     )
 
 

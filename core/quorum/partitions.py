@@ -3,7 +3,8 @@
 Knows: the rules of elections, of eligible leaders (KIP-966) and of a reassignment's end (KIP-455).  Does not know: why
 something changes, or who asked.
 Invariant: the leader is in the ISR.  ISR and ELR are replicas, and have none in common.  While the ISR has
-min.insync.replicas the high watermark may move, so the ELR is empty.
+min.insync.replicas the high watermark may move, so the ELR is empty.  A replica that lost its log, or was added, and
+has not caught up leads only if no other replica can have a record, or in an unclean election that was requested.
 """
 
 from collections.abc import Container, Mapping, Sequence
@@ -84,6 +85,8 @@ class Changes:
             first = topic.partitions[number]
             elected = new.leader_epoch > first.leader_epoch
             new = new._replace(leader_epoch=first.leader_epoch + elected, partition_epoch=first.partition_epoch + 1)
+            if new.unclean_epoch != first.unclean_epoch:
+                new = new._replace(unclean_epoch=new.leader_epoch)
             self._after[topic.topic_id, number] = new
         return new
 
@@ -100,17 +103,16 @@ class Changes:
         self.change(topic, number, wanted, live, lost=None if whole else node_id)
 
     def emptied(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
-        """Take out a broker that has another disk now.  Where it led last, and no other replica is whole, what only it
-        had is lost: any other replica leads instead.  One that a reassignment adds may be empty too, so it leads only
-        where there is no other.  (Kafka elects the last leader all the same, and the others cut their logs to its empty
-        one.)"""
-        old = self.partition(topic, number)
-        others = tuple([one for one in old.replicas if one != node_id])
-        others = tuple([one for one in others if one not in old.adding]) or others
-        wanted = old._replace(isr=tuple([one for one in old.isr if one != node_id]))
-        if others and (old.last_known_elr or (old.leader,))[0] == node_id:
-            wanted = wanted._replace(last_known_elr=others)
-        self.change(topic, number, wanted, live, lost=node_id)
+        """Take out a replica whose broker has an empty disk now.  It is marked until it is in the ISR again, so that
+        it does not lead while another replica may have records.  (Kafka elects the last leader all the same, and the
+        others cut their logs to its empty one.)"""
+        wanted = _without_log(self.partition(topic, number), node_id)
+        self.change(topic, number, wanted._replace(empty=(*wanted.empty, node_id)), live, lost=node_id)
+
+    def damaged(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
+        """Take out a replica that is about to delete its damaged log.  It is marked as in `emptied`, but may still
+        have records."""
+        self.change(topic, number, _without_log(self.partition(topic, number), node_id), live, lost=node_id)
 
     def records(self) -> list[r.Metadata]:
         """What makes it so."""
@@ -173,7 +175,13 @@ def settled(
     if len(isr) < enough:
         whole = (*old.isr, *wanted.elr)
         elr = tuple([one for one in replicas if one in whole and one not in isr and one != lost])
-    leader, clean = _elected(old.leader, wanted.last_known_elr, replicas, isr, elr, live, election)
+    added = [node for node in replicas if node not in old.replicas]
+    catching_up = tuple([node for node in replicas if node in (*wanted.catching_up, *added) and node not in isr])
+    empty = tuple([node for node in catching_up if node in (*wanted.empty, *added)])
+    last = wanted.last_known_elr or (old.leader,)
+    new = PartitionImage(replicas, isr, NO_LEADER, 0, 0, (), (), elr, last, False, catching_up, empty)
+    new = new._replace(last_known_elr=_last_resort(new))
+    leader, clean = _elected(old.leader, new, live, election)
 
     recovering = wanted.recovering
     if leader != NO_LEADER and leader not in isr:
@@ -181,7 +189,6 @@ def settled(
         elr = tuple([one for one in elr if one != leader]) if clean and enough > 1 else ()
         recovering = recovering or not clean
     again = leader != old.leader or any(one not in replicas for one in old.replicas)
-    last = wanted.last_known_elr or (old.leader,)
     return PartitionImage(
         replicas=replicas,
         isr=isr,
@@ -191,8 +198,11 @@ def settled(
         removing=removing,
         adding=adding,
         elr=elr,
-        last_known_elr=tuple([one for one in last if one in replicas]) if leader == NO_LEADER else (),
+        last_known_elr=new.last_known_elr if leader == NO_LEADER else (),
         recovering=recovering,
+        catching_up=tuple([node for node in catching_up if node != leader]),
+        empty=empty if leader == NO_LEADER else (),
+        unclean_epoch=old.unclean_epoch if clean else old.leader_epoch + again,
     )
 
 
@@ -206,29 +216,48 @@ def _reassigned(wanted: PartitionImage) -> tuple[tuple[NodeId, ...], ...]:
     return isr, replicas, adding, removing
 
 
-def _elected(
-    before: NodeId,
-    last: tuple[NodeId, ...],
-    replicas: tuple[NodeId, ...],
-    isr: tuple[NodeId, ...],
-    elr: tuple[NodeId, ...],
-    live: Container[NodeId],
-    election: Electable,
-) -> tuple[NodeId, bool]:
-    """The leader, and whether it has all that was ever committed.  `before` leads now; `last`: where no replica is
-    whole, the first of these that is up comes back."""
-    whole = isr or elr
-    able = [one for one in replicas if one in whole and one in live]
+def _without_log(old: PartitionImage, node_id: NodeId) -> PartitionImage:
+    isr = tuple([node for node in old.isr if node != node_id])
+    return old._replace(isr=isr, catching_up=(*old.catching_up, node_id))
+
+
+def _last_resort(partition: PartitionImage) -> tuple[NodeId, ...]:
+    """The replicas that may lead when ISR and ELR are empty: the first of these groups that has a member.
+
+    1. The last leader, or the replicas that took its place, unless they have lost their logs.
+    2. The eligible replicas.
+    3. The replicas that have never lost their logs, however far behind they are.
+    4. The replicas that may have copied some records since they lost their logs.
+    5. All replicas: none has a record.
+    """
+    replicas, catching_up = partition.replicas, partition.catching_up
+    for group in (partition.last_known_elr, partition.elr, replicas):
+        with_log = tuple([node for node in group if node in replicas and node not in catching_up])
+        if with_log:
+            return with_log
+    return tuple([node for node in replicas if node not in partition.empty]) or replicas
+
+
+def is_undecidable(partition: PartitionImage) -> bool:
+    """Whether only an operator can choose a leader: every replica has lost its log, and several may have copied records
+    since.  The controller does not know which of them has the most."""
+    last = partition.last_known_elr
+    return sum(node in partition.catching_up and node not in partition.empty for node in last) > 1
+
+
+def _elected(before: NodeId, new: PartitionImage, live: Container[NodeId], election: Electable) -> tuple[NodeId, bool]:
+    """The leader of `new`, and whether it has all that was ever committed.  `before` leads now."""
+    replicas, whole = new.replicas, new.isr or new.elr
+    able = [node for node in replicas if node in whole and node in live]
     if able:
         stays = before in able and not (election is Electable.PREFERRED and able[0] == replicas[0])
         return before if stays else able[0], True
-    back = [one for one in last if one in replicas and one in live]
-    if not whole and back:
+    back = [node for node in new.last_known_elr if node in live]
+    if not whole and back and not is_undecidable(new):
         return back[0], False
-    if election is Electable.UNCLEAN:
-        for one in replicas:
-            if one in live:
-                return one, False
+    running = [node for node in replicas if node in live]
+    if election is Electable.UNCLEAN and running:
+        return min(running, key=lambda node: (node in new.empty, node in new.catching_up, node not in back)), False
     return NO_LEADER, True
 
 
@@ -245,4 +274,7 @@ def _difference(topic_id: TopicId, number: int, old: PartitionImage, new: Partit
         leader_recovery_state=r.RECOVERY_UNCHANGED if new.recovering == old.recovering else int(new.recovering),
         eligible_leader_replicas=None if new.elr == old.elr else new.elr,
         last_known_elr=None if new.last_known_elr == old.last_known_elr else new.last_known_elr,
+        catching_up=None if new.catching_up == old.catching_up else new.catching_up,
+        empty=None if new.empty == old.empty else new.empty,
+        unclean_epoch=-1 if new.unclean_epoch == old.unclean_epoch else new.unclean_epoch,
     )

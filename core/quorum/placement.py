@@ -149,7 +149,8 @@ def assigned(
 def _new_partition(replicas: Sequence[NodeId], live: Sequence[NodeId]) -> PartitionImage:
     isr = tuple(one for one in replicas if one in live)
     leader = isr[0] if isr else NodeId(-1)
-    return PartitionImage(replicas=tuple(replicas), isr=isr, leader=leader, leader_epoch=0, partition_epoch=0)
+    absent = tuple([node for node in replicas if node not in isr])
+    return PartitionImage(tuple(replicas), isr, leader, leader_epoch=0, partition_epoch=0, catching_up=absent)
 
 
 def check_assignment(brokers: Mapping[NodeId, RegisteredBroker], replicas: Sequence[int], factor: int | None) -> None:

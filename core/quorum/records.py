@@ -95,7 +95,11 @@ class TopicRecord:
 @record(versions=(0, 2), flexible=0)
 class PartitionRecord:
     """A partition was created.  `directories` (KIP-858) stays empty, which means "the only one": a broker has one
-    here."""
+    here.
+
+    The tags from 1000 on are Odradek's own (see `PartitionImage`).  They need no feature level: earlier releases skip
+    unknown tags, and elect by their own rules.
+    """
 
     partition_id: int = int32(default=-1)
     topic_id: bytes = uuid_()
@@ -110,6 +114,9 @@ class PartitionRecord:
     directories: tuple[bytes, ...] = array(uuid_, since=1)
     eligible_leader_replicas: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=1)
     last_known_elr: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=2)
+    catching_up: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=1000)
+    empty: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=1001)
+    unclean_epoch: int = int32(since=2, default=-1, tag=1002)
 
 
 @record(versions=(0, 0), flexible=0)
@@ -137,6 +144,9 @@ class PartitionChangeRecord:
     eligible_leader_replicas: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=6)
     last_known_elr: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=7)
     directories: tuple[bytes, ...] | None = array(uuid_, since=1, nullable=True, default=None, tag=8)
+    catching_up: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=1000)
+    empty: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=1001)
+    unclean_epoch: int = int32(since=2, default=-1, tag=1002)
 
 
 @record(versions=(0, 0), flexible=0)

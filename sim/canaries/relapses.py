@@ -71,8 +71,8 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "empty-heir": _without(
         "core.quorum.partitions",
-        "if one not in old.adding]) or",
-        "if False]) or",
+        "if node not in old.replicas]",
+        "if False]",
         "CandidateCompleteness",
         "QuorumSuperset",
     ),

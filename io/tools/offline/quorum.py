@@ -6,6 +6,9 @@ Invariant: the change is one new snapshot, so it is made wholly or not at all.
 The snapshot is far ahead of all that the old quorum can have reached.  So every node that meets this one follows it,
 and replaces its own metadata by the snapshot, whether that was older or newer: a lost voter returns as an observer.
 Leader epochs and producer ids jump too, because the lost decisions may have used the next ones.
+
+In the snapshot every broker is fenced, and the in-sync replicas are eligible replicas (KIP-966).  So the first of them
+that shows up leads.  If the lost brokers still counted as alive, a survivor that restarts would leave the ISR to them.
 """
 
 from collections.abc import Iterator
@@ -17,11 +20,12 @@ from odradek.core.machine_settings import DYNAMIC_VOTERS, first_voters, own_vote
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum import records as r
-from odradek.core.quorum.image import Image
+from odradek.core.quorum.image import NO_LEADER, Image, PartitionImage
 from odradek.core.quorum.jumps import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP
 from odradek.core.raft.ballot import ELECTION_FILE, decode_election
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import ReplicaKey, Voter, VoterSet, voter_set
+from odradek.core.types import NodeId
 from odradek.io.broker.datadir import Unusable
 from odradek.io.tools.offline.decoding import Row
 from odradek.io.tools.offline.durable import DurableFiles
@@ -52,10 +56,10 @@ class QuorumRecovery:
         ]
         if not known.complete:
             self.rows.append({"kind": "lost", "first_offset": known.last.end, "why": "the metadata log is damaged"})
-        lost = set(voters.ids) - {survey.node_id}
+        lost = self._lost = frozenset(voters.ids) - {survey.node_id}
         for topic, number, partition in known.image.partitions():
             whole = (*partition.isr, *partition.elr)
-            if lost.issuperset(whole or partition.replicas):
+            if lost.issuperset(whole or partition.last_known_elr or partition.replicas):
                 row: Row = {"kind": "at_risk", "topic": topic.name, "partition": number, "in_sync": list(whole)}
                 self.rows.append(row | {"replicas": list(partition.replicas)})
 
@@ -75,6 +79,25 @@ class QuorumRecovery:
         me = own_voter(config, key.directory)
         return me, voters if voters.ids else first_voters(config, me).current
 
+    def _fenced(self) -> Image:
+        """The metadata with every broker fenced, and no leaders."""
+        image = self._known.image.copy()
+        image.brokers = {node: broker._replace(fenced=True) for node, broker in image.brokers.items()}
+        for topic in image.topics.values():
+            topic.partitions = [self._without_leader(partition) for partition in topic.partitions]
+        return image
+
+    def _without_leader(self, old: PartitionImage) -> PartitionImage:
+        """After a power cut this node will not count as eligible when it registers.  It must not wait for the lost
+        voters then, so it becomes the last leader of what it had in sync, and they are no longer eligible."""
+        me, directory = NodeId(self._survey.node_id), self._survey.store.directory
+        eligible = tuple([node for node in old.replicas if node in (*old.isr, *old.elr)])
+        last = old.last_known_elr if old.leader == NO_LEADER else (old.leader,)
+        if me in eligible and directory is not None and not directory.whole:
+            eligible = tuple([node for node in eligible if node not in self._lost])
+            last = (me,)
+        return old._replace(leader=NO_LEADER, isr=(), elr=eligible, last_known_elr=last)
+
     def apply(self, files: DurableFiles) -> str:
         """Write the snapshot.  Returns the folder with the old snapshots and the old vote."""
         survey, last = self._survey, self._known.last
@@ -83,7 +106,7 @@ class QuorumRecovery:
         except Refused as refused:
             raise Unusable(f"{refused.message}; remove it from {survey.root}, and run this again") from None
         new = SnapshotId(last.end + OFFSET_JUMP, epoch + EPOCH_JUMP)
-        data = snapshots.encode(new, voter_set(self._me), DYNAMIC_VOTERS, _jumped(self._known.image))
+        data = snapshots.encode(new, voter_set(self._me), DYNAMIC_VOTERS, _jumped(self._fenced()))
         old = [file for file in survey.files.files if snapshots.snapshot_in(file)]
         folder = new_folder(files, survey.now)
         for file in (*old, ELECTION_FILE, *survey.segments(METADATA_LOG)):
@@ -96,12 +119,17 @@ class QuorumRecovery:
         return str(files.root / folder)
 
 
-def _jumped(old: Image) -> Iterator[r.Metadata]:
-    image = old.copy()
+def _jumped(image: Image) -> Iterator[r.Metadata]:
+    """The lost voters may have committed records without the replicas that are eligible here: the jump counts as an
+    unclean election, so that a node which returns sets such records aside."""
     for topic in image.topics.values():
         topic.partitions = [
-            one._replace(leader_epoch=one.leader_epoch + EPOCH_JUMP, partition_epoch=one.partition_epoch + EPOCH_JUMP)
-            for one in topic.partitions
+            partition._replace(
+                leader_epoch=partition.leader_epoch + EPOCH_JUMP,
+                partition_epoch=partition.partition_epoch + EPOCH_JUMP,
+                unclean_epoch=partition.leader_epoch + EPOCH_JUMP,
+            )
+            for partition in topic.partitions
         ]
     node_id, epoch, next_id = image.producer_ids or (-1, -1, 0)
     image.apply(r.ProducerIdsRecord(broker_id=node_id, broker_epoch=epoch, next_producer_id=next_id + PRODUCER_ID_JUMP))

@@ -76,6 +76,7 @@ def shown(image: Image, brokers: Collection[int], partition: PartitionImage) -> 
         "isr": frozenset(partition.isr),
         "elr": frozenset(partition.elr),
         "last": frozenset(partition.last_known_elr),
+        "fresh": frozenset(partition.catching_up),
         "risky": boolean(partition.recovering),
         "leader": partition.leader,
         "epoch": partition.leader_epoch,

@@ -266,9 +266,6 @@ class Decisions:
         upto, labels = written.upto, {label.partition: label for label in written.labels}
         touched: dict[TopicPartition, None] = {}
         for record in written.records:
-            if isinstance(record, r.RegisterBrokerRecord) and None in labels and self._has_another_disk(record):
-                _, action, witnesses = labels[None]
-                labels[None] = DecisionAction(None, "Replace", (*witnesses, action == "Return"))
             topic = self.image.apply(record)
             if topic is not None and isinstance(record, r.PartitionRecord | r.PartitionChangeRecord):
                 number = record.partition_id
@@ -293,10 +290,6 @@ class Decisions:
             assert state is not None
             for case in self.files[partition].cases:
                 case.decided(label, upto, self.image, state)
-
-    def _has_another_disk(self, record: r.RegisterBrokerRecord) -> bool:
-        old = self.image.brokers.get(NodeId(record.broker_id))
-        return old is not None and old.log_dirs != record.log_dirs
 
     def _begin(self, topic: TopicImage, number: int, upto: int) -> None:
         """A partition is created."""

@@ -115,6 +115,12 @@ def test_a_replica_taken_away_is_fenced_by_a_new_leader_epoch() -> None:
     assert (new.leader, new.leader_epoch) == (1, 6)
 
 
+def _last_resort_of(old: PartitionImage, replicas: Sequence[int]) -> Sequence[int]:
+    """The last leader if it is still a replica; else those that have a log; else all."""
+    last = [node for node in old.last_known_elr or (old.leader,) if node in replicas]
+    return last or [node for node in replicas if node in old.replicas] or replicas
+
+
 NODES = st.lists(st.sampled_from([1, 2, 3, 4]), unique=True).map(tuple)
 
 
@@ -164,7 +170,7 @@ def test_the_rules_hold_whatever_is_wanted(
     if not new.recovering or old.recovering:
         return
     assert new.isr == (new.leader,)
-    assert election is Electable.UNCLEAN or old.last_known_elr == (new.leader,)
+    assert election is Electable.UNCLEAN or new.leader in _last_resort_of(old, replicas)
 
 
 @pytest.mark.parametrize("election", Electable)
