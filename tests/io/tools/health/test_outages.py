@@ -150,6 +150,7 @@ def test_the_outages_of_a_cluster(odradek, witness):
         expect("a node hangs")
         three.kill()
         expect("a node is killed")
+        assert "__consumer_offsets" in follow_advice(odradek, "partitions-under-replicated", cures=False)
         three.start()
         odradek.ok("cluster", "health", "--wait", 60, "--ignore", OF_THIS_MACHINE)
 
@@ -211,11 +212,13 @@ def test_the_outages_of_one_node(odradek, witness, tmp_path):
         expect("none")
 
 
-def test_a_full_disk(witness):
+def test_a_full_disk(odradek, witness):
     with on_a_small_disk(Broker()) as broker:
         expect = witness([broker])
         fill(broker, "t")
         expect("a disk is full")
+        assert follow_advice(odradek, "disk-full", cures=False).splitlines()[1].startswith("t ")
+        wait_until(lambda: odradek.ok("broker", "list", "-o", "json").objects[0]["free_bytes"] < 4 << 20, "the reserve")
 
 
 def test_a_certificate_of_another_listener_and_its_renewal(witness, tmp_path):

@@ -6,8 +6,11 @@ from odradek.io.client import Cluster, Partition, Place, Topic
 from odradek.io.client.admin.groups import Group
 from odradek.io.client.admin.logs import LogDir, StoredLog, replica_sizes
 from odradek.io.client.admin.partitions import Move
+from odradek.io.tools.health.evidence import Evidence, NodeEvidence
+from odradek.io.tools.health.judgement import judge
 from odradek.io.tools.lag.monitor import Report, judged
 from odradek.io.tools.lag.reading import Reading
+from odradek.io.web.console.agreement import corrected
 from odradek.io.web.console.history import DAY_S, History
 from odradek.io.web.console.series import POINTS_MAX
 from odradek.io.web.console.snapshot import snapshot_of
@@ -66,3 +69,15 @@ def test_a_topic_that_was_created_again_is_no_burst():
         cluster = Cluster("id", 1, {}, {"t": Topic("t", topic_id, False, (), 0)})
         history.add(Report(Reading(1000 * at, cluster, {}, {"g": {PLACE: end}}, {}, {PLACE: end}), {}), {}, {})
     assert (history.produced.last, history.consumed.last) == (0, 0)
+
+
+def test_health_is_believed_over_metadata_that_no_quorum_has_changed():
+    stale = taken(History(), 10, {PLACE: 1})
+    nodes = {1: NodeEvidence(1, None, failure="connection refused"), 2: NodeEvidence(2, None)}
+    health = judge(Evidence(10, nodes=nodes, leaderless=True, topics=stale.report.reading.cluster.topics))
+
+    snapshot = corrected(stale, health)
+
+    assert [(node.id, node.up, node.leaders) for node in snapshot.nodes] == [(1, False, 0), (2, True, 0)]
+    assert [(row.leader, row.isr) for row in snapshot.troubled] == [(-1, (2,))]
+    assert snapshot.topics["t"].trouble == "without a leader"
