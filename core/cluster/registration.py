@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from odradek.core.cluster.links import Unanswered
 from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
-from odradek.core.log.store import partition_of
 from odradek.core.machine import Out
+from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum.brokers import EMPTY_DIRECTORY, UNWELCOME, unwelcome
 from odradek.core.quorum.features import supported
 from odradek.core.quorum.placement import machine_feature
@@ -227,7 +227,7 @@ def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) 
     kept = before is not None and whole and before.log_dirs in ((), (directory_id,))
     previous_epoch = before.epoch if before is not None and kept else NO_OFFSET
     directory = broker.store.directory
-    if before is None and directory is not None and not any(map(partition_of, (*directory.names, *broker.store.logs))):
+    if before is None and directory is not None and {*directory.names, *broker.store.logs} <= {METADATA_LOG}:
         previous_epoch = EMPTY_DIRECTORY
     return BrokerRegistrationRequest(
         broker_id=config.node_id,

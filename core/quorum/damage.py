@@ -32,12 +32,6 @@ def can_do_without(partition: PartitionImage, node: NodeId) -> bool:
     return node in eligible and any(one != node for one in eligible)
 
 
-def is_dispensable(partition: PartitionImage, node: NodeId) -> bool:
-    """Whether the loss of this replica's log is still to be recorded, and another replica has all committed records."""
-    others = [other for other in (*partition.isr, *partition.elr) if other != node]
-    return bool(others) and node in partition.replicas and node not in partition.catching_up
-
-
 def assign(view: View, request: AssignReplicasToDirsRequest) -> Decision[AssignReplicasToDirsResponse]:
     """Decide AssignReplicasToDirs v0; see `Controller.assign_directories`."""
     image = view.image
@@ -54,7 +48,7 @@ def assign(view: View, request: AssignReplicasToDirsRequest) -> Decision[AssignR
                 number, code = one.partition_index, ErrorCode.NONE
                 if topic is None or image.partition(TopicPartition(topic.topic_id, number)) is None:
                     code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-                elif bytes(directory.id) == LOST and is_dispensable(changes.partition(topic, number), node):
+                elif bytes(directory.id) == LOST and can_do_without(changes.partition(topic, number), node):
                     changes.label(topic, number, "GiveUp", node)
                     changes.damaged(topic, number, node, live)
                 answers.append(AssignReplicasToDirsResponsePartitionData(partition_index=number, error_code=code))

@@ -18,12 +18,12 @@ HOME = Path(specs.__path__[0])
 
 COUNTS = {
     "Controller": (11_092, 1839, 11),
-    "Controller_damage": (20_440, 2879, 7),
+    "Controller_damage": (34_234, 4783, 7),
     "Controller_ease": (1705, 314, 9),
     "Controller_failover": (6755, 1063, 11),
     "Controller_leave": (925, 255, 13),
     "Controller_reassign": (5392, 885, 7),
-    "Controller_replace": (8455, 1200, 9),
+    "Controller_replace": (27_651, 2614, 9),
     "Controller_return": (19_751, 2927, 12),
     "Elr": (38_577, 3726, 21),
     "Elr_full": (556, 62, 9),

@@ -1,0 +1,55 @@
+"""After `log recover-quorum` the survivor serves what it had, whatever the operator does next."""
+
+import pytest
+
+from odradek.core.configs import parse_broker
+from odradek.core.quorum.identity import id_text
+from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
+from odradek.io.base.system import system
+from odradek.io.tools.offline.durable import DurableFiles
+from odradek.io.tools.offline.quorum import QuorumRecovery
+from odradek.io.tools.offline.survey import Survey
+from tests.support.talk import batch, production
+from tests.support.town import Town, settings
+
+
+def recover(town, node, root):
+    for name, data in town.files[node].items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_bytes(data)
+    directory = id_text(b"directory of %3d" % node)
+    (root / "meta.properties").write_text(f"version=1\nnode.id={node}\ncluster.id=town\ndirectory.id={directory}\n")
+    QuorumRecovery(Survey(root), parse_broker(settings(node, town.roles, False))).apply(DurableFiles(root))
+    found = (path for path in root.rglob("*") if path.is_file() and "damaged" not in path.relative_to(root).parts)
+    town.files[node] = {path.relative_to(root).as_posix(): bytearray(path.read_bytes()) for path in found}
+
+
+def partitions(town):
+    return town.labs[1].node.broker.metadata.image.topics["t"].partitions
+
+
+@pytest.mark.parametrize(("power_cut", "others_wiped"), [(False, True), (True, True), (False, False)])
+def test_the_survivor_leads_all_that_it_had_in_sync(tmp_path, power_cut, others_wiped):
+    boot_id = "an earlier boot" if power_cut else system.boot_id()
+    town = Town(boot_id=boot_id, min_insync_replicas="2", durability="replicated")
+    assert town.run(20_000, lambda: town.ready)
+    topic = CreatableTopic(name="t", num_partitions=3, replication_factor=3)
+    town.ask(1, CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
+    for number, partition in enumerate(partitions(town)):
+        town.ask(partition.leader, production("t", batch(b"record"), number), 9)
+    for node in (1, 2, 3):
+        town.kill(node)
+
+    recover(town, 1, tmp_path)
+    town.boot_id, town.dynamic = system.boot_id(), True
+    town.up(1)
+    assert town.run(20_000, lambda: town.ready)
+    assert [partition.leader for partition in partitions(town)] == [1, 1, 1]
+
+    for node in (2, 3):
+        if others_wiped:
+            town.files[node] = {}
+        town.up(node)
+    assert town.run(30_000, lambda: all(len(partition.isr) == 3 for partition in partitions(town)))
+    for lab in town.labs.values():
+        assert [replica.log.end for replica in lab.node.broker.replicas.by_partition.values()] == [1, 1, 1]
