@@ -99,4 +99,5 @@ def _start_at(log: Log, offset: Offset, now: Now, out: Out) -> None:
     if gone:
         log.ledger.indexes.forget(log.name, gone)
         log.ledger.recorder.doom(log, gone, now)
-        out.note("segments deleted", log=log.name, count=len(gone), start=offset)
+        size = sum(segment.size for segment in gone)
+        out.note("segments deleted", log=log.name, count=len(gone), first_offset=gone[0].base, start=offset, bytes=size)
