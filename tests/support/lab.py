@@ -169,6 +169,8 @@ class Lab:
                 files[file] = zeroes(sum(map(len, chunks)))
             case ef.Truncate(file, 0) if file == RESERVE:
                 files.pop(file, None)
+            case ef.Truncate(file, size) if file == RESERVE:
+                files[file] = zeroes(size)
             case ef.Append(file, chunks):
                 target = files.setdefault(file, bytearray())
                 for chunk in chunks:
