@@ -18,7 +18,6 @@ from odradek.core.cluster.links import Unanswered
 from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
-from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum.brokers import EMPTY_DIRECTORY, UNWELCOME, unwelcome
 from odradek.core.quorum.features import supported
 from odradek.core.quorum.placement import machine_feature
@@ -227,7 +226,11 @@ def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) 
     kept = before is not None and whole and before.log_dirs in ((), (directory_id,))
     previous_epoch = before.epoch if before is not None and kept else NO_OFFSET
     directory = broker.store.directory
-    if before is None and directory is not None and {*directory.names, *broker.store.logs} <= {METADATA_LOG}:
+    if (
+        before is None
+        and directory is not None
+        and {*directory.names, *broker.store.logs} <= {broker.metadata.log.name}
+    ):
         previous_epoch = EMPTY_DIRECTORY
     return BrokerRegistrationRequest(
         broker_id=config.node_id,

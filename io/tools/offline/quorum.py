@@ -43,7 +43,11 @@ class QuorumRecovery:
         if not known.last.end:
             raise Unusable(f"{survey.root} has no metadata: choose the controller that has the most")
         self._me, voters = self._voters(config)
-        self.needed = voters.ids != (survey.node_id,) or not voters.has(self._me.key) or not known.complete
+        voter_ids = list(voters.ids)
+        if not known.history.current.ids and config is not None and not config.controller_quorum_voters:
+            # The static voters were already removed from the settings: any registered node may have been one.
+            voter_ids = sorted({survey.node_id, *known.image.brokers, *known.image.controllers})
+        self.needed = voter_ids != [survey.node_id] or not voters.has(self._me.key) or not known.complete
         self.rows: list[Row] = [
             {
                 "kind": "metadata",
@@ -51,12 +55,12 @@ class QuorumRecovery:
                 "epoch": known.last.epoch,
                 "end_offset": known.last.end,
                 "topics": len(known.image.topics),
-                "voters": list(voters.ids),
+                "voters": voter_ids,
             }
         ]
         if not known.complete:
             self.rows.append({"kind": "lost", "first_offset": known.last.end, "why": "the metadata log is damaged"})
-        lost = self._lost = frozenset(voters.ids) - {survey.node_id}
+        lost = self._lost = frozenset(voter_ids) - {survey.node_id}
         for topic, number, partition in known.image.partitions():
             whole = (*partition.isr, *partition.elr)
             if lost.issuperset(whole or partition.last_known_elr or partition.replicas):

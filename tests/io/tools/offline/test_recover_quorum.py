@@ -19,7 +19,10 @@ def recover(town, node, root):
         (root / name).write_bytes(data)
     directory = id_text(b"directory of %3d" % node)
     (root / "meta.properties").write_text(f"version=1\nnode.id={node}\ncluster.id=town\ndirectory.id={directory}\n")
-    QuorumRecovery(Survey(root), parse_broker(settings(node, town.roles, False))).apply(DurableFiles(root))
+    # The operator has already removed the static voters from the settings.
+    recovery = QuorumRecovery(Survey(root), parse_broker(settings(node, town.roles, dynamic=True)))
+    assert recovery.needed
+    recovery.apply(DurableFiles(root))
     found = (path for path in root.rglob("*") if path.is_file() and "damaged" not in path.relative_to(root).parts)
     town.files[node] = {path.relative_to(root).as_posix(): bytearray(path.read_bytes()) for path in found}
 
