@@ -79,6 +79,10 @@ STREAMS_TAGS: Final = 4
 """The client tags in the record of a streams group's epoch.  A node of level 3 would take them for a changed setting,
 and rebalance the group after each fail-over."""
 
+SHARE_STATE_EPOCHS: Final = 4
+"""The summary of a share partition's state has the leader epoch -1 after a reset.  Nodes of level 3 answer 0, so a
+leader cannot tell in which epoch the state was written."""
+
 
 def current(image: Image) -> int:
     """The level of the cluster.  `FIRST` is never written to the log: nodes of the first release would not start."""

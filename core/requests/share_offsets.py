@@ -110,7 +110,7 @@ class ShareOffsetsView:
             one.error_code, one.error_message = result.error_code, result.error_message
             if result.error_code:
                 continue
-            one.start_offset, one.leader_epoch = result.start_offset, result.leader_epoch
+            one.start_offset, one.leader_epoch = result.start_offset, max(0, result.leader_epoch)
             if topic is not None and one.start_offset >= 0 and self.call.version >= LAG_SINCE:
                 self.ends[topic.name, index] = (one, one.start_offset + result.delivery_complete_count)
                 asked = ListOffsetsPartition(partition_index=index, timestamp=LATEST)

@@ -114,5 +114,6 @@ def _entry(api: StateApi, key: int, partition: int, result: StateResult) -> Any:
         if key == READ:
             entry.state_batches = states.batches_of(stored.ranges, wire.ReadShareGroupStateResponseStateBatch)
         else:
-            entry.leader_epoch, entry.delivery_complete_count = max(0, stored.leader_epoch), stored.finished
+            entry.leader_epoch = 0 if result.stored is None else stored.leader_epoch
+            entry.delivery_complete_count = stored.finished
     return entry

@@ -20,6 +20,7 @@ from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Unchecked
 from odradek.core.machine import Out
+from odradek.core.quorum import level
 from odradek.core.replica.leader import Leader
 from odradek.core.shares import reading
 from odradek.core.shares.flight import RENEW, Flight, FlightPick
@@ -86,8 +87,8 @@ class SharePartition:
 
     __slots__ = (
         "asking", "begun", "dirty", "expecting", "failure", "flight", "kept_start", "key", "leader", "letters",
-        "needed", "proven", "reading", "ready", "resting_until", "sent", "settings", "shares", "sieved", "state_epoch",
-        "stirred", "trouble", "users", "waiting", "wake_at", "weight",
+        "lost_from", "needed", "needs_epoch_check", "proven", "reading", "ready", "resting_until", "sent", "settings",
+        "shares", "sieved", "state_epoch", "stirred", "trouble", "users", "waiting", "wake_at", "weight",
     )  # fmt: skip
 
     def __init__(self, shares: Shares, key: ShareKey, leader: Leader) -> None:
@@ -108,6 +109,11 @@ class SharePartition:
         self.failure: ErrorCode | None = None
         self.waiting: dict[ShareWaiter, None] = {}
         self.expecting: dict[ShareWaiter, None] = {}
+        image = shares.broker.metadata.image
+        self.needs_epoch_check = leader.epoch > 0 and level.reached(image, level.SHARE_STATE_EPOCHS)
+        """The stored state may be that of an earlier leader, and is not compared with this leader's log yet."""
+        self.lost_from: Offset | None = None
+        """From this offset on, the stored state is about records that the log has lost."""
         leader.listen(self)
 
     # Delivering --------------------------------------------------------------------------------------------------
@@ -278,6 +284,10 @@ class SharePartition:
             )
             self._ask(entry, self._written, now, out)
         elif self.needed > self.proven or (not self.ready and (self.trouble is None or self.waiting)):
+            if self.needs_epoch_check:  # This comes first, because a read replaces the stored leader epoch.
+                summary = wire.ReadShareGroupStateSummaryRequestPartitionData(partition=key.partition)
+                self._ask(summary, self._compare_with_log, now, out)
+                return
             read = wire.ReadShareGroupStateRequestPartitionData(partition=key.partition, leader_epoch=epoch)
             self._ask(read, self._read, now, out)
 
@@ -292,6 +302,20 @@ class SharePartition:
             self.kept_start = self.sent[0]
             self._proved(self.sent[1], now, out)
 
+    def _compare_with_log(self, summary: Any, now: Now, out: Out) -> None:
+        """A leader finishes only records of its own epoch and earlier ones.  If the state goes beyond the end of that
+        epoch in this log, an unclean election or a power cut has lost those records, and others have their offsets."""
+        if not self._succeeded(summary, now, out):
+            return
+        self.needs_epoch_check = False
+        log = self.leader.log
+        if 0 <= summary.leader_epoch < self.leader.epoch == log.latest_epoch:
+            _, epoch_end = log.end_of_epoch(summary.leader_epoch)
+            if summary.start_offset + summary.delivery_complete_count > epoch_end:
+                self.state_epoch = summary.state_epoch
+                self.lost_from = epoch_end
+        self.settle(now, out)
+
     def _read(self, result: Any, now: Now, out: Out) -> None:
         if not self._succeeded(result, now, out):
             return
@@ -303,11 +327,13 @@ class SharePartition:
             else:
                 self.stop(ErrorCode.FENCED_STATE_EPOCH, now, out)
             return
+        was_reset = result.state_epoch != self.state_epoch
+        valid_end = log.end if self.lost_from is None or was_reset else self.lost_from
         self.state_epoch, self.kept_start = result.state_epoch, start
         if start < 0:
             self._choose_start(now, out)
-        elif max(start, ranges[-1][1] if ranges else 0) > log.end:
-            self._rewind(min(start, log.end), now, out)
+        elif max(start, ranges[-1][1] if ranges else 0) > valid_end:
+            self._rewind(min(start, valid_end), now, out)
         else:
             self._take(Flight(start, ranges), now, out)
             self._proved(ranges, now, out)

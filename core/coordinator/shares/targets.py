@@ -68,7 +68,7 @@ def put_states(
     for name in sorted(awaited[-AWAITED_TOPICS_MAX:] + [name for name in names if name in waiting_names]):
         waiting.append(schema.SharedPartitions(topic_id=NO_TOPIC_ID, topic_name=name))
 
-    existing = [(topic_id, name) for topic_id in sorted(deleting) if (name := cluster.name_of(topic_id))]
+    existing = [(topic_id, known) for topic_id in sorted(deleting) if (known := cluster.name_of(topic_id))]
     value = schema.ShareGroupStatePartitionMetadataValue(
         initializing_topics=tuple(waiting),
         initialized_topics=tuple(ready),

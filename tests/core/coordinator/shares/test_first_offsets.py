@@ -37,7 +37,8 @@ def logged(lab, text):
 
 
 def restarted(lab):
-    lab = Lab(lab.stop(), config=SMALL).boot()
+    """After a crash, so that every partition has a new leader epoch."""
+    lab = Lab(lab.files, config=SMALL).boot()
     lab.sleep(100)
     return lab
 
@@ -131,3 +132,33 @@ def test_records_that_retention_has_deleted_before_their_delivery_are_logged():
     assert member.take() == [(5, 5, 1)]
     (fields,) = logged(lab, DELETED_RECORDS_SKIPPED)
     assert (fields["level"], fields["first"], fields["last"], fields["offsets"]) == ("warning", 2, 4, 3)
+
+
+@pytest.mark.parametrize("new_records", [1, 6])
+def test_records_that_take_the_offsets_of_lost_ones_are_delivered(new_records):
+    """The state says that five records were finished in leader epoch 0, but the log has kept only two of them."""
+    lab, client, member = queue(2)
+    member.take()
+    member.leave()
+    written = share_state.WriteShareGroupStateRequestPartitionData(state_epoch=-1, leader_epoch=0, start_offset=5)
+    topics = (share_state.WriteStateData(topic_id=member.topic_id, partitions=(written,)),)
+    client.ask(share_state.WriteShareGroupStateRequest(group_id="g", topics=topics), 0)
+    assert positions(client)["t", 0][0] == 5
+
+    lab = restarted(lab)
+    fill(lab.connect(), new_records)
+
+    assert first_delivery(lab, member.topic_id) == [(2, 1 + new_records, 1)]
+
+
+def test_a_reset_to_an_offset_of_a_later_leader_epoch_is_not_taken_for_a_loss():
+    lab, client, member = queue(2)
+    member.leave()
+    lab = restarted(lab)
+    client = lab.connect()
+    fill(client, 3)
+    partitions = (share_offsets.AlterShareGroupOffsetsRequestPartition(partition_index=0, start_offset=4),)
+    topics = (share_offsets.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=partitions),)
+    client.ask(share_offsets.AlterShareGroupOffsetsRequest(group_id="g", topics=topics), 0)
+
+    assert first_delivery(restarted(lab), member.topic_id) == [(4, 4, 1)]
