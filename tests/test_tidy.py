@@ -73,10 +73,7 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
         "tests/core/requests/test_share_groups.py",
     ),
     **dict.fromkeys(
-        [
-            f"core/shares/{name}.py"
-            for name in ("hosting", "partition", "peers", "persister", "sessions", "settings", "starts")
-        ],
+        [f"core/shares/{name}.py" for name in ("hosting", "partition", "peers", "persister", "settings", "starts")],
         "tests/core/requests/test_share_fetch.py",
     ),
     "core/cluster/new_topics.py": "tests/core/requests/test_metadata.py",
