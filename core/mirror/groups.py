@@ -35,10 +35,20 @@ class GroupMark(NamedTuple):
     offset: Offset
     metadata: str = ""
     epoch: int = NO_EPOCH
+    """The leader epoch.  The mirror writes none, so an offset that has one was used by a consumer."""
+    lag: int = -1
+    """In a share group, how many records from `offset` on are not finished; -1 if that is not known."""
+
+
+def next_offset(mark: GroupMark, end: Offset) -> Offset:
+    """Where a group goes on, in a log that had reached `end` before the mark was read.  Kafka stores the start offset
+    of a share group one write late, but a lag of 0 shows that all records are finished."""
+    return max(mark.offset, end) if mark.lag == 0 else mark.offset
 
 
 class SeenGroup(NamedTuple):
-    """`joined`: it has, or once had, members.  `unstable` are partitions with an offset in an open transaction."""
+    """`joined`: a consumer group has, or once had, members.  `unstable` are partitions with an offset in an open
+    transaction."""
 
     node: int
     share: bool
@@ -75,7 +85,7 @@ def read_groups(cluster: SeenCluster, chosen: Callable[[str], bool]) -> Script[G
 
 def _listed(node: int, row: ListedGroup) -> SeenGroup:
     share = SHARE in (row.group_type.lower(), row.protocol_type)
-    return SeenGroup(node, share, row.group_state not in IDLE_STATES, bool(row.protocol_type), {}, [])
+    return SeenGroup(node, share, row.group_state not in IDLE_STATES, bool(row.protocol_type) and not share, {}, [])
 
 
 def _read_commits(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup]) -> Script[dict[str, str]]:
@@ -114,26 +124,30 @@ def _read_starts(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup
             for it in topic.partitions:
                 if not it.error_code and it.start_offset >= 0:
                     place = NamedPartition(topic.topic_name, it.partition_index)
-                    groups[row.group_id].marks[place] = GroupMark(it.start_offset)
+                    groups[row.group_id].marks[place] = GroupMark(it.start_offset, "", it.leader_epoch, it.lag)
                 elif it.error_code and it.error_code not in NOT_SEEN:
                     failures[row.group_id] = error_text(it.error_code, it.error_message)
     return failures
 
 
 def due(
-    there: SeenGroup, here: SeenGroup | None, copied: Mapping[NamedPartition, Offset]
+    there: SeenGroup, here: SeenGroup | None, copied: Mapping[NamedPartition, Offset], *, renew: bool = False
 ) -> dict[NamedPartition, GroupMark]:
     """The offsets of a group at the source that must be written at the target.  `copied` has the high watermark of each
-    partition that is mirrored now."""
+    partition that is mirrored now, from before `there` was read.  `renew`: also the committed offsets that are equal,
+    because their retention counts from the last commit."""
     found = {}
     for place, mark in there.marks.items():
         if place not in copied:
             continue
-        wanted = GroupMark(min(mark.offset, copied[place]), mark.metadata)
+        wanted = GroupMark(min(next_offset(mark, copied[place]), copied[place]), mark.metadata)
         old = None if here is None else here.marks.get(place)
         if here is None or old is None or old.offset < wanted.offset:
             found[place] = wanted
-        elif old != wanted and mark.offset <= old.offset and not here.joined and old.epoch == NO_EPOCH:
+        elif (old.offset, old.metadata) == (wanted.offset, wanted.metadata):
+            if renew and not (there.share or here.active):
+                found[place] = wanted
+        elif mark.offset <= old.offset and not here.joined and old.epoch == NO_EPOCH:
             found[place] = wanted  # The group was reset at the source, and the offset here is an earlier copy.
     return found
 
@@ -151,10 +165,12 @@ def write_groups(
     there: Mapping[str, SeenGroup],
     here: Mapping[str, SeenGroup],
     copied: Mapping[NamedPartition, Offset],
+    *,
+    renew: bool = False,
 ) -> Script[GroupsCopied]:
     """Write what is `due`.  Raises `MirrorSetback`."""
     result = GroupsCopied([], [], [])
-    marks = {name: some for name, group in there.items() if (some := due(group, here.get(name), copied))}
+    marks = {name: some for name, group in there.items() if (some := due(group, here.get(name), copied, renew=renew))}
     result.busy.extend(name for name in marks if name in here and here[name].active)
     for names in in_portions([name for name in marks if name not in result.busy], GROUPS_AT_ONCE):
         nodes = yield from _coordinators(target, names, here)

@@ -7,14 +7,15 @@ range that the source no longer has is never bridged.
 
 from collections.abc import Sequence
 
-from odradek.core.mirror.asks import Script, each, error_text, trouble
+from odradek.core.mirror.asks import MirrorSetback, Script, each, error_text, trouble
 from odradek.core.mirror.clusters import NO_LEADER, in_portions, per_topic
 from odradek.core.mirror.copies import PartitionCopy
 from odradek.core.mirror.flow import DIFFERS, append_request, positions, refusal, report
+from odradek.core.mirror.last_batches import differing_ends
 from odradek.core.mirror.positions import SourceLog, read_logs
 from odradek.core.mirror.state import RETRY_MS_FIRST, MirrorNews, MirrorState
 from odradek.core.mirror.topics import TOPICS_AT_ONCE
-from odradek.core.types import NO_OFFSET
+from odradek.core.types import NO_OFFSET, NO_TOPIC_ID
 from odradek.core.wire.mirrors import PARTITIONS_MAX, RESET, AlterMirrorsRequest, MirrorChange, MirrorStart
 
 LANE = "join"
@@ -72,11 +73,27 @@ def _join(state: MirrorState, source: int, target: int, copies: Sequence[Partiti
     if ends := {copy.place: (copy.position, copy.epoch) for copy in _unchanged(state, laps)}:
         epochs = {place: state.source.leader(place)[1] for place in ends}
         logs = yield from read_logs(state.source, source, LANE, ends)
+        yield from _check_identity(state, laps)
         for copy in _unchanged(state, laps):
             copy.source_node, copy.target_node, copy.leader_epoch = source, target, epochs[copy.place]
             _judge(state, copy, logs[copy.place])
     if resetting := _unchanged(state, laps):
         yield from _reset(state, {copy: copy.lap for copy in resetting})
+
+
+def _check_identity(state: MirrorState, laps: Laps) -> Script[None]:
+    """A source without topic ids may have another topic of the same name by now.  Only its records show that."""
+    copies = [copy for copy in _unchanged(state, laps) if copy.topic.source_id == NO_TOPIC_ID]
+    ends = {copy.place: copy.copied for copy in copies if copy.start < copy.copied}
+    try:
+        differing = yield from differing_ends(state.source, state.target, LANE, ends)
+    except MirrorSetback as setback:
+        for copy in [copy for copy in _unchanged(state, laps) if copy.place in ends]:
+            state.set_back(copy, str(setback))
+        return
+    for copy in [copy for copy in _unchanged(state, laps) if copy.place in differing]:
+        why = f"the source has another record at offset {copy.copied - 1}, so it has made the topic anew: {DIFFERS}"
+        state.set_back(copy, why, halt=True)
 
 
 def _judge(state: MirrorState, copy: PartitionCopy, log: SourceLog | str) -> None:

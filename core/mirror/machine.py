@@ -16,6 +16,8 @@ REPORT_MS = 2000
 REPORTS_PER_SECOND_MAX = 1000
 REPORT_MS_MAX = 10_000
 FIRST_GROUPS_MS = 500
+RENEW_MS = 3_600_000
+"""Offsets that have not changed are committed again so often, or they would expire at the target."""
 
 
 class Mirror(MirrorState):
@@ -59,12 +61,15 @@ class Mirror(MirrorState):
     def _copy_groups(self) -> Script[list[str]]:
         """Returns what was not copied."""
         began_ms = self.now.wall
+        copied = {copy.place: copy.copied for copy in self.copies() if copy.runs}
         there = yield from read_groups(self.source, self.plan.groups.has)
         here = yield from read_groups(self.target, there.groups.__contains__)
         if here.failures:
             return here.failures
-        copied = {copy.place: copy.copied for copy in self.copies() if copy.runs}
-        result = yield from write_groups(self.target, there.groups, here.groups, copied)
+        running = {copy.place: min(copy.copied, copied.get(copy.place, -1)) for copy in self.copies() if copy.runs}
+        copied = {partition: end for partition, end in running.items() if end >= 0}
+        renew = began_ms // RENEW_MS > self.groups_ms // RENEW_MS >= 0
+        result = yield from write_groups(self.target, there.groups, here.groups, copied, renew=renew)
         self.group_writes += len(result.written)
         if not there.failures and not result.failures:
             self.groups_ms = began_ms

@@ -3,24 +3,27 @@
 Knows: when nothing can be lost, and what may be if it is forced.  Does not know: who copies the records.
 Invariant: a planned promotion begins only after two looks, a pause apart, found the same: no transaction is open at the
 source, every copy ends where its source does, and the offsets of groups are stable and written.  With less than that,
-one partition may have the COMMIT of a transaction and another not yet.
+one partition may have the COMMIT of a transaction and another not yet.  The last step before it is the whole comparison
+(`comparison`): a difference of records, partitions or settings prevents the promotion, and any other is a warning.
 """
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import NamedTuple
 
-from odradek.core.mirror.asks import AskingMachine, MirrorSetback, Script, Side, error_text, one
-from odradek.core.mirror.clusters import NamedPartition, SeenCluster, in_portions, is_restore
+from odradek.core.mirror import settings
+from odradek.core.mirror.asks import MirrorSetback, Script, error_text, one
+from odradek.core.mirror.clusters import NamedPartition, in_portions, is_restore
+from odradek.core.mirror.comparison import CATCH_UP_MS, LANE, RETRY_MS, ComparingMachine, Difference, DifferenceKind
+from odradek.core.mirror.comparison import named as named  # noqa: PLC0414 - programs import it from here
 from odradek.core.mirror.groups import GroupMark, SeenGroup, read_groups, write_groups
-from odradek.core.mirror.positions import SourceLog, read_logs
 from odradek.core.mirror.state import NameChoice
-from odradek.core.mirror.topics import TOPICS_AT_ONCE, describe_at, is_chosen, mismatch
+from odradek.core.mirror.topics import TOPICS_AT_ONCE, describe_at
 from odradek.core.types import MS, NO_EPOCH, Instant, Offset
 from odradek.core.wire import mirrors as wire
 
-LANE = "promotion"
-RETRY_MS = 200
-NAMED_MAX = 5
+QUIET = "the source must stay as it is for a moment"
+LASTING = (DifferenceKind.DIVERGED, DifferenceKind.HEAD_MISSING)
 
 
 class PromotionPlan(NamedTuple):
@@ -41,19 +44,24 @@ class _Look(NamedTuple):
     marks: Mapping[str, Mapping[NamedPartition, GroupMark]]
 
 
-class Promotion(AskingMachine):
+class Promotion(ComparingMachine):
     """When it has ended, `failure` is empty if all of `topics` are promoted.  `begun`: the promotion of some topic may
     have begun, and the cluster completes that alone.  `waits_for` says what holds it up now.  `statuses` are the
     partitions just before; one whose leader did not answer is missing.  `grown`: the source got more records, which
     the copies lack."""
 
     def __init__(self, plan: PromotionPlan) -> None:
-        super().__init__()
+        super().__init__(plan.topics, plan.groups)
         self.plan = plan
-        self.source, self.target = SeenCluster(Side.SOURCE), SeenCluster(Side.TARGET)
-        self.topics: dict[str, wire.DescribedMirror] = {}
-        self.statuses: dict[NamedPartition, wire.MirrorStatus] = {}
         self.groups: dict[str, SeenGroup] = {}
+        """The groups of the source that have offsets in these topics."""
+        self.moved_groups: list[str] = []
+        """Those of `groups` that go on at the target where they were at the source."""
+        self.obstacle: Difference | None = None
+        """The difference that held up the last attempt."""
+        self._obstacle_since: Instant = 0
+        self._quiet_reason = QUIET
+        """What to report during the quiet time: the last change of the source, if one was seen."""
         self.earlier: list[str] = []
         """Those of `topics` that were promoted before."""
         self.warnings: list[str] = []
@@ -77,6 +85,8 @@ class Promotion(AskingMachine):
                     yield RETRY_MS
         if not self.failure and self._last is not None:
             yield from self._look_back(self._last[0])
+        elif not self.failure and self.begun:
+            yield from self._renew_offsets()
         self.waits_for, self.ended = "", True
 
     def _begin(self) -> Script[None]:
@@ -94,8 +104,9 @@ class Promotion(AskingMachine):
         names = [name for name, row in self.topics.items() if row.state == wire.MIRRORING]
         if not names:
             return
-        yield from self._read_target(names)
-        if not self.plan.force:
+        if self.plan.force:
+            yield from self.read_target(names)
+        else:
             yield from self._settle(names)
         for some in in_portions([] if self.failure else names, TOPICS_AT_ONCE):
             self.begun = True
@@ -108,101 +119,92 @@ class Promotion(AskingMachine):
         """A planned promotion holds only for the logs that were looked at."""
         change = wire.MirrorChange(name=name, operation=wire.PROMOTE)
         if not self.plan.force:
-            rows = [self.statuses[place] for place in self._places(name)]
+            rows = [self.statuses[place] for place in self.partitions_of(name)]
             change.generation = self.topics[name].generation
             change.partitions = tuple(
                 [wire.MirrorStart(partition_index=r.partition_index, resets=r.resets) for r in rows]
             )
         return change
 
-    def _places(self, name: str) -> list[NamedPartition]:
-        return [NamedPartition(name, number) for number in range(self.topics[name].num_partitions)]
-
-    def _read_target(self, names: list[str]) -> Script[None]:
-        places = [place for name in names for place in self._places(name)]
-        for place in places:
-            self.statuses.pop(place, None)
-        for node in sorted({self.target.leader(place)[0] for place in places} & self.target.brokers.keys()):
-            try:
-                led = yield from describe_at(self.target, LANE, node)
-            except MirrorSetback:
-                continue
-            for name in [name for name in names if name in led]:
-                for row in [row for row in led[name].partitions if not row.error_code]:
-                    self.statuses[NamedPartition(name, row.partition_index)] = row
-
     def _settle(self, names: list[str]) -> Script[None]:
         """Returns if the promotion may begin, or with a `failure`.  Raises `MirrorSetback` while it must wait."""
         last, self._last = self._last, None
-        yield from self.source.refresh(LANE)
-        for name in names:
-            row = self.topics[name]
-            if why := mismatch(self.source, name, row.source_cluster_id, row.source_topic_id):
-                self.failure = f"topic {name}: {why}"
-                return
-            if row.num_partitions < len(self.source.topics[name].leaders):
-                raise MirrorSetback(f"topic {name} has more partitions at the source: is the mirror running?")
-        places = [at for name in names for at in self._places(name)[: len(self.source.topics[name].leaders)]]
-        if missing := [place for name in names for place in self._places(name) if place not in self.statuses]:
-            raise MirrorSetback(f"no leader of the target answers for {named(missing)}")
-        known = {place: (self.statuses[place].end_offset, self.statuses[place].source_epoch) for place in places}
-        for place, log in (yield from self._read_source(known)).items():
-            _require_equal(place, log, self.statuses[place])
-        ends = {place: end for place, (end, _) in known.items()}
-        yield from self._read_groups(ends)
-        look = _Look(ends, {name: group.marks for name, group in self.groups.items()})
+        if not self._accepts((yield from self.compare_positions(names))):
+            return
+        ends = self.ends_of(names)
+        groups = yield from self.read_offsets(self.source, ends)
+        for name in [name for name, group in groups.items() if group.unstable]:
+            raise MirrorSetback(f"group {name} has offsets in an open transaction at the source")
+        self.groups = {name: group for name, group in groups.items() if group.marks}
+        self._require_quiet(last, _Look(ends, {name: group.marks for name, group in self.groups.items()}))
 
-        if last is None or any(last[0].ends.get(place) != end for place, end in ends.items()):
-            self._last = look, self.now.mono
-            raise MirrorSetback("the source still gets records: stop its producers" if last else QUIET)
-        if moving := [
+        yield from self._write_settings(names)
+        warnings = yield from self._write_groups(ends, renew=True)
+        differences = yield from self.compare(names)
+        if not self._accepts([found for found in differences if not found.subject.startswith("group ")]):
+            return
+        if self.ends_of(names) != ends:
+            raise MirrorSetback("the source still gets records: stop its producers")
+        self.obstacle = None
+        self.warnings = [*warnings, *(difference.text for difference in differences)]
+        elsewhere = {found.subject for found in differences if found.kind is DifferenceKind.GROUP}
+        self.moved_groups = [name for name in self.groups if f"group {name}" not in elsewhere]
+
+    def _accepts(self, differences: list[Difference]) -> bool:
+        """False after a `failure`.  Raises `MirrorSetback` for a difference that may still pass.  Even one that no
+        mirror removes gets a moment: a new leader of the source may not know its whole log yet."""
+        obstacles = [difference for difference in differences if difference.kind is not DifferenceKind.NOT_COPIED]
+        if not obstacles:
+            return True
+        obstacle = min(obstacles, key=lambda difference: difference.kind not in LASTING)
+        if obstacle != self.obstacle:
+            self.obstacle = obstacle
+            self._obstacle_since = self.now.mono
+        text = obstacle.text
+        if others := list(dict.fromkeys(found.subject for found in obstacles if found.subject != obstacle.subject)):
+            text += f" ({named(others)} also differ{'s' if len(others) == 1 else ''})"
+        if obstacle.kind not in LASTING:
+            no_mirror = "; no mirror reports: start odradek mirror run" if self.unreported() else ""
+            raise MirrorSetback(text + no_mirror)
+        if self.now.mono - self._obstacle_since < CATCH_UP_MS * MS:
+            raise MirrorSetback(text)
+        self.failure = text
+        return False
+
+    def _require_quiet(self, last: tuple[_Look, Instant] | None, look: _Look) -> None:
+        """Raise `MirrorSetback` until the source has been the same for `quiet_ms`."""
+        self._last = look, self.now.mono
+        if last is None:
+            self._quiet_reason = QUIET
+        elif last[0].ends != look.ends:
+            self._quiet_reason = "the source still gets records: stop its producers"
+        elif moving := [
             name for name, marks in look.marks.items() if not marks.items() <= last[0].marks.get(name, {}).items()
         ]:
-            self._last = look, self.now.mono
-            raise MirrorSetback(f"offsets are still committed at the source: stop the consumers of {named(moving)}")
-        self._last = last
-        if self.now.mono - last[1] < self.plan.quiet_ms * MS:
-            raise MirrorSetback(self.waits_for if self.waits_for.startswith(CHANGING) else QUIET)
-        self.warnings = yield from self._write_groups(ends)
-        wanted = [name for name, topic in self.source.topics.items() if is_chosen(self.plan.topics, name, topic)]
-        if left := [name for name in wanted if name not in self.topics]:
-            self.warnings.append(f"these topics of the source were not mirrored: {named(left)}")
+            self._quiet_reason = f"offsets are still committed at the source: stop the consumers of {named(moving)}"
+        else:
+            self._last = last
+            if self.now.mono - last[1] >= self.plan.quiet_ms * MS:
+                return
+        raise MirrorSetback(self._quiet_reason)
 
-    def _read_source(
-        self, ends: Mapping[NamedPartition, tuple[Offset, int]]
-    ) -> Script[dict[NamedPartition, SourceLog]]:
-        found = {}
-        for node, places in self.source.by_leader(ends).items():
-            for some in in_portions(places, wire.PARTITIONS_MAX):
-                for place, log in (
-                    yield from read_logs(self.source, node, LANE, {at: ends[at] for at in some})
-                ).items():
-                    if isinstance(log, str):
-                        raise MirrorSetback(f"{place}: {log}")
-                    found[place] = log
-        return found
+    def _write_settings(self, names: list[str]) -> Script[None]:
+        """The mirror copies settings only now and then."""
+        changes = {}
+        for name, (original, copy) in (yield from self.read_settings(names)).items():
+            if values := settings.wanted(original, self.target.topics[name].replicas, copy):
+                changes[name] = values
+        for name, why in (yield from settings.change_values(self.target, LANE, changes)).items():
+            raise MirrorSetback(f"the settings of topic {name} cannot be copied: {why}")
 
-    def _read_groups(self, ends: Mapping[NamedPartition, Offset]) -> Script[None]:
-        if "*" in self.plan.groups.excluded:
-            return
-        survey = yield from read_groups(self.source, self.plan.groups.has)
-        for failure in survey.failures:
-            raise MirrorSetback(failure)
-        self.groups = {}
-        for name, group in survey.groups.items():
-            if any(place in ends for place in group.unstable):
-                raise MirrorSetback(f"group {name} has offsets in an open transaction at the source")
-            if marks := {place: mark for place, mark in group.marks.items() if place in ends}:
-                self.groups[name] = group._replace(marks=marks)
-
-    def _write_groups(self, ends: Mapping[NamedPartition, Offset]) -> Script[list[str]]:
+    def _write_groups(self, ends: Mapping[NamedPartition, Offset], *, renew: bool = False) -> Script[list[str]]:
         """Returns warnings."""
         if not self.groups:
             return []
         here = yield from read_groups(self.target, self.groups.__contains__)
         for failure in here.failures:
             raise MirrorSetback(failure)
-        result = yield from write_groups(self.target, self.groups, here.groups, ends)
+        result = yield from write_groups(self.target, self.groups, here.groups, ends, renew=renew)
         for failure in result.failures:
             raise MirrorSetback(f"{failure}; --exclude-group leaves a group out")
         active = [name for name, group in self.groups.items() if group.active]
@@ -210,6 +212,14 @@ class Promotion(AskingMachine):
             *(f"group {name} has members at the target, and keeps its offsets there" for name in result.busy),
             *(f"group {name} still has members at the source" for name in active),
         ]
+
+    def _renew_offsets(self) -> Script[None]:
+        """After a forced promotion: commit the copied offsets again, so that their retention begins now."""
+        ends = {partition: wire.OFFSET_MAX for partition in self.statuses}
+        with suppress(MirrorSetback):
+            groups = yield from self.read_offsets(self.target, ends)
+            copied = {name: group for name, group in groups.items() if not (group.share or group.joined)}
+            yield from write_groups(self.target, copied, groups, ends, renew=True)
 
     def _await(self) -> Script[None]:
         """Every broker must know it: a producer takes the refusal of a mirrored topic as final."""
@@ -223,30 +233,8 @@ class Promotion(AskingMachine):
         """Nothing keeps producers off the source.  And the mirror may have written older offsets of a group while this
         one wrote the last ones."""
         try:
-            logs = yield from self._read_source({place: (end, NO_EPOCH) for place, end in look.ends.items()})
+            logs = yield from self.read_source({place: (end, NO_EPOCH) for place, end in look.ends.items()})
             self.grown = [place for place, log in logs.items() if log.high > look.ends[place]]
             yield from self._write_groups(look.ends)
         except MirrorSetback as setback:
             self.warnings.append(f"the last check after the promotion failed: {setback}")
-
-
-QUIET = "the source must stay as it is for a moment"
-CHANGING = ("the source still gets", "offsets are still")
-
-
-def _require_equal(place: NamedPartition, log: SourceLog, copy: wire.MirrorStatus) -> None:
-    if log.parted >= 0 or log.high < copy.end_offset:
-        raise MirrorSetback(f"{place} has records that the source has lost: only --force promotes it")
-    if log.high > copy.high_watermark:
-        why = copy.problem or "stop the producers of the source, and let the mirror run"
-        raise MirrorSetback(f"{place} is {log.high - max(log.start, copy.high_watermark):,} offsets behind: {why}")
-    if log.stable < log.high:
-        raise MirrorSetback(
-            f"{place} has an open transaction at the source, from offset {log.stable}: wait until it ends"
-        )
-
-
-def named(items: list[str] | list[NamedPartition]) -> str:
-    """The first few."""
-    more = f" and {len(items) - NAMED_MAX:,} more" if len(items) > NAMED_MAX else ""
-    return ", ".join(map(str, items[:NAMED_MAX])) + more

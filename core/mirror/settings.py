@@ -50,12 +50,12 @@ def wanted(source: TopicValues, replicas: int, target: TopicValues | None) -> di
         if target is None:
             if own or name in VITAL:
                 found[name] = value
-        elif not _same(target.values.get(name), value):
+        elif not is_same(target.values.get(name), value):
             found[name] = value
     return found
 
 
-def _same(one: str | None, other: str) -> bool:
+def is_same(one: str | None, other: str) -> bool:
     """Brokers spell numbers and lists differently."""
     if one is None:
         return False

@@ -14,6 +14,7 @@ from odradek.core.mirror.clusters import SeenCluster, SeenTopic, in_portions
 from odradek.core.mirror.copies import PartitionCopy, TopicCopy
 from odradek.core.mirror.flow import DIFFERS
 from odradek.core.mirror.state import JOINS, RETRY_MS_FIRST, SETTINGS_EVERY, MirrorNews, MirrorState, NameChoice
+from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.types import MS, NO_TOPIC_ID, TopicId
 from odradek.core.wire import mirrors as wire
 from odradek.core.wire.cluster import DescribeClusterRequest
@@ -54,9 +55,18 @@ def mismatch(source: SeenCluster, name: str, cluster_id: str, topic_id: TopicId)
     return ""
 
 
+def is_internal(name: str, topic: SeenTopic | None) -> bool:
+    """Whether a topic holds the state of the cluster itself.  Such a topic is never copied."""
+    return name in INTERNAL_TOPICS or name == "__remote_log_metadata" or (topic is not None and topic.internal)
+
+
 def is_chosen(choice: NameChoice, name: str, topic: SeenTopic | None) -> bool:
-    """The internal topics of a cluster are never copied."""
-    return choice.has(name) and not name.startswith("__") and not (topic and topic.internal)
+    """Vendors give their own topics names with two underscores, and so does Debezium.  Such a topic is copied only
+    if a pattern other than `*` includes it."""
+    explicit = [pattern for pattern in choice.included if pattern != "*"]
+    if name.startswith("__") and not (explicit and NameChoice(explicit).has(name)):
+        return False
+    return choice.has(name) and not is_internal(name, topic)
 
 
 class TopicFollower:

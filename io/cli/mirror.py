@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import nullcontext
 from time import monotonic, sleep, time
 
+from odradek.core.mirror.comparison import DifferenceKind, Verification
 from odradek.core.mirror.promotion import Promotion, PromotionPlan, named
 from odradek.core.wire.mirrors import MIRRORING
 from odradek.io.base.errors import Failed, Usage
@@ -100,15 +101,16 @@ def _is_short(row: states.Standing, goals: dict[TopicPartition, int | None]) -> 
 
 def verify(argv: list[str]) -> int:
     """`mirror verify`."""
+    from odradek.io.tools.mirror.access import AccessCopier  # noqa: PLC0415 - start-up time
     from odradek.io.tools.mirror.verify import verify as compared  # noqa: PLC0415 - start-up time
 
     parser = Parser(
         "odradek mirror verify",
-        "Read both clusters, and compare offsets, keys, values, headers and timestamps.  The mirror may go on.",
+        "Read both clusters, and compare all that promote compares, and every record.  The mirror may go on.",
         "examples:\n  odradek mirror verify --from old:9092 -b new:9092 --topic orders",
     )
     options.source_options(parser)
-    options.choice_options(parser, "topic")
+    options.choice_options(parser, "topic", "group")
     output_option(parser, "one object")
     reaching(parser, streams=True)
     chosen = parser.parse_args(argv)
@@ -118,23 +120,38 @@ def verify(argv: list[str]) -> int:
         origin, mirrored = source.metadata(()).id or "", _mirrored(target, chosen, partitions=False)
         if not (topics := {name: one for name, one in mirrored.items() if one.source_cluster_id == origin}):
             raise Failed(f"no topic{' that matches' * bool(chosen.topic)} is a copy from this source")
+        verification = Verification(options.topics_of(chosen), options.groups_of(chosen), int(chosen.timeout * 1000))
+        drive(verification, source, target)
+        if verification.failure:
+            raise Failed(shown(verification.failure))
+        warnings = AccessCopier(source, target).differences()
         try:
             verdicts = list(compared(source, target, topics, progress))
         finally:
             progress.end()
     differences = {str(one.place): one.difference for one in verdicts if one.difference}
+    errors = [f"{partition}: {why}" for partition, why in differences.items()]
+    for found in verification.differences:
+        if found.kind in (DifferenceKind.BEHIND, DifferenceKind.NOT_COPIED):
+            warnings += [found.text] if found.kind is DifferenceKind.NOT_COPIED or " " in found.subject else []
+        else:
+            differences.setdefault(found.subject, found.text)
+            errors.append(shown(found.text))
     counts = {"partitions": len(verdicts), "records": sum(one.records for one in verdicts)}
     behind = sum(one.behind for one in verdicts)
     text = f"Compared {plural(counts['records'], 'record')} in {plural(len(verdicts), 'partition')}: "
-    text += f"{len(differences):,} of them differ." if differences else "no difference."
+    text += f"{plural(len(errors), 'difference')}." if differences else "no difference."
     text += f" {behind:,} offsets of the source are not copied yet." if behind else ""
     result = "different" if differences else "same"
-    show_result(chosen.output, text, **counts, behind=behind, differences=differences, result=result)
-    return show_errors(f"{place}: {why}" for place, why in differences.items())
+    show_result(chosen.output, text, **counts, behind=behind, differences=differences, warnings=warnings, result=result)
+    warn(map(shown, warnings))
+    return show_errors(errors)
 
 
 def promote(argv: list[str]) -> int:
     """`mirror promote`."""
+    from odradek.io.tools.mirror.access import AccessCopier  # noqa: PLC0415 - start-up time
+
     chosen = _promote_options(argv)
     quiet_ms, timeout_ms = int(chosen.quiet * 1000), int(chosen.timeout * 1000)
     plan = PromotionPlan(options.topics_of(chosen), options.groups_of(chosen), chosen.force, quiet_ms, timeout_ms)
@@ -151,6 +168,7 @@ def promote(argv: list[str]) -> int:
             raise Failed(f"{shown(promotion.failure)}; {outcome}")
         try:
             warnings += [text for copy in rounds.values() for text in copy()]
+            warnings += [] if source is None else AccessCopier(source, target).differences()
             if chosen.from_registry or chosen.registry_named:
                 warnings += _open_registry(chosen, target)
         except BaseException:
@@ -159,9 +177,9 @@ def promote(argv: list[str]) -> int:
     warnings += [*promotion.warnings, *(_losses(promotion) if chosen.force else ())]
     names = [name for name in promotion.topics if name not in promotion.earlier]
     text = f"Promoted {plural(len(names), 'topic')}"
-    text += f", with the offsets of {plural(len(promotion.groups), 'group')}." if promotion.groups else "."
+    text += f", with the offsets of {plural(len(promotion.moved_groups), 'group')}." if promotion.moved_groups else "."
     text += f" Promoted before: {named(promotion.earlier)}." if promotion.earlier else ""
-    fields = {"topics": names, "groups": list(promotion.groups), "warnings": warnings}
+    fields = {"topics": names, "groups": promotion.moved_groups, "warnings": warnings}
     show_result(chosen.output, text, **fields, result="promoted")
     warn(map(shown, warnings))
     if promotion.grown:

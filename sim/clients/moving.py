@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.mirror.asks import AskingMachine, Side
+from odradek.core.mirror.comparison import DifferenceKind
 from odradek.core.mirror.machine import Mirror
 from odradek.core.mirror.promotion import Promotion, PromotionPlan
 from odradek.core.mirror.state import MirrorPlan, NameChoice
@@ -103,6 +104,8 @@ class Move:
         if not promotion.failure:
             self.planned = [place for place in self.places if place[0] in whole]
             client.world.count("planned promotions")
+        elif promotion.obstacle is not None and promotion.obstacle.kind is DifferenceKind.HEAD_MISSING:
+            client.world.count("promotions refused for a log start")  # A new leader of the source may begin earlier.
         elif not any(obstacle in promotion.failure for obstacle in OBSTACLES):
             raise Violation("MirrorCatchesUp", promotion.failure)
 

@@ -56,6 +56,20 @@ class AccessCopier:
         self._quotas = there
         return refused
 
+    def differences(self) -> list[str]:
+        """Compares ACLs and quotas, and changes nothing.  What the user may not list on both sides is left out."""
+        found = []
+        with suppress(ClientError):
+            if acls := set(self._source.list_acls()) ^ set(self._target.list_acls()):
+                principals = sorted({acl.principal for acl in acls})
+                found.append(f"the ACLs of {named(principals)} differ: --acls of run and promote copies them")
+        with suppress(ClientError):
+            there, here = self._source.list_quotas(), self._target.list_quotas()
+            entities = [entity for entity in there | here if there.get(entity) != here.get(entity)]
+            if names := [" and ".join(f"{kind} {name or '(default)'}" for kind, name in key) for key in entities]:
+                found.append(f"the quotas of {named(names)} differ: --quotas of run and promote copies them")
+        return found
+
     def leftovers(self) -> list[str]:
         """A user who may not list them, or a source without them, gives no warning."""
         found = []

@@ -52,6 +52,8 @@ def test_a_group_with_members_on_both_sides_is_named_and_keeps_its_offsets(two):
     assert two.promote().warnings == [
         "group g has members at the target, and keeps its offsets there",
         "group g still has members at the source",
+        "group g has offset 1 of t-0 at the target, and offset 2 at the source: move it with odradek group "
+        "reset-offsets",
     ]
     assert talk.committed(two.new, "g", "t").committed_offset == 1
 

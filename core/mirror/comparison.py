@@ -1,0 +1,288 @@
+"""The comparison of mirrored topics with their source, which `promote` and `verify` share.
+
+It covers what a client can observe, except the contents of old records: partitions, log start, end and last stable
+offset, the last batch, settings, the offsets of groups, and topics that stay behind.  So its time does not depend on
+the size of a topic.  It changes nothing.  The target is always read before the source, so that a source that still
+grows makes a copy look behind, never ahead.
+"""
+
+from collections.abc import Iterator, Mapping
+from enum import Enum
+from typing import NamedTuple
+
+from odradek.core.mirror import settings
+from odradek.core.mirror.asks import AskingMachine, MirrorSetback, Script, Side
+from odradek.core.mirror.clusters import NamedPartition, SeenCluster, in_portions
+from odradek.core.mirror.flow import DIFFERS
+from odradek.core.mirror.groups import SeenGroup, due, next_offset, read_groups
+from odradek.core.mirror.last_batches import differing_ends
+from odradek.core.mirror.positions import SourceLog, read_logs
+from odradek.core.mirror.state import NameChoice
+from odradek.core.mirror.topics import describe_at, is_internal, mismatch
+from odradek.core.types import MS, Offset
+from odradek.core.wire import mirrors as wire
+
+LANE = "promotion"
+RETRY_MS = 200
+NAMED_MAX = 5
+CATCH_UP_MS = 5000
+"""For how long a comparison waits until a running mirror has removed a difference."""
+
+
+class DifferenceKind(Enum):
+    DIVERGED = "the records or partitions differ, and no mirror will change that"
+    HEAD_MISSING = "the copy begins later than its source"
+    STALE = "the copy has an old log start, number of partitions or setting, which a running mirror corrects"
+    BEHIND = "records or offsets of a group are not copied yet, or a transaction is open"
+    GROUP = "a group would go on elsewhere than at the source, and no mirror will change that"
+    NOT_COPIED = "the mirror leaves this out"
+
+
+class Difference(NamedTuple):
+    kind: DifferenceKind
+    subject: str
+    """A partition, "topic NAME", "group NAME" or "topics"."""
+    text: str
+    """A whole sentence that names the subject."""
+
+
+def named(items: list[str] | list[NamedPartition]) -> str:
+    """The first few."""
+    more = f" and {len(items) - NAMED_MAX:,} more" if len(items) > NAMED_MAX else ""
+    return ", ".join(map(str, items[:NAMED_MAX])) + more
+
+
+class ComparingMachine(AskingMachine):
+    """A machine that can compare both clusters.  Its scripts raise `MirrorSetback` if a side cannot be read."""
+
+    def __init__(self, topic_choice: NameChoice, group_choice: NameChoice) -> None:
+        super().__init__()
+        self.source = SeenCluster(Side.SOURCE)
+        self.target = SeenCluster(Side.TARGET)
+        self.topic_choice = topic_choice
+        self.group_choice = group_choice
+        self.topics: dict[str, wire.DescribedMirror] = {}
+        """The chosen topics that are or were mirrored."""
+        self.statuses: dict[NamedPartition, wire.MirrorStatus] = {}
+        """The copies at the last look.  One whose leader did not answer is missing."""
+        self._first_reports: dict[NamedPartition, int] = {}
+        """The time of the mirror's last report about each partition, when this machine first saw the partition."""
+
+    def partitions_of(self, name: str) -> list[NamedPartition]:
+        return [NamedPartition(name, number) for number in range(self.topics[name].num_partitions)]
+
+    def ends_of(self, names: list[str]) -> dict[NamedPartition, Offset]:
+        return {key: self.statuses[key].end_offset for name in names for key in self.partitions_of(name)}
+
+    def unreported(self) -> list[NamedPartition]:
+        """The partitions about which no mirror has reported since this machine began."""
+        return [key for key, status in self.statuses.items() if status.reported_ms == self._first_reports[key]]
+
+    def read_target(self, names: list[str]) -> Script[None]:
+        """Renew `statuses`."""
+        partitions = [partition for name in names for partition in self.partitions_of(name)]
+        for partition in partitions:
+            self.statuses.pop(partition, None)
+        for node in sorted({self.target.leader(partition)[0] for partition in partitions} & self.target.brokers.keys()):
+            try:
+                led = yield from describe_at(self.target, LANE, node)
+            except MirrorSetback:
+                continue
+            for name in [name for name in names if name in led]:
+                for row in [row for row in led[name].partitions if not row.error_code]:
+                    partition = NamedPartition(name, row.partition_index)
+                    self.statuses[partition] = row
+                    self._first_reports.setdefault(partition, row.reported_ms)
+
+    def read_source(self, ends: Mapping[NamedPartition, tuple[Offset, int]]) -> Script[dict[NamedPartition, SourceLog]]:
+        """See `read_logs`."""
+        found = {}
+        for node, partitions in self.source.by_leader(ends).items():
+            for portion in in_portions(partitions, wire.PARTITIONS_MAX):
+                logs = yield from read_logs(self.source, node, LANE, {key: ends[key] for key in portion})
+                for partition, log in logs.items():
+                    if isinstance(log, str):
+                        raise MirrorSetback(f"{partition}: {log}")
+                    found[partition] = log
+        return found
+
+    def read_offsets(self, cluster: SeenCluster, ends: Mapping[NamedPartition, Offset]) -> Script[dict[str, SeenGroup]]:
+        """The chosen groups of one side, with their offsets in these partitions only."""
+        if "*" in self.group_choice.excluded:
+            return {}
+        survey = yield from read_groups(cluster, self.group_choice.has)
+        if survey.failures:
+            raise MirrorSetback(survey.failures[0])
+        return {
+            name: group._replace(
+                marks={partition: mark for partition, mark in group.marks.items() if partition in ends},
+                unstable=[partition for partition in group.unstable if partition in ends],
+            )
+            for name, group in survey.groups.items()
+        }
+
+    def compare_positions(self, names: list[str]) -> Script[list[Difference]]:
+        """The cheap part of `compare`: topics, partitions and the offsets of their logs."""
+        yield from self.read_target(names)
+        if missing := [key for name in names for key in self.partitions_of(name) if key not in self.statuses]:
+            raise MirrorSetback(f"no leader of the target answers for {named(missing)}")
+        yield from self.source.refresh(LANE)
+        found = [difference for name in names for difference in self._compare_topic(name)]
+        other_topics = {difference.subject for difference in found if difference.kind is DifferenceKind.DIVERGED}
+        ends = self.ends_of([name for name in names if f"topic {name}" not in other_topics])
+        logs = yield from self.read_source({key: (end, self.statuses[key].source_epoch) for key, end in ends.items()})
+        return found + [
+            difference for key, log in logs.items() for difference in _compare_log(key, log, self.statuses[key])
+        ]
+
+    def compare(self, names: list[str]) -> Script[list[Difference]]:
+        """All differences between these mirrored topics and their source."""
+        found = yield from self.compare_positions(names)
+        diverged = {difference.subject for difference in found if difference.kind is DifferenceKind.DIVERGED}
+        names = [name for name in names if f"topic {name}" not in diverged]
+        ends = self.ends_of(names)
+        committed = {
+            partition: status.high_watermark
+            for partition, status in self.statuses.items()
+            if partition in ends and str(partition) not in diverged and status.log_start_offset < status.high_watermark
+        }
+        for partition in (yield from differing_ends(self.source, self.target, LANE, committed)):
+            text = f"{partition} has another record at offset {committed[partition] - 1} than the source: {DIFFERS}"
+            found.append(Difference(DifferenceKind.DIVERGED, str(partition), text))
+        found += yield from self._compare_settings(names)
+        copies = yield from self.read_offsets(self.target, ends)
+        originals = yield from self.read_offsets(self.source, ends)
+        for name in originals | copies:
+            found += _compare_group(name, originals.get(name), copies.get(name), ends)
+        chosen = [name for name, topic in self.source.topics.items() if not is_internal(name, topic)]
+        if left := [name for name in chosen if self.topic_choice.has(name) and name not in self.topics]:
+            text = f"these topics of the source were not mirrored: {', '.join(left)}"
+            found.append(Difference(DifferenceKind.NOT_COPIED, "topics", text))
+        return found
+
+    def _compare_topic(self, name: str) -> Iterator[Difference]:
+        copy, subject = self.topics[name], f"topic {name}"
+        if why := mismatch(self.source, name, copy.source_cluster_id, copy.source_topic_id):
+            yield Difference(DifferenceKind.DIVERGED, subject, f"{subject}: {why}")
+            return
+        count = len(self.source.topics[name].leaders)
+        text = f"{subject} has {copy.num_partitions} partitions at the target, and {count} at the source"
+        if copy.num_partitions < count:
+            yield Difference(DifferenceKind.STALE, subject, text)
+        elif copy.num_partitions > count:
+            yield Difference(DifferenceKind.DIVERGED, subject, f"{text}: {DIFFERS}")
+
+    def read_settings(self, names: list[str]) -> Script[dict[str, tuple[settings.TopicValues, settings.TopicValues]]]:
+        """The settings of each topic at the source and at the target."""
+        copies = yield from settings.read_values(self.target, LANE, names)
+        originals = yield from settings.read_values(self.source, LANE, names)
+        found = {}
+        for name in names:
+            original, copy = originals[name], copies[name]
+            if isinstance(original, str):
+                raise MirrorSetback(f"the settings of topic {name} cannot be read at the source: {original}")
+            if isinstance(copy, str) or name not in self.target.topics:
+                raise MirrorSetback(f"the settings of topic {name} cannot be read at the target: {copy}")
+            found[name] = original, copy
+        return found
+
+    def _compare_settings(self, names: list[str]) -> Script[list[Difference]]:
+        found = []
+        for name, (original, copy) in (yield from self.read_settings(names)).items():
+            subject, replicas = f"topic {name}", self.target.topics[name].replicas
+            stale = settings.wanted(original, replicas, copy)
+            for key in dict.fromkeys([*stale, *original.own, settings.ISR_MIN]):
+                there, here = original.values.get(key), copy.values.get(key)
+                if key in stale or not (there is None or settings.is_same(here, there) or "throttled" in key):
+                    kind = DifferenceKind.STALE if key in stale else DifferenceKind.NOT_COPIED
+                    text = f"{subject} has {key}={there} at the source, and {here or 'no value'} at the target"
+                    found.append(Difference(kind, subject, text))
+            if replicas < (count := self.source.topics[name].replicas):
+                text = f"{subject} has {count} replicas at the source, and {replicas} at the target"
+                found.append(Difference(DifferenceKind.NOT_COPIED, subject, text))
+        return found
+
+
+def _compare_log(partition: NamedPartition, log: SourceLog, copy: wire.MirrorStatus) -> Iterator[Difference]:
+    def difference(kind: DifferenceKind, text: str) -> Difference:
+        return Difference(kind, str(partition), f"{partition} {text}")
+
+    start = copy.log_start_offset
+    if log.parted >= 0 or log.high < copy.end_offset:
+        yield difference(DifferenceKind.DIVERGED, "has records that the source has lost: only --force promotes it")
+        return
+    if start > log.start:
+        text = f"lacks the offsets {log.start} to {start - 1}, which the source has: {DIFFERS}"
+        yield difference(DifferenceKind.HEAD_MISSING, text)
+    if log.high > copy.high_watermark:
+        why = copy.problem or "stop the producers of the source, and let the mirror run"
+        lag = log.high - max(log.start, copy.high_watermark)
+        yield difference(DifferenceKind.BEHIND, f"is {lag:,} offsets behind: {why}")
+    elif log.stable < log.high:
+        text = f"has an open transaction at the source, from offset {log.stable}: wait until it ends"
+        yield difference(DifferenceKind.BEHIND, text)
+    elif copy.last_stable_offset < log.stable and start >= log.start:
+        text = f"has an open transaction from offset {copy.last_stable_offset}, which the source has ended: {DIFFERS}"
+        yield difference(DifferenceKind.DIVERGED, text)
+    if start < log.start:
+        text = f"still has the offsets {start} to {log.start - 1}, which the source has deleted"
+        yield difference(DifferenceKind.STALE, text)
+
+
+def _compare_group(
+    name: str, original: SeenGroup | None, copy: SeenGroup | None, ends: Mapping[NamedPartition, Offset]
+) -> Iterator[Difference]:
+    """At most one difference of each kind, which names the partitions."""
+    there = {} if original is None else original.marks
+    here = {} if copy is None else copy.marks
+    writable = {} if original is None or (copy is not None and copy.active) else due(original, copy, ends)
+    details: dict[DifferenceKind, list[str]] = {}
+    for partition in there | here:
+        mark, end = there.get(partition), ends[partition]
+        wanted = None if mark is None else next_offset(mark, end)
+        actual = here[partition].offset if partition in here else None
+        if wanted != actual:
+            waits = partition in writable or (wanted is not None and wanted > end)
+            offsets = ["no offset" if offset is None else f"offset {offset}" for offset in (actual, wanted)]
+            text = f"{offsets[0]} of {partition} at the target, and {offsets[1]} at the source"
+            details.setdefault(DifferenceKind.BEHIND if waits else DifferenceKind.GROUP, []).append(text)
+        elif mark is not None and 0 < mark.lag < end - mark.offset:
+            text = f"finished {end - mark.offset - mark.lag:,} records after offset {mark.offset} of {partition}"
+            details.setdefault(DifferenceKind.NOT_COPIED, []).append(f"{text}, which it gets again at the target")
+        elif mark is not None and partition not in writable and mark.metadata != here[partition].metadata:
+            details.setdefault(DifferenceKind.NOT_COPIED, []).append(f"other metadata with its offset of {partition}")
+    for kind, texts in details.items():
+        advice = ": move it with odradek group reset-offsets" if kind is DifferenceKind.GROUP else ""
+        yield Difference(kind, f"group {name}", f"group {name} has {'; '.join(texts)}{advice}")
+
+
+class Verification(ComparingMachine):
+    """One comparison of the topics that are being mirrored.  When it has ended, it has `differences` or a `failure`."""
+
+    def __init__(self, topics: NameChoice, groups: NameChoice, timeout_ms: int) -> None:
+        super().__init__(topics, groups)
+        self.differences: list[Difference] = []
+        self.failure = ""
+        self.start(LANE, self._verify(timeout_ms))
+
+    def _verify(self, timeout_ms: int) -> Script[None]:
+        began = self.now.mono
+        while not self.ended:
+            try:
+                yield from self.target.refresh(LANE)
+                yield from self.source.refresh(LANE)
+                described = yield from describe_at(self.target, LANE)
+                self.topics = {
+                    name: row
+                    for name, row in described.items()
+                    if self.topic_choice.has(name) and row.source_cluster_id == self.source.id
+                }
+                names = [name for name, row in self.topics.items() if row.state == wire.MIRRORING]
+                self.differences = (yield from self.compare(names)) if names else []
+                is_stale = any(difference.kind is DifferenceKind.STALE for difference in self.differences)
+                self.ended = not is_stale or self.now.mono - began >= CATCH_UP_MS * MS
+            except MirrorSetback as setback:
+                self.target.distrust()
+                self.ended = self.now.mono - began >= timeout_ms * MS
+                self.failure = str(setback) if self.ended else ""
+            yield RETRY_MS

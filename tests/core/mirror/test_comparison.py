@@ -1,0 +1,116 @@
+"""What `promote` and `verify` find when they compare a copy with its source."""
+
+import pytest
+
+from odradek.core.mirror.comparison import DifferenceKind, Verification
+from odradek.core.mirror.groups import GroupMark, next_offset
+from odradek.core.mirror.state import NameChoice
+from odradek.core.wire import share_offsets
+from tests.support import sharing, talk
+from tests.support.talk import TOPIC, batch, create, produce
+from tests.support.two_towns import TwoTowns, contents, ready_town
+
+
+def mirrored(**settings):
+    two = TwoTowns(*(ready_town(**settings) for _ in "ab"))
+    create(two.old, "t", retention_ms="-1")
+    produce(two.old, "t", batch(b"a", b"b", b"c"))
+    for client in (two.old, two.new):
+        talk.find(client, "g")
+    two.mirror()
+    two.catch_up()
+    two.run(500)
+    return two
+
+
+def verified(two):
+    two.machines.append(verification := Verification(NameChoice(), NameChoice(), 4000))
+    assert two.run(10_000, lambda: verification.ended) and not verification.failure
+    return {difference.subject: difference.kind for difference in verification.differences}
+
+
+def test_records_that_the_source_deleted_while_no_mirror_ran_prevent_the_promotion():
+    two = mirrored()
+    assert verified(two) == {}
+    two.kill(two.machines[0])
+    talk.delete_records(two.old, "t", 2)
+
+    assert verified(two) == {"t-0": DifferenceKind.STALE}
+    assert "which the source has deleted; no mirror reports" in two.promote().failure
+
+
+def test_a_setting_that_differs_is_found_and_promote_copies_it():
+    two = mirrored()
+    two.kill(two.machines[0])
+    talk.alter(two.old, TOPIC, "t", max_message_bytes="777777")
+
+    assert verified(two) == {"topic t": DifferenceKind.STALE}
+    assert two.promote().failure == ""
+
+
+def test_a_group_that_is_ahead_at_the_target_is_named_and_not_counted():
+    two = mirrored(group_initial_rebalance_delay_ms="0")
+    talk.commit(two.old, "g", "t", 1)
+    member, generation = talk.join_alone(two.new, "g")
+    assert talk.commit(two.new, "g", "t", 3, generation=generation, member=member) == 0
+
+    assert verified(two) == {"group g": DifferenceKind.GROUP}
+    promotion = two.promote()
+    assert "group g has offset 3 of t-0 at the target, and offset 1 at the source" in promotion.warnings[-1]
+    assert promotion.moved_groups == []
+
+
+@pytest.mark.parametrize("force", [False, True])
+def test_the_retention_of_copied_offsets_begins_with_the_promotion(force):
+    two = mirrored(offsets_retention_minutes="1", offsets_retention_check_interval_ms="1000")
+    talk.commit(two.old, "g", "t", 1)
+    two.run(1500)
+    two.kill(two.machines[0])
+    two.target.run(45_000)
+    assert two.promote(force=force).failure == ""
+    two.target.run(30_000)
+
+    assert talk.committed(two.new, "g", "t").committed_offset == 1
+
+
+def test_a_share_group_that_never_consumed_at_the_target_is_moved_back():
+    two = mirrored(**sharing.SMALL)
+    for offset in (2, 1):
+        start = share_offsets.AlterShareGroupOffsetsRequestPartition(start_offset=offset)
+        topics = (share_offsets.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=(start,)),)
+        two.source.ask(1, share_offsets.AlterShareGroupOffsetsRequest(group_id="g", topics=topics))
+        two.run(3000)
+        assert sharing.positions(two.new)["t", 0][0] == offset
+
+
+def test_a_share_group_without_lag_goes_on_at_the_end():
+    assert [next_offset(GroupMark(3, lag=lag), 10) for lag in (-1, 0, 2)] == [3, 10, 3]
+
+
+def test_a_topic_with_two_underscores_is_named_or_copied_on_request():
+    two = mirrored()
+    create(two.old, "__heartbeat")
+    assert two.promote().warnings == ["these topics of the source were not mirrored: __heartbeat"]
+    produce(two.old, "__heartbeat", batch(b"beat"))
+    two.mirror(topics=NameChoice(["__*"]))
+
+    assert two.catch_up("__heartbeat")
+
+
+def test_a_source_without_topic_ids_that_made_the_topic_anew_stops_the_copy():
+    two = TwoTowns()
+    two.versions = {"Metadata": 9}
+    create(two.old, "t", retention_ms="-1")
+    produce(two.old, "t", batch(b"old"))
+    first = two.mirror()
+    before = two.catch_up()
+    two.kill(first)
+    two.source.ask(1, talk.deletion("t"))
+    create(two.old, "t", retention_ms="-1")
+    produce(two.old, "t", batch(b"new"))
+    assert "t-0 has another record at offset 0" in two.promote().failure
+    produce(two.old, "t", batch(b"newer"))
+    two.mirror()
+
+    assert two.run(10_000, lambda: "has made the topic anew" in two.status().problem)
+    assert contents(two.target) == before
