@@ -52,7 +52,7 @@ def retain(log: Log, now: Now, high_watermark: Offset, out: Out) -> None:
     if config.tiered or log.tier is not None:
         uploaded = min(stable, log.tier.end) if log.tier is not None and continues(log, log.tier) else 0
         start = max(start, _expired_until(log, now, uploaded, config.local_retention_ms, config.local_retention_bytes))
-    elif config.deletes:
+    elif config.deletes and log.mirrored is None:  # A copy deletes only what its source has deleted.
         start = max(start, _expired_until(log, now, stable, config.retention_ms, config.retention_bytes))
     if start == log.start and not _is_purged(log, log.segments[0]):
         return

@@ -26,6 +26,9 @@ from odradek.core.wire.mirrors import (
 
 REQUEST_BYTES_MAX = 4 << 20
 APPENDS_IN_FLIGHT = 3
+BYTES_PER_MS_MIN = 1
+"""The slowest link for which an append waits."""
+
 COMMIT_WAIT_MS = TIMEOUT_MS - 5000
 LINGER_MS = 20
 """The pause after a fetch that has reached the ends of its logs: a trickle of records then makes few requests."""
@@ -155,8 +158,9 @@ def append(state: MirrorState) -> None:
                 row.records = tuple(pieces) if pieces else None
                 rows.append((copy.place.topic, row))
             queue.flying += 1
-            ask = state.target.at(node, "append", append_request(state, rows))
-            state.send(ask, partial(_appended, state, queue, shipped))
+            timeout_ms = TIMEOUT_MS + min(queue.patience_ms, (REQUEST_BYTES_MAX - room) // BYTES_PER_MS_MIN)
+            ask = state.target.at(node, "append", append_request(state, rows), timeout_ms=timeout_ms)
+            state.send(ask, partial(_appended, state, queue, shipped, state.now.mono))
 
 
 def report(state: MirrorState, copy: PartitionCopy) -> MirrorAppend:
@@ -192,9 +196,16 @@ def refusal(response: AppendMirrorsResponse | NoResponse, row: MirrorPosition | 
 
 
 def _appended(
-    state: MirrorState, queue: TargetQueue, shipped: Shipped, ask: Ask, response: AppendMirrorsResponse | NoResponse
+    state: MirrorState,
+    queue: TargetQueue,
+    shipped: Shipped,
+    sent_at: Instant,
+    ask: Ask,
+    response: AppendMirrorsResponse | NoResponse,
 ) -> None:
     queue.flying -= 1
+    if isinstance(response, NoResponse) and state.now.mono - sent_at >= ask.timeout_ms * MS:
+        queue.patience_ms = max(queue.patience_ms, 3 * ask.timeout_ms)
     rows = positions(response)
     for place, (copy, lap, first, after) in shipped.items():
         if copy.lap != lap:

@@ -3,7 +3,8 @@
 Knows: the requests about groups, and when an offset may be written.  Does not know: how far the copy has come; it is
 told.
 Invariant: no offset is written beyond the copy, with a leader epoch, or for a group that has members at the target.  An
-offset of a group that has ever consumed at the target is never moved back.
+offset of a consumer group that has ever consumed at the target is never moved back.  No response shows whether a share
+group has, so an idle one follows its source in both directions: that may repeat records, and skips none.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -124,7 +125,7 @@ def _read_starts(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup
             for it in topic.partitions:
                 if not it.error_code and it.start_offset >= 0:
                     place = NamedPartition(topic.topic_name, it.partition_index)
-                    groups[row.group_id].marks[place] = GroupMark(it.start_offset, "", it.leader_epoch, it.lag)
+                    groups[row.group_id].marks[place] = GroupMark(it.start_offset, lag=it.lag)
                 elif it.error_code and it.error_code not in NOT_SEEN:
                     failures[row.group_id] = error_text(it.error_code, it.error_message)
     return failures

@@ -215,7 +215,7 @@ class Promotion(ComparingMachine):
 
     def _renew_offsets(self) -> Script[None]:
         """After a forced promotion: commit the copied offsets again, so that their retention begins now."""
-        ends = {partition: wire.OFFSET_MAX for partition in self.statuses}
+        ends = dict.fromkeys(self.statuses, wire.OFFSET_MAX)
         with suppress(MirrorSetback):
             groups = yield from self.read_offsets(self.target, ends)
             copied = {name: group for name, group in groups.items() if not (group.share or group.joined)}

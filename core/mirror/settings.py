@@ -8,6 +8,7 @@ if the source inherits it from its broker.
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from odradek.core.config.tiering import SAME_AS_TOTAL
 from odradek.core.config.topic import SMALL_SEGMENTS, TOPIC
 from odradek.core.mirror.asks import Script, each, error_text, trouble
 from odradek.core.mirror.clusters import SeenCluster, in_portions
@@ -23,8 +24,9 @@ OF_THE_MACHINE = ("durability", "file.delete.delay.ms", "flush.", "index.", "pre
 """These are copied only if the topic itself has them: the defaults of the target suit its disks."""
 
 OF_THE_CLUSTER = ("leader.replication.", "follower.replication.", "remote.", "local.")
-"""These name brokers or stores of the source, and are never copied."""
+"""These name brokers or stores of the source, and are not followed.  A new copy may get some: see `tiering`."""
 
+LOCAL_RETENTION = ("local.retention.ms", "local.retention.bytes")
 ISR_MIN = "min.insync.replicas"
 
 
@@ -52,6 +54,11 @@ def wanted(source: TopicValues, replicas: int, target: TopicValues | None) -> di
                 found[name] = value
         elif not is_same(target.values.get(name), value):
             found[name] = value
+    if target is not None and target.values.get("remote.storage.enable") == "true":
+        for name in LOCAL_RETENTION:  # A broker refuses a retention that is shorter than the local one.
+            total, local = int(found.get(name.removeprefix("local."), -1)), int(target.values.get(name, SAME_AS_TOTAL))
+            if total >= 0 and (local > total or local == -1):
+                found[name] = str(SAME_AS_TOTAL)
     return found
 
 
@@ -63,6 +70,14 @@ def is_same(one: str | None, other: str) -> bool:
         return one == other or ("." in one + other and float(one) == float(other))
     except ValueError:
         return sorted(one.replace(" ", "").split(",")) == sorted(other.replace(" ", "").split(","))
+
+
+def tiering(source: TopicValues) -> dict[str, str]:
+    """The settings that make a new copy tiered as its source is; none if the source is not tiered."""
+    if source.values.get("remote.storage.enable") != "true":
+        return {}
+    local = {name: source.values[name] for name in LOCAL_RETENTION if name in source.values}
+    return {"remote.storage.enable": "true", **local}
 
 
 def left_out(source: TopicValues) -> list[str]:

@@ -65,6 +65,8 @@ class TargetQueue:
     def __init__(self) -> None:
         self.due: dict[PartitionCopy, None] = {}
         self.flying = 0
+        self.patience_ms = 0
+        """Extra time for the bytes of an append to cross the link.  It grows with every append that times out."""
 
 
 class MirrorState(AskingMachine):
@@ -97,6 +99,9 @@ class MirrorState(AskingMachine):
     def problem_of(self, copy: PartitionCopy) -> str:
         """Why a copy stands still; empty if it does not, or only for a moment."""
         lasting = copy.halted or self.now.mono - copy.problem_since >= PASSING_MS * MS
+        if copy.runs and copy.start > copy.source_start >= 0:
+            missing = f"the copy lacks the offsets {copy.source_start} to {copy.start - 1}, which the source has"
+            return f"{missing}: delete the topic here to copy it anew"
         return copy.topic.problem or (copy.problem if lasting else "")
 
     def knows_settings(self, topic: TopicCopy) -> bool:

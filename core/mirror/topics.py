@@ -69,6 +69,10 @@ def is_chosen(choice: NameChoice, name: str, topic: SeenTopic | None) -> bool:
     return choice.has(name) and not is_internal(name, topic)
 
 
+def _is_tiered(change: wire.MirrorChange) -> bool:
+    return any(setting.name == "remote.storage.enable" for setting in change.configs)
+
+
 class TopicFollower:
     """`gone` has the topics that this process will not write again, with True for those that were promoted."""
 
@@ -77,6 +81,8 @@ class TopicFollower:
         self._cluster_id: str | None = None
         self._gone: dict[str, bool] = {}
         self._remarks: list[str] = []
+        self._untiered: set[str] = set()
+        """Topics that the target has refused as tiered ones: it may have no bucket."""
 
     def follow(self) -> Script[None]:
         state = self._state
@@ -194,6 +200,11 @@ class TopicFollower:
                     state.topics[name] = TopicCopy(name, result.generation, changes[name].source_topic_id)
                     state.news.append(MirrorNews(f"topic {name} {'goes on' if name in described else 'was created'}"))
                     attached = True
+                elif result.error_code == ErrorCode.INVALID_CONFIG and _is_tiered(changes[name]):
+                    self._untiered.add(name)
+                    why = error_text(result.error_code, result.error_message)
+                    state.news.append(MirrorNews(f"topic {name} is copied without tiered storage: {why}", True))
+                    attached = True  # The next round follows at once.
                 elif result.error_code != ErrorCode.PRODUCER_FENCED:
                     why = error_text(result.error_code, result.error_message)
                     self._remarks.append(f"topic {name} is not copied: the target: {why}")
@@ -213,6 +224,8 @@ class TopicFollower:
             there = state.source.topics[name]
             replicas = state.plan.replicas or min(there.replicas, brokers)
             configs = settings.wanted(values, replicas, None)
+            if name not in self._untiered:
+                configs |= settings.tiering(values)
             changes[name] = wire.MirrorChange(
                 generation=0,
                 source_topic_id=there.id,
@@ -220,7 +233,7 @@ class TopicFollower:
                 replication_factor=replicas,
                 configs=tuple([wire.MirrorSetting(name=key, value=value) for key, value in configs.items()]),
             )
-            if left := settings.left_out(values):
+            if left := [key for key in settings.left_out(values) if key not in configs]:
                 state.news.append(MirrorNews(f"topic {name}: these settings are not copied: {', '.join(left)}", True))
         return changes
 

@@ -57,6 +57,8 @@ class DeleteRecordsCall:
         result = DeleteRecordsPartitionResult(partition_index=asked.partition_index, low_watermark=NO_OFFSET)
         try:
             leader = self._leader(name, asked.partition_index)
+            if leader.log.mirrored:  # Its log start follows the source until the promotion.
+                raise Refused(*leader.log.mirrored)
             stable = leader.log.stable(leader.high)
             upto = stable if asked.offset == HIGH_WATERMARK else asked.offset
             start = leader.log.earliest

@@ -192,7 +192,7 @@ class LedTier:
         """The log start under the retention of both tiers, by the rules of `log.retention`.  Each record counts once,
         and only if its upload was decided (KAFKA-15479, KAFKA-17062).  Raises `Awaited`."""
         log, config, pages = self.log, self.log.config, self.tiering.pages
-        if not config.deletes or (config.retention_ms < 0 and config.retention_bytes < 0):
+        if log.mirrored or not config.deletes or (config.retention_ms < 0 and config.retention_bytes < 0):
             return tier.start
         # Bytes at the end of the tier that must stay.  If negative, local segments are too many as well.
         needed = config.retention_bytes - untiered_bytes(log) if config.retention_bytes >= 0 else 1 << 62

@@ -20,6 +20,8 @@ from odradek.io.client.link import Link, Ticket
 
 PIPELINED_MAX = 32
 TICK_S = 0.25
+TRANSFER_S_MAX = 86_400.0
+"""A response may take this long, if its bytes keep arriving."""
 
 Ended = tuple[Ask, object]
 """A request with its response, or with an exception."""
@@ -97,6 +99,7 @@ class _Lane:
         self._ended = ended
         self._sent: deque[tuple[Ask, Link, Ticket[object]]] = deque()
         self._open = True
+        self._user_silence_s = client.deadline.wait_s_max
         Thread(target=self._run, name="mirror", daemon=True).start()
 
     def _run(self) -> None:
@@ -111,16 +114,23 @@ class _Lane:
         if ask is None:
             self._open = False
             return
+        self._limit_silence(ask)
         try:
             link = self._client.any() if ask.address is None else self._client.at(ask.address)
             if link.version(type(ask.body), ask.highest) < ask.lowest:
                 raise Unsupported(f"the broker at {link.address} is too old for {type(ask.body).__name__}")
             body: object = ask.body
-            self._sent.append((ask, link, link.send(body, highest=ask.highest, timeout_s=ask.timeout_ms / 1000)))
+            self._sent.append((ask, link, link.send(body, highest=ask.highest, timeout_s=TRANSFER_S_MAX)))
         except Exception as error:  # A bug is raised in the caller's thread.
             self._ended.put((ask, error))
             if isinstance(error, Unreachable):
                 self._fail_waiting(error)
+
+    def _limit_silence(self, ask: Ask) -> None:
+        """The timeout of a request bounds for how long its broker is silent, not how long the transfer takes.  The
+        user's timeout can extend that for batches, and shorten it for other requests."""
+        choose = max if ask.lane in ("fetch", "append") and self._user_silence_s < inf else min
+        self._client.deadline.wait_s_max = choose(ask.timeout_ms / 1000, self._user_silence_s)
 
     def _fail_waiting(self, error: Unreachable) -> None:
         """Each of them would wait for a connection as long as the first has."""
@@ -132,6 +142,7 @@ class _Lane:
 
     def _receive(self) -> None:
         ask, link, ticket = self._sent.popleft()
+        self._limit_silence(ask)
         try:
             if not link.usable:
                 raise Unreachable(f"the connection to {link.address} closed")

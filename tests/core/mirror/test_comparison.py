@@ -114,3 +114,13 @@ def test_a_source_without_topic_ids_that_made_the_topic_anew_stops_the_copy():
 
     assert two.run(10_000, lambda: "has made the topic anew" in two.status().problem)
     assert contents(two.target) == before
+
+
+def test_a_copy_deletes_records_neither_on_request_nor_by_its_own_retention():
+    two = mirrored(log_retention_check_interval_ms="500")
+    two.kill(two.machines[0])
+    talk.delete_records(two.new, "t", 2)
+    talk.alter(two.new, TOPIC, "t", retention_bytes="0")
+    two.run(3000)
+
+    assert len(contents(two.target)) == 3
