@@ -228,13 +228,20 @@ class Catalog:
             broker.mirrored.prepare(partition, log, described.partitions[index].leader_epoch, now, out)
         is_tiered = log.config.tiered or log.tier is not None
         known, state = broker.replicas.by_partition.get(partition), described.partitions[index]
-        if is_tiered and (known is None or known.epoch != state.leader_epoch):
-            broker.use_tiering().prepare(partition, log, state.leader == self._member.id, now, out)
+        leads = state.leader == self._member.id
+        has_waited = leads and known is not None and known.epoch == state.leader_epoch and not isinstance(known, Leader)
+        if has_waited or (is_tiered and (known is None or known.epoch != state.leader_epoch)):
+            if not broker.use_tiering().prepare(
+                partition, log, leads, partial(self._assign_again, partition), now, out
+            ):
+                state = state._replace(leader=NodeId(-1))  # Meanwhile it is a follower of no leader.
+            elif has_waited:
+                broker.replicas.drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         replica = broker.replicas.assign(
             partition,
             described.name,
             log,
-            described.partitions[index],
+            state,
             now,
             out,
             min_isr=min_isr,
@@ -251,6 +258,13 @@ class Catalog:
             return None
         log.traffic = topic.traffic
         return replica
+
+    def _assign_again(self, partition: TopicPartition, now: Now, out: Out) -> None:
+        """An elected replica that has waited for its bucket may be able to lead now (see `Tiering.prepare`)."""
+        described = self._image.topics_by_id.get(partition.topic_id)
+        if described is not None:
+            self._bring_up(described, (partition.partition,), now, out)
+            self._broker.replicas.following.settle(now, out)
 
     def _leave(self, partition: TopicPartition, now: Now, out: Out) -> None:
         """The replica of this partition moved to another node."""

@@ -36,6 +36,22 @@ CONDITION = Table(
             lambda one: int(bool(one.calls.condition.failing)),
         ),
         Figure(f"{OWN}_behind", "1 while uploads do not keep up.", lambda one: int(one.backlog.is_behind)),
+        Figure(
+            f"{OWN}_lost_offsets",
+            "Offsets of replicas here that are not on the disk, and whose objects are missing, damaged or archived.",
+            lambda tiering: sum(row.end - row.first for row in tiering.checks.unreadable() if not row.is_local),
+        ),
+        Figure(
+            f"{OWN}_unconfirmed_offsets",
+            "Uploaded offsets that stay on this disk because this broker cannot read them from the bucket.",
+            lambda tiering: sum(row.end - row.first for row in tiering.checks.unreadable() if row.is_local),
+        ),
+        Figure(
+            f"{OWN}_repairs_total",
+            "Lost or damaged objects that were uploaded again from this disk.",
+            attrgetter("checks.repairs"),
+            Kind.COUNTER,
+        ),
         Figure(f"{OWN}_pending_bytes", "Bytes of led partitions that are not uploaded.", attrgetter("backlog.bytes")),
         Figure(
             f"{OWN}_upload_delay_seconds",

@@ -2,7 +2,7 @@
 
 Knows: ages and sizes of segments.  Does not know: replicas; the high watermark is an argument.
 Invariant: the start never passes the high watermark (KAFKA-5634).  A file is removed only when the journal records it,
-and after a delay for its readers.
+and after a delay for its readers.  A tiered log deletes only what this broker has read from its own bucket.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.tier import continues
+from odradek.core.log.tier import continues, is_locally_older
 from odradek.core.machine import Out
 from odradek.core.types import MS, Now, Offset
 
@@ -50,8 +50,8 @@ def retain(log: Log, now: Now, high_watermark: Offset, out: Out) -> None:
         return
     start, stable = log.start, log.stable(high_watermark)
     if config.tiered or log.tier is not None:
-        uploaded = min(stable, log.tier.end) if log.tier is not None and continues(log, log.tier) else 0
-        start = max(start, _expired_until(log, now, uploaded, config.local_retention_ms, config.local_retention_bytes))
+        _close_segment_with_future_time(log, now, out)
+        start = max(start, _local_start(log, now, stable))
     elif config.deletes and log.mirrored is None:  # A copy deletes only what its source has deleted.
         start = max(start, _expired_until(log, now, stable, config.retention_ms, config.retention_bytes))
     if start == log.start and not _is_purged(log, log.segments[0]):
@@ -62,15 +62,36 @@ def retain(log: Log, now: Now, high_watermark: Offset, out: Out) -> None:
     _start_at(log, start, now, out)
 
 
+def _local_start(log: Log, now: Now, stable: Offset) -> Offset:
+    """The new local start of a tiered log: after the segments that are expired, uploaded, and read from the bucket."""
+    if log.tier is None or log.remote is None or not continues(log, log.tier):
+        return log.start
+    ms, size = log.config.local_retention_ms, log.config.local_retention_bytes
+    expired = _expired_until(log, now, min(stable, log.tier.end), ms, size)
+    if expired <= log.start:
+        return log.start
+    return _expired_until(log, now, log.remote.confirmed_until(log, expired, now), ms, size)
+
+
+def _close_segment_with_future_time(log: Log, now: Now, out: Out) -> None:
+    """An active segment with a timestamp in the future ages only when it is closed (see `is_locally_older`)."""
+    active = log.active
+    if active is None or active.max_time <= now.wall or not log.steady:
+        return
+    if 0 <= log.config.local_retention_ms < now.wall - active.created:
+        log.roll(now, out)
+
+
 def _expired_until(log: Log, now: Now, high_watermark: Offset, ms: int, size: int) -> Offset:
     """The new log start: after the last of the oldest segments that are expired, or without which the log still has
     `size` bytes.  The active segment is no exception (Kafka's `UnifiedLog.deletableSegments`)."""
     excess = log.size - size if size >= 0 else 0
     start = log.start
-    for segment in log.segments:
+    for position, segment in enumerate(log.segments):
         if segment.next > high_watermark or segment.written.position < segment.size or segment.size == 0:
             break
-        if not (excess >= segment.size or segment.is_older(ms, now.wall)):
+        is_old = segment.is_older(ms, now.wall) if log.tier is None else is_locally_older(log, position, ms, now.wall)
+        if not (excess >= segment.size or is_old):
             break
         excess -= segment.size
         start = segment.next

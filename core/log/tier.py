@@ -59,7 +59,7 @@ class AwaitedRange(Protocol):
     """See `tiering.downloads.Download`."""
 
     failure: str
-    broken: bool
+    broken: str
     waiters: dict[ObjectWaiter, None]
 
 
@@ -94,6 +94,11 @@ class RemoteRecords(Protocol):
     def learn(self, asked: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
         """Check whole batches that were read from a file of the cache; there are none if it cannot be read."""
 
+    def confirmed_until(self, log: Log, wanted: Offset, now: Now) -> Offset:
+        """The replica wants to delete its local records before `wanted`, which is at most the tiered end.  Returns the
+        offset before which it may, because this broker has read them from its own bucket.  The others are read in the
+        background; the log's retention then runs again."""
+
     def want_producers(self, log: Log) -> None:
         """Complete the log's producers, which are `partial`."""
 
@@ -107,6 +112,27 @@ def continues(log: Log, tier: Tier) -> bool:
     if log.end < tier.end:
         return False
     return log.start >= tier.end or tier.epoch == NO_EPOCH or log.epochs.at(tier.end - 1) == tier.epoch
+
+
+def may_restart_at_tiered_end(log: Log, now: Now) -> bool:
+    """Whether a log that does not continue its tier may be emptied: this broker has read from its own bucket all
+    uploaded offsets that the log has.  If it has not, it begins to."""
+    assert log.tier is not None
+    assert log.remote is not None
+    uploaded_end = min(log.end, log.tier.end)
+    return log.start >= uploaded_end or log.remote.confirmed_until(log, uploaded_end, now) == uploaded_end
+
+
+def is_locally_older(log: Log, position: int, ms: int, now: WallMs) -> bool:
+    """Whether the segment at this position of a tiered log is older than `ms`, for its upload and its local retention.
+
+    A timestamp in the future would keep the segment, and all later ones, on the disk.  So such a segment counts from
+    when it was last written (KAFKA-20609), which was before the next segment began.
+    """
+    segment = log.segments[position]
+    if segment.max_time <= now:
+        return segment.is_older(ms, now)
+    return position + 1 < len(log.segments) and 0 <= ms < now - log.segments[position + 1].created
 
 
 def hold_back(log: Log, producer_id: int) -> None:

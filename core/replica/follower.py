@@ -11,7 +11,7 @@ from typing import Any, Protocol
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log, Probe
-from odradek.core.log.tier import continues
+from odradek.core.log.tier import continues, may_restart_at_tiered_end
 from odradek.core.machine import FileReader, Out
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, parse
@@ -249,7 +249,10 @@ class Follower:
             return
         if code is ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE and self.log.tier is not None:
             if not continues(self.log, self.log.tier):
-                self._begin_at(self.log.tier.end, now, out)
+                if may_restart_at_tiered_end(self.log, now):
+                    self._begin_at(self.log.tier.end, now, out)
+                else:
+                    self._rest(now)
                 return
             self.log.truncate(self.log.end, now, out)  # The leader knows no epoch without records, or a newer tier.
         out.note("replica's fetch refused", topic=self.name, partition=self.partition.partition, code=code.name)

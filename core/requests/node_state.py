@@ -9,6 +9,7 @@ not know.  The value is a JSON object; a later release may add fields.
 """
 
 import json
+from heapq import nsmallest
 from typing import Final
 
 from odradek.core.broker import Broker
@@ -75,6 +76,8 @@ def _bucket(broker: Broker) -> dict[str, object] | None:
         "failing": [[name, one.why, one.detail] for name, one in failing.items()],
         "pending": backlog.bytes,
         "behind_ms": backlog.waited_ms if backlog.is_behind else None,
+        "url": broker.config.remote_storage_url or "",
+        "unreadable": nsmallest(QUARANTINED_MAX, broker.tiering.checks.unreadable(), key=lambda row: row.is_local),
         "disputed": broker.tiering.is_disputed,
         "stranded": [
             [broker.topics_by_id[led.partition.topic_id].name, led.partition.partition]

@@ -14,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.effects import GetObject
-from odradek.core.events import ARCHIVED, MISSING, ObjectFailed
+from odradek.core.events import ARCHIVED, DAMAGED, MISSING, ObjectFailed
 from odradek.core.log.tier import ObjectWaiter
 from odradek.core.machine import Out
 from odradek.core.replica.throttle import Throttle
@@ -43,8 +43,8 @@ class ChunkDownload:
         self.take = take
         self.failure = ""
         """Why the last attempt has failed; empty while one is in progress."""
-        self.broken = False
-        """The store answers, and does not have the bytes that were put."""
+        self.broken = ""
+        """`MISSING`, `DAMAGED` or `ARCHIVED` if the store answers, and does not give the bytes that were put."""
         self.waiters: dict[ObjectWaiter, None] = {}
 
     def finish(self, now: Now, out: Out, failure: str = "") -> None:
@@ -65,11 +65,15 @@ class ChunkDownload:
 
 
 class Downloads:
-    """At most `most` ranges are in flight, or in memory."""
+    """At most `most` ranges are in flight, or in memory.  A lost object is logged and investigated, unless the
+    downloads are `for_inspection`: an inspection reports its results itself."""
 
-    __slots__ = ("_broker", "_calls", "_most", "_queue", "_quiet_until", "known", "running", "throttle")
+    __slots__ = (
+        "_broker", "_calls", "_for_inspection", "_most", "_queue", "_quiet_until", "known", "running", "throttle",
+    )  # fmt: skip
 
-    def __init__(self, broker: Broker, calls: StoreCalls, most: int) -> None:
+    def __init__(self, broker: Broker, calls: StoreCalls, most: int, for_inspection: bool = False) -> None:
+        self._for_inspection = for_inspection
         self._broker = broker
         self._calls = calls
         self._most = most
@@ -113,18 +117,24 @@ class Downloads:
 
     def _got(self, download: ChunkDownload, event: Completion, now: Now, out: Out) -> None:
         if isinstance(event, ObjectFailed):
-            download.broken, why = event.why in (MISSING, ARCHIVED), event.why
+            why = event.why
+            download.broken = why if why in (MISSING, ARCHIVED) else ""
         else:
             try:
                 download.take(download, event.value, now, out)
             except DamagedObject as damage:
-                download.broken, why = True, str(damage)
+                download.broken, why = DAMAGED, str(damage)
             else:
                 return
-        if download.broken and now.mono >= self._quiet_until:
+        if download.broken and not self._for_inspection:
+            self._report_loss(download, why, now, out)
+        download.finish(now, out, why)
+
+    def _report_loss(self, download: ChunkDownload, why: str, now: Now, out: Out) -> None:
+        self._broker.use_tiering().checks.read_failed(download.key)
+        if now.mono >= self._quiet_until:
             self._quiet_until = now.mono + WARN_MS * MS
             out.note("an object of the bucket is missing or damaged", level="warning", name=download.key[0], why=why)
-        download.finish(now, out, why)
 
     def finished(self, download: ChunkDownload, now: Now) -> None:
         """See `ChunkDownload.finish`."""

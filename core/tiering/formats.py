@@ -8,8 +8,10 @@ batches as they are in a log, in chunks of whole batches; the index has a checks
 """
 
 import struct
+from bisect import bisect_right
 from collections.abc import Iterable
 from itertools import starmap
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from crc32c import crc32c
@@ -83,6 +85,10 @@ class SegmentIndex(NamedTuple):
     """Every aborted transaction that overlaps it."""
     producers: int
     """Bytes of the snapshot of producers; 0 if there is none."""
+
+    def chunk_position(self, offset: Offset) -> int:
+        """The position in `chunks` of the first chunk that ends after this offset."""
+        return bisect_right(self.chunks, offset, key=attrgetter("next"))
 
 
 def encode_manifest(entries: Iterable[ManifestEntry]) -> bytes:

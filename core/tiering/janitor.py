@@ -4,7 +4,8 @@ Knows: the tiers as they were at one point of the metadata log.  Does not know: 
 Invariant: nothing is removed that the metadata names at that point or later, so a janitor with old metadata is safe.
 
 An object is made for one decision, whose number is in its name, and later manifests only keep or drop it.  So it is
-garbage when its tier has reached that number and does not name it.
+garbage when its tier has reached that number and does not name it.  In a tier that exists, nothing is removed unless
+its manifest was read with the right checksum, so a janitor with the wrong bucket or a lost manifest keeps its records.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
 LISTED_MAX: Final = 250
 DELETES_MAX: Final = 8
 
+REMOVING: Final = "uploaded segments that no tier names any more are removed from the bucket"
 UNKNOWN: Final = "a folder of the bucket is kept: it may hold a tier that only the lost quorum knew"
 
 
@@ -52,7 +54,8 @@ class Janitor:
     `tier_scan_ms` everywhere."""
 
     __slots__ = (
-        "_applied", "_busy", "_listed", "_next", "_ranges", "_scan_at", "_tiering", "_tiers", "deleted", "errors",
+        "_applied", "_busy", "_listed", "_next", "_ranges", "_removed", "_scan_at", "_tiering", "_tiers", "deleted",
+        "errors",
     )  # fmt: skip
 
     def __init__(self, tiering: Tiering) -> None:
@@ -63,6 +66,8 @@ class Janitor:
         self._next: Horizon | None = None
         self._ranges: deque[NameRange] = deque()
         self._listed: deque[str] = deque()
+        self._removed: dict[str, list[Offset]] = {}
+        """By folder, the base offsets of the segments of the current listing whose removal has begun."""
         self._busy = 0
         """Requests in flight."""
         self._scan_at: Instant | None = None
@@ -110,6 +115,8 @@ class Janitor:
             name = names.parse_name(self._listed[0])
             try:
                 if name is not None and self.is_garbage(name):
+                    if name.kind == names.INDEX:
+                        self._removed.setdefault(name.folder, []).append(name.offset)
                     self._busy += 1
                     calls.ask(DeleteObject(name.text, None), self._deleted, now, out)
             except Awaited as awaited:
@@ -122,6 +129,9 @@ class Janitor:
             self._listed.popleft()
         if self._busy:
             return
+        for folder, bases in self._removed.items():
+            out.note(REMOVING, folder=folder, count=len(bases), first_base=bases[0], last_base=bases[-1])
+        self._removed.clear()
         if not self._ranges and self._next is not None:
             horizon, self._next = self._next, None
             self._plan(horizon, now)
@@ -142,6 +152,7 @@ class Janitor:
         if name.number > tier.number:
             return False
         if name.kind == names.MANIFEST:
+            self._tiering.pages.root(tier)  # If this bucket lacks the newest manifest, an older one is the only map.
             return name.text != tier.manifest
         is_page = name.kind == names.PAGE
         if is_page and name.offset <= tier.start:

@@ -7,11 +7,12 @@ moves only by a decision of the quorum.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from typing import TYPE_CHECKING
 
 from odradek.core.configs import TopicConfig
 from odradek.core.log.segment import Segment
-from odradek.core.log.tier import NO_GENERATION, Awaited, Tier, untiered_bytes
+from odradek.core.log.tier import NO_GENERATION, Awaited, Tier, is_locally_older, untiered_bytes
 from odradek.core.machine import Out
 from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.replica.leader import Leader
@@ -166,7 +167,7 @@ class LedTier:
             return None
         if self._waits_since is None:
             self._waits_since = now.mono
-        expired = segment.is_older(log.config.local_retention_ms, now.wall) or log.config.local_retention_bytes == 0
+        expired = self._is_older(segment, log.config.local_retention_ms, now) or log.config.local_retention_bytes == 0
         if not expired and not self._has_lagged(segment, now):
             return None
         if segment is not log.active and segment.next <= stable:
@@ -177,12 +178,15 @@ class LedTier:
         is_first = log.tier is not None and offset == log.tier.end
         return min(segment.next, stable) if is_first and 0 <= ms * MS <= now.mono - self._waits_since else None
 
+    def _is_older(self, segment: Segment, ms: int, now: Now) -> bool:
+        return is_locally_older(self.log, bisect_left(self.log.bases, segment.base), ms, now.wall)
+
     def _has_lagged(self, segment: Segment, now: Now) -> bool:
         """Whether the delay of KIP-1241 is over."""
         log, config = self.log, self.config
         ms = log.config.local_retention_ms if config.remote_copy_lag_ms < 0 else config.remote_copy_lag_ms
         size = log.config.local_retention_bytes if config.remote_copy_lag_bytes < 0 else config.remote_copy_lag_bytes
-        if ms == 0 or size == 0 or (ms < 0 and size < 0) or segment.is_older(ms, now.wall):
+        if ms == 0 or size == 0 or (ms < 0 and size < 0) or self._is_older(segment, ms, now):
             return True
         return 0 < size <= sum(one.size for one in log.segments if one.base > segment.base)
 

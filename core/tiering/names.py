@@ -42,6 +42,17 @@ class ObjectName(NamedTuple):
         """That of the tier to which the object belongs."""
         return int(self.folder[:-1].rpartition("-")[2])
 
+    @property
+    def partition(self) -> TopicPartition:
+        """The partition to whose tier the object belongs."""
+        topic_id, index, _ = self.folder.split("/")[2].split("-")
+        return TopicPartition(bytes.fromhex(topic_id), int(index))
+
+    @property
+    def is_part(self) -> bool:
+        """Whether the object holds batches."""
+        return self.kind.endswith(".log")
+
 
 def logs_of(incarnation: bytes) -> str:
     """The prefix of all tiers of a cluster."""

@@ -7,12 +7,11 @@ not here yet.
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import Callable, Iterator
 from functools import partial
-from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from odradek.core.events import DAMAGED
 from odradek.core.log import producer_table
 from odradek.core.log.producer_table import ProducerTable
 from odradek.core.log.tier import Awaited, Tier
@@ -47,13 +46,13 @@ def folder_in(tier: Tier) -> str:
 
 
 class TierPages:
-    """One for each node."""
+    """A node has one for its readers.  Each inspection has its own, which keeps only `KEPT_MIN` objects."""
 
     __slots__ = ("_downloads", "_kept", "_most", "bytes")
 
-    def __init__(self, broker: Broker, calls: StoreCalls) -> None:
-        self._downloads = Downloads(broker, calls, broker.limits.tier_downloads)
-        self._most = broker.limits.tier_memory_bytes
+    def __init__(self, broker: Broker, calls: StoreCalls, for_inspection: bool = False) -> None:
+        self._downloads = Downloads(broker, calls, broker.limits.tier_downloads, for_inspection)
+        self._most = 0 if for_inspection else broker.limits.tier_memory_bytes
         self._kept: dict[str, tuple[Any, int]] = {}
         """By name, the one unused for longest first: the content, and its memory."""
         self.bytes = 0
@@ -91,7 +90,7 @@ class TierPages:
         """A tier that no object can make good counts as one whose manifest is damaged."""
         take = partial(self._take, formats.decode_manifest)
         download = ChunkDownload(self._downloads, (tier.manifest, 0, tier.manifest_size), take)
-        download.failure, download.broken = why, True
+        download.failure, download.broken = why, DAMAGED
         return Awaited(download)
 
     def _page(self, tier: Tier, entry: ManifestEntry) -> Entries:
@@ -114,13 +113,18 @@ class TierPages:
         pages = partial(self._page, tier)
         return next(manifest.segments(self.root(tier), lambda one: one.next > offset and wanted(one), pages), None)
 
-    def chunk_at(self, tier: Tier, offset: Offset) -> ChunkPlace:
-        """The chunk that holds an offset of the tier."""
+    def segment_at(self, tier: Tier, offset: Offset) -> ManifestEntry:
+        """The segment that holds an offset of the tier."""
         segment = self.first(tier, offset)
         if segment is None:
             raise self._unusable(tier, f"the manifest does not list offset {offset}")
+        return segment
+
+    def chunk_at(self, tier: Tier, offset: Offset) -> ChunkPlace:
+        """The chunk that holds an offset of the tier."""
+        segment = self.segment_at(tier, offset)
         index = self.index(tier, segment)
-        chunk = index.chunks[bisect_right(index.chunks, offset, key=attrgetter("next"))]
+        chunk = index.chunks[index.chunk_position(offset)]
         return ChunkPlace(segment.name(folder_in(tier), names.part_kind(chunk.part)), chunk, index)
 
     def producers(self, tier: Tier) -> ProducerTable:

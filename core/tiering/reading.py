@@ -162,6 +162,10 @@ class RemoteReader:
         """See `RemoteRecords`."""
         return [one for one in self._tiering.cache.by_file[file].aborted if one.first < upto and one.marker >= first]
 
+    def confirmed_until(self, log: Log, wanted: Offset, now: Now) -> Offset:
+        """See `RemoteRecords`."""
+        return self._tiering.checks.of(log).deletable_until(wanted, now)
+
     def want_producers(self, log: Log) -> None:
         """See `RemoteRecords`."""
         self._tiering.seeder.want(log)

@@ -6,6 +6,7 @@ Invariant: every log has the tier that the committed metadata gives it.  A leade
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Final
 
@@ -13,7 +14,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.epochs import Epochs
 from odradek.core.log.log import Log
 from odradek.core.log.store import partition_of
-from odradek.core.log.tier import Awaited, Tier, continues
+from odradek.core.log.tier import Awaited, Tier, continues, may_restart_at_tiered_end
 from odradek.core.machine import Out
 from odradek.core.quorum import level
 from odradek.core.replica.leader import Leader
@@ -22,6 +23,7 @@ from odradek.core.tiering.cache import ChunkCache
 from odradek.core.tiering.calls import StoreCalls
 from odradek.core.tiering.condition import UploadBacklog
 from odradek.core.tiering.describer import Describer
+from odradek.core.tiering.evidence import BucketChecks
 from odradek.core.tiering.janitor import Horizon, Janitor
 from odradek.core.tiering.led import LedTier
 from odradek.core.tiering.lookup import TieredLookup
@@ -39,6 +41,13 @@ if TYPE_CHECKING:
 VISIT_WORK: Final = 30
 WARN_MS: Final = 300_000
 
+Retry = Callable[[Now, Out], None]
+"""Gives a replica its role again."""
+
+WAITS_TO_LEAD: Final = "an elected replica leads only when it has read its records from the bucket"
+START_MOVED: Final = "retention or DeleteRecords has deleted uploaded records"
+TIER_ENDED: Final = "tiering has ended for a partition: the records that only the bucket has are given up"
+
 
 class Tiering:
     """Made by `Broker.use_tiering`, on a broker with a store or with a tiered topic."""
@@ -50,6 +59,7 @@ class Tiering:
         self.pages = TierPages(broker, self.calls)
         self.cache = ChunkCache(broker, self.calls)
         self.reader = RemoteReader(self)
+        self.checks = BucketChecks(broker, self.calls)
         self.seeder = Seeder(self)
         self.janitor = Janitor(self)
         self.backlog = UploadBacklog(self)
@@ -62,6 +72,8 @@ class Tiering:
         self.led: dict[TopicPartition, LedTier] = {}
         self.stranded: dict[LedTier, None] = {}
         """See `LedTier.is_stranded`."""
+        self.waiting_to_lead: dict[TopicPartition, Retry] = {}
+        """The partitions for which this broker is elected, and for which `prepare` has returned False."""
         self.traffic: dict[TopicId, TierTraffic] = {}
         self.uploads = 0
         self._line: dict[LedTier, None] = {}
@@ -83,18 +95,35 @@ class Tiering:
 
     # The metadata ------------------------------------------------------------------------------------------------
 
-    def prepare(self, partition: TopicPartition, log: Log, leads: bool, now: Now, out: Out) -> None:
+    def prepare(self, partition: TopicPartition, log: Log, leads: bool, retry: Retry, now: Now, out: Out) -> bool:
         """A replica is about to get a new role.  A new follower begins at the tiered end.  So does a leader whose log
-        does not continue the tier: otherwise it would acknowledge new records at offsets that are uploaded."""
+        does not continue the tier: otherwise it would acknowledge new records at offsets that are uploaded.
+
+        Returns False if the replica must not lead yet, because it would discard records that it has not read from its
+        bucket.  `retry` is then called whenever that may have changed.
+        """
         tier = self._give_tier(partition, log)
+        was_waiting = partition in self.waiting_to_lead
+        self.waiting_to_lead.pop(partition, None)
         if tier is None or log.quarantined or log.closed:
-            return
+            return True
         if not continues(log, tier) and (leads or log.start == log.end):
+            if not may_restart_at_tiered_end(log, now):
+                self.waiting_to_lead[partition] = retry
+                if not was_waiting:
+                    out.note(WAITS_TO_LEAD, level="warning", log=log.name, end=log.end, tiered_end=tier.end)
+                return False
             lost = "warning" if leads and log.end else "info"
             out.note("log of a replica begins at the tiered end", level=lost, log=log.name, end=log.end, start=tier.end)
             log.reset(tier.end, now, out)
         if leads:
             log.raise_start(tier.start, now, out)
+        return True
+
+    def lead_if_waiting(self, partition: TopicPartition, now: Now, out: Out) -> None:
+        """The evidence of a replica, or its tier, has changed."""
+        if partition in self.waiting_to_lead:
+            self.waiting_to_lead[partition](now, out)
 
     def _give_tier(self, partition: TopicPartition, log: Log) -> Tier | None:
         log.tier = self.broker.metadata.image.tiers.get(partition)
@@ -124,6 +153,8 @@ class Tiering:
         self.seeder.want(log)
         if tier == before:
             return
+        if before is not None and isinstance(replica, Leader):
+            _log_deletion(replica, before, out)
         if tier is not None and before is not None and tier.end > before.end:
             self.pages.forget(before.manifest)
             log.retain(now, replica.high, out)
@@ -225,11 +256,18 @@ class Tiering:
         if self.describer is None:
             self._release(now, out)
         self.backlog.look(now, out)
+        self.checks.begin_check()
         broker.turns.run(self, Sweep(broker.turns, self.tiered, self._visit, self._checked), now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
+        self.lead_if_waiting(partition, now, out)
         replica, led = self.broker.replicas.by_partition.get(partition), self.led.get(partition)
+        if replica is None or replica.log.tier is None:
+            self.checks.replicas.pop(partition, None)
+        else:
+            self.checks.of(replica.log).visit(now, out)
         if replica is None or not replica.log.config.tiered:
+            self.waiting_to_lead.pop(partition, None)
             self.tiered.pop(partition, None)
             self.led.pop(partition, None)
             return 1
@@ -249,3 +287,13 @@ class Tiering:
             self._horizon = Horizon(broker.metadata.applied, dict(image.tiers))
             if horizon is not None:
                 self.janitor.release(horizon, now, out)
+
+
+def _log_deletion(leader: Leader, before: Tier, out: Out) -> None:
+    """Log the uploaded offsets that a change of the tier has given up."""
+    tier = leader.log.tier
+    kept_from = min(before.end, leader.log.start if tier is None else tier.start)
+    if kept_from > before.start:
+        offsets = {"first_offset": before.start, "last_offset": kept_from - 1}
+        text = TIER_ENDED if tier is None else START_MOVED
+        out.note(text, topic=leader.name, partition=leader.partition.partition, **offsets)

@@ -32,7 +32,8 @@ ADVICE = {
     ErrorCode.UNSUPPORTED_VERSION: "the broker does not support that",
     ErrorCode.LEADER_NOT_AVAILABLE: "no broker serves it now: `odradek partition list` shows its replicas; the logs of "
     "these brokers say why",
-    ErrorCode.KAFKA_STORAGE_ERROR: "the broker's disk is full or damaged: the broker's log says which",
+    ErrorCode.KAFKA_STORAGE_ERROR: "the broker's disk is full or damaged, or its bucket has lost the records: "
+    "`odradek cluster health` says which",
     **dict.fromkeys(
         (code for code in ErrorCode if code.name.endswith("_AUTHORIZATION_FAILED")),
         "this user lacks a right: the broker's log names it, and `odradek acl add` grants it",

@@ -94,6 +94,20 @@ groups:
         annotations:
           summary: "An internal topic has too few replicas."
           runbook: docs/operating/cluster.md#too-few-replicas-of-an-internal-topic
+      - alert: OdradekBucketLost
+        expr: max by (cluster) (odradek_health_findings{finding="bucket-lost"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The bucket has lost records of {{ $value }} partitions."
+          runbook: docs/operating/tiered-storage.md#when-objects-are-lost
+      - alert: OdradekBucketUnconfirmed
+        expr: max by (cluster) (odradek_health_findings{finding="bucket-unconfirmed"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} replicas keep records that they cannot read from the bucket, so disks fill."
+          runbook: docs/operating/tiered-storage.md#when-records-stay-on-the-disks
       - alert: OdradekBucketFailing
         expr: max by (cluster) (odradek_health_findings{finding="bucket-failing"}) > 0
         for: 2m
@@ -205,6 +219,13 @@ groups:
         annotations:
           summary: "The bucket fails for {{ $labels.instance }}, or its uploads do not keep up."
           runbook: docs/operating/tiered-storage.md#when-the-bucket-fails
+      - alert: OdradekNodeBucketLost
+        expr: odradek_bucket_lost_offsets{job="odradek"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read {{ $value }} offsets from the bucket: objects are lost."
+          runbook: docs/operating/tiered-storage.md#when-objects-are-lost
       - alert: OdradekNodeQuarantine
         expr: odradek_quarantined_logs{job="odradek"} > 0
         for: 1m

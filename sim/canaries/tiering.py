@@ -73,7 +73,8 @@ ABORTED: Final = "ReadCommitted"
 # fmt: off
 TIERING_CANARIES: Final = (
     _written("TS1", "records leave the disk before their upload is decided", TIED, "log.retention",
-             "min(stable, log.tier.end) if", "stable if"),
+             "return _expired_until(log, now, log.remote.confirmed_until(log, expired, now), ms, size)",
+             "return _expired_until(log, now, stable, ms, size)"),
     _written("TS2", "a new manifest undoes the log start (redpanda#27952, KAFKA-15351)", TIED, "quorum.tiers",
              "return new._replace(start=start)", "return new._replace(start=start if new is old else 0)"),
     _written("TS3", "uploaded bytes count twice for retention (KAFKA-15479)", "RetainedAsConfigured", "tiering.led",
@@ -90,5 +91,7 @@ TIERING_CANARIES: Final = (
           "wanted = self._found is None or self._target is None", "wanted = False"),
     _described("TS9", "objects are removed that the newest description names", "DescriptionWhole", "tiering.tiering",
                "if self.describer is None:", "if self.describer is None or self._begun:"),
+    _written("TS10", "records leave the disk that were not read from the bucket", "DiscardedOnEvidence",
+             "log.retention", "log.remote.confirmed_until(log, expired, now)", "expired"),
 )
 # fmt: on

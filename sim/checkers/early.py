@@ -133,6 +133,9 @@ class Early:
         for segment in reversed(seen.segments.get(log.name, ())):
             if allowed < segment.next <= fields["start"] and segment not in log.segments:
                 age = host.now.wall - (segment.max_time if segment.max_time >= 0 else segment.created)
+                if age < 0 and "local.retention.ms" in config:  # It counts from when the next segment began.
+                    both = (*seen.segments[log.name], *log.segments)
+                    age = max([age, *(host.now.wall - later.created for later in both if later.base >= segment.next)])
                 if not 0 <= bytes_min <= left and age <= age_min:
                     what = f"{host.name} deleted {segment.file} of {replica.name}, {age} ms old, leaving {left} bytes"
                     raise Violation("DeletedForAReason", what)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from odradek.core.effects import Chunk, DeleteObject, FileSlice, GetObject, ObjectEffect, PutObject
-from odradek.core.events import DENIED, LOCAL, MISSING, TIMED_OUT, UNAVAILABLE, ObjectDone, ObjectFailed
+from odradek.core.events import DAMAGED, DENIED, LOCAL, MISSING, TIMED_OUT, UNAVAILABLE, ObjectDone, ObjectFailed
 from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation, World
 from odradek.sim.world.chance import between, skewed
@@ -23,7 +23,9 @@ FLAKY: Final = "bucket_flaky"
 """Half of the requests fail, and half of those take effect."""
 LATE: Final = "bucket_late"
 """Requests time out, and take effect later."""
-TROUBLES: Final = (SLOW, GONE, REFUSING, FLAKY, LATE)
+DAMAGING: Final = "bucket_damaging"
+"""Half of the puts store damaged bytes, which the driver notices when it reads them back."""
+TROUBLES: Final = (SLOW, GONE, REFUSING, FLAKY, LATE, DAMAGING)
 
 LATENCY_MS_MAX: Final = 120
 SLOW_FACTOR: Final = 40
@@ -31,8 +33,17 @@ LATE_MS_MAX: Final = 20_000
 NAME: Final = re.compile(r"[\w-][\w.-]*(/[\w-][\w.-]*)*", re.ASCII)
 
 
+def damaged(data: bytes) -> bytes:
+    """The bytes with their last bit flipped."""
+    return data[:-1] + bytes([data[-1] ^ 1])
+
+
 class Objects(dict[str, bytes]):
     """The objects by name: a store that never fails, and takes no time."""
+
+    def _is_damaged(self, name: str, data: bytes) -> bool:
+        """Whether the object is `data` after `damaged`.  Putting it again changes nothing that anyone relies on."""
+        return name in self and self[name] == damaged(data)
 
     def perform(self, effect: ObjectEffect, read: Callable[[Chunk], bytes]) -> ObjectDone | ObjectFailed:
         """`read` gives the bytes of a chunk of a put."""
@@ -41,6 +52,8 @@ class Objects(dict[str, bytes]):
         match effect:
             case PutObject(name, chunks):
                 data = b"".join(map(read, chunks))
+                if self._is_damaged(name, data):
+                    del self[name]
                 if self.setdefault(name, data) != data:
                     raise Violation("ObjectsImmutable", f"{name} was put again with other bytes")
             case GetObject(name, at, size):
@@ -67,6 +80,8 @@ class SimulatedBucket:
         self.on_change: list[Callable[[PutObject | DeleteObject], None]] = []
         self.rotten: set[str] = set()
         """Objects that were put from bytes which a fault had changed on the disk."""
+        self.served: set[tuple[str, str, int]] = set()
+        """The machine, the name and the first byte of each get that has succeeded."""
         self.until: dict[tuple[str, str], Instant] = {}
         """When each trouble ends, by its kind and the machine that has it."""
 
@@ -98,6 +113,8 @@ class SimulatedBucket:
             why, arrives = UNAVAILABLE, rng.random() < 0.5
         elif self._has(SLOW, machine):
             there, back = there * SLOW_FACTOR, back * SLOW_FACTOR
+        elif isinstance(effect, PutObject) and self._has(DAMAGING, machine) and rng.random() < 0.5:
+            why = DAMAGED
         if there + back >= timeout_ms:
             why = TIMED_OUT
 
@@ -114,7 +131,12 @@ class SimulatedBucket:
                 tell(ObjectFailed(effect.then, LOCAL), 0)
 
         def arrive(sent: ObjectEffect) -> None:
+            if why == DAMAGED and isinstance(sent, PutObject):
+                self.objects.setdefault(sent.name, damaged(b"".join(sent.chunks)))  # type: ignore[arg-type]
+                return
             event = self.objects.perform(sent, bytes)  # type: ignore[arg-type]
+            if isinstance(sent, GetObject) and isinstance(event, ObjectDone) and not why:
+                self.served.add((machine, sent.name, sent.at))
             if isinstance(sent, PutObject | DeleteObject):
                 if why or disk.life != life:
                     self.world.count("changes of the bucket that nobody was told of")

@@ -43,6 +43,21 @@ class Certificate(NamedTuple):
     expires: int
 
 
+class UnreadableOffsets(NamedTuple):
+    """Uploaded offsets, from `first` to before `end`, that a broker cannot read from its bucket."""
+
+    topic: str
+    partition: int
+    first: int
+    end: int
+    why: str
+    """A reason of `core.events.ObjectFailed`."""
+    name: str
+    """The first object that is missing, damaged or archived; empty if the requests for it fail."""
+    is_local: bool
+    """Whether the broker still has these records on its disk."""
+
+
 class BucketState(NamedTuple):
     """A broker's view of its bucket.  `failing` has operation, reason and detail; `pending` bytes are not uploaded.
     `behind_ms` is None while uploads keep up.  `disputed`: a copy of the cluster has written there.  The objects of
@@ -54,6 +69,9 @@ class BucketState(NamedTuple):
     behind_ms: int | None = None
     disputed: bool = False
     stranded: Sequence[TopicPartition] = ()
+    unreadable: Sequence[UnreadableOffsets] = ()
+    url: str | None = None
+    """Its `remote.storage.url`; None from a release that does not report it."""
 
 
 class NodeState(NamedTuple):
@@ -99,7 +117,13 @@ def _bucket(found: Any) -> BucketState:
     behind_ms = None if found["behind_ms"] is None else int(found["behind_ms"])
     stranded = [TopicPartition(str(topic), int(number)) for topic, number in found.get("stranded", ())]
     disputed = bool(found.get("disputed"))
-    return BucketState(str(found["incarnation"]), failing, int(found["pending"]), behind_ms, disputed, stranded)
+    unreadable = [
+        UnreadableOffsets(str(topic), int(number), int(first), int(end), str(why), str(name), bool(is_local))
+        for topic, number, first, end, why, name, is_local in found.get("unreadable", ())
+    ]
+    url = str(found["url"]) if "url" in found else None
+    incarnation, pending = str(found["incarnation"]), int(found["pending"])
+    return BucketState(incarnation, failing, pending, behind_ms, disputed, stranded, unreadable, url)
 
 
 class NodeEvidence(NamedTuple):

@@ -38,6 +38,7 @@ OFFLINE = Kind("partitions-offline", Status.CRITICAL, "health.md#partitions")
 BELOW_MIN_ISR = Kind("partitions-below-min-isr", Status.CRITICAL, "health.md#partitions")
 DISK_FULL = Kind("disk-full", Status.CRITICAL, "disk-full.md")
 DISK_FAILED = Kind("disk-failed", Status.CRITICAL, "replace-disk.md")
+BUCKET_LOST = Kind("bucket-lost", Status.CRITICAL, "tiered-storage.md#when-objects-are-lost")
 CERTIFICATE_EXPIRED = Kind("certificate-expired", Status.CRITICAL, "tls.md")
 NODE_DOWN = Kind("node-down", Status.WARNING, "health.md#a-node-is-down")
 VOTER_LOST = Kind("voter-lost", Status.WARNING, "replace-disk.md")
@@ -47,6 +48,7 @@ UNDER_REPLICATED = Kind("partitions-under-replicated", Status.WARNING, "health.m
 QUARANTINE = Kind("quarantine", Status.WARNING, "damage.md")
 INTERNAL_TOPIC = Kind("internal-topic-replicas", Status.WARNING, "cluster.md#too-few-replicas-of-an-internal-topic")
 BUCKET_FAILING = Kind("bucket-failing", Status.WARNING, "tiered-storage.md#when-the-bucket-fails")
+BUCKET_UNCONFIRMED = Kind("bucket-unconfirmed", Status.WARNING, "tiered-storage.md#when-records-stay-on-the-disks")
 BUCKET_HELD = Kind("bucket-held", Status.WARNING, "tiered-storage.md#when-deletions-are-held")
 BUCKET_BEHIND = Kind("bucket-behind", Status.WARNING, "tiered-storage.md#when-the-bucket-fails")
 DISK_NEARLY_FULL = Kind("disk-nearly-full", Status.WARNING, "disk-full.md")
@@ -56,10 +58,11 @@ CERTIFICATE_EXPIRING = Kind("certificate-expiring", Status.WARNING, "tls.md")
 UPGRADE = Kind("upgrade-unfinished", Status.WARNING, "upgrades.md")
 
 KINDS = (
-    *(NO_QUORUM, OFFLINE, BELOW_MIN_ISR, DISK_FULL, DISK_FAILED, CERTIFICATE_EXPIRED),
+    *(NO_QUORUM, OFFLINE, BELOW_MIN_ISR, DISK_FULL, DISK_FAILED, BUCKET_LOST, CERTIFICATE_EXPIRED),
     *(NODE_DOWN, VOTER_LOST, QUORUM_AT_RISK, NOT_A_VOTER, UNDER_REPLICATED, QUARANTINE, INTERNAL_TOPIC),
     *(
         BUCKET_FAILING,
+        BUCKET_UNCONFIRMED,
         BUCKET_BEHIND,
         BUCKET_HELD,
         DISK_NEARLY_FULL,

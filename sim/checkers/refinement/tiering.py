@@ -30,12 +30,13 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.tiering import formats, names
 from odradek.core.types import TopicPartition
+from odradek.sim.checkers.discarded import check_discarded
 from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.model import Place
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
-from odradek.sim.world.bucket import Objects
+from odradek.sim.world.bucket import Objects, SimulatedBucket
 from odradek.sim.world.disk import Disk
 from odradek.sim.world.host import AMONG_NODES, Host
 from odradek.specs.checker.spec import Spec
@@ -74,6 +75,7 @@ class Sighting(NamedTuple):
     log: Log
     generation: int
     start: int
+    end: int
     segments: list[Segment]
 
 
@@ -134,7 +136,7 @@ class TierWalk:
     def moved(self, node: int, replica: Leader | Follower, disk: Disk) -> None:
         """A replica has changed."""
         log, before = replica.log, self.sightings.get(node)
-        self.sightings[node] = Sighting(log, log.generation, log.start, log.segments[:])
+        self.sightings[node] = Sighting(log, log.generation, log.start, log.end, log.segments[:])
         leads = isinstance(replica, Leader) and replica.epoch == self.epoch and not self.serving
         if log.start < self.starts.get(node, 0):
             self.starts[node] = log.start
@@ -211,12 +213,12 @@ class Tiers:
     """The tie of one run.  `deletions`: by partition, the offset below which clients asked to delete records."""
 
     def __init__(
-        self, world: World, nodes: int, objects: Objects, marks: dict[str, Marks], deletions: dict[Place, int]
+        self, world: World, nodes: int, bucket: SimulatedBucket, marks: dict[str, Marks], deletions: dict[Place, int]
     ) -> None:
         self.deletions = deletions
         self.world = world
         self.nodes = nodes
-        self.objects = objects
+        self.bucket = bucket
         self.marks = marks
         self.applied = 0
         self.walks: dict[TopicPartition, TierWalk] = {}
@@ -250,13 +252,20 @@ class Tiers:
         if broker.ready and broker.tiering is not None:
             for replica in self.marks[host.name].changes.replicas:
                 if replica.partition in self.walks and not replica.log.quarantined:
-                    self.walks[replica.partition].moved(broker.config.node_id, replica, host.disk)
+                    self._moved(host, broker.config.node_id, replica)
             for partition, led in broker.tiering.led.items():
                 walk = self.walks.get(partition)
                 if walk is not None and walk.serving and led.leader.epoch == walk.epoch and led.is_current:
                     deleted = self.deletions.get((led.leader.name, partition.partition), 0)
                     walk.wanted(led.leader, led.start, led.proposed, host.disk, deleted)
         self.spent_ns += perf_counter_ns() - began
+
+    def _moved(self, host: Host, node: int, replica: Leader | Follower) -> None:
+        walk, log = self.walks[replica.partition], replica.log
+        before = walk.sightings.get(node)
+        walk.moved(node, replica, host.disk)
+        if before is not None and before.log is log:
+            check_discarded(self.bucket, host.name, walk.tier, before.start, min(before.end, log.start))
 
     def _learn(self, image: Image) -> None:
         for partition, walk in list(self.walks.items()):
@@ -267,7 +276,7 @@ class Tiers:
             if partition not in self.met and (tier.number, tier.end) == (0, 0):
                 title = f"{image.topics_by_id[partition.topic_id].name} {log_name(partition)}"
                 folder = names.folder_of(image.incarnation, partition, tier.generation)
-                self.walks[partition] = TierWalk(title, self.world, self.nodes, self.objects, folder)
+                self.walks[partition] = TierWalk(title, self.world, self.nodes, self.bucket.objects, folder)
             self.met[partition] = None
             state = image.partition(partition)
             if state is None:

@@ -47,8 +47,9 @@ def test_a_search_by_time_finds_what_a_scan_would(seed):
         assert offset_for(lab, client, MAX_TIMESTAMP).offset == max(left, key=lambda pair: pair[1])[0]
 
 
-def test_a_search_by_time_reads_one_path_and_times_out_alone():
-    """redpanda#16479."""
+def test_a_search_by_time_reads_one_path_and_times_out_alone(monkeypatch):
+    """redpanda#16479.  Audits are off, so that only the downloads of the search are counted."""
+    monkeypatch.setattr("odradek.core.tiering.evidence.AUDITS_PER_CHECK", 0)
     lab, client = filled(1)
     for offset in range(1, 300):
         fill(lab, client, range(offset, offset + 1))

@@ -182,7 +182,11 @@ def test_a_tier_that_its_manifest_does_not_bear_out_is_an_error_for_readers(wron
         fill(lab, client, range(22, 27))
         lab.sleep(2 * CHECK_MS)
     lab, client = restarted(lab)
-    assert read(lab, client, log_of(lab).start - 1).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    log = log_of(lab)
+    if wrong.get("manifest") is None:
+        assert (log.start, log.end) == (20, 27)  # It does not lead, because it cannot read what it would discard.
+    else:
+        assert read(lab, client, log.start - 1).error_code == ErrorCode.KAFKA_STORAGE_ERROR
 
 
 def test_no_tier_lies_at_the_end_of_the_offsets():

@@ -65,6 +65,7 @@ def test_nothing_leaves_the_disk_before_the_decision_is_committed():
     assert log_of(lab).start == 0
     lab.hold = lambda effect: False
     lab.release()
+    lab.sleep(1)
     assert log_of(lab).start == 25
 
 

@@ -31,6 +31,7 @@ NODE_ALERTS = {
     "NodeDiskFull": {"odradek_disk_full": "1x{}"},
     "NodeDiskFillsUp": {"odradek_disk_bytes": "1000x{}", "odradek_disk_free_bytes": "300-1x{}"},
     "NodeBucket": {"odradek_bucket_behind": "1x{}"},
+    "NodeBucketLost": {"odradek_bucket_lost_offsets": "1x{}"},
     "NodeQuarantine": {"odradek_quarantined_logs": "1x{}"},
     "NodeCertificateExpires": {"odradek_certificate_expiry_timestamp_seconds": "80000x{}"},
     "NodeTotalNearlyFull": {"odradek_limit": "100x{}", "odradek_limit_used": "95x{}"},

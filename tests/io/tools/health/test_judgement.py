@@ -16,6 +16,7 @@ from odradek.io.tools.health.evidence import (
     Gap,
     NodeEvidence,
     NodeState,
+    UnreadableOffsets,
     parse_state,
 )
 from odradek.io.tools.health.findings import KINDS
@@ -66,6 +67,14 @@ CASES = {
     "a controller that is down": (cluster(HIDDEN, voters=(1, 2, member(9, 6000))), "warning node-down quorum-at-risk"),
     "a broker that is cut off from the quorum": (cluster(reporting(3, leader=-1)), "warning node-down"),
     "a bucket that works": (cluster(reporting(3, bucket=BucketState(pending=9))), "healthy"),
+    "a lost object": (
+        cluster(reporting(3, bucket=BucketState(unreadable=[UnreadableOffsets("t", 0, 0, 9, "missing", "a", False)]))),
+        "critical bucket-lost",
+    ),
+    "records that stay on a disk": (
+        cluster(reporting(3, bucket=BucketState(unreadable=[UnreadableOffsets("t", 0, 0, 9, "denied", "", True)]))),
+        "warning bucket-unconfirmed",
+    ),
     "a slow bucket": (cluster(reporting(3, bucket=BucketState(behind_ms=0))), "warning bucket-behind"),
     "a copy of the cluster": (cluster(reporting(3, bucket=BucketState(disputed=True))), "warning bucket-held"),
     "a stranded tier": (cluster(reporting(3, bucket=BucketState(stranded=[("t", 0)]))), "warning bucket-held"),

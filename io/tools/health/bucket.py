@@ -1,0 +1,87 @@
+"""The findings about uploaded records that brokers cannot read from their buckets."""
+
+import shlex
+from collections.abc import Iterator, Sequence
+
+from odradek.core.events import ARCHIVED, DENIED
+from odradek.io.tools.health import findings as kinds
+from odradek.io.tools.health.evidence import BucketState, NodeEvidence, UnreadableOffsets
+from odradek.io.tools.health.findings import Finding
+
+PARTITIONS_MAX = 20
+"""So many partitions with lost records have a finding of their own.  The others share one."""
+
+RANGES_MAX = 5
+"""So many ranges of offsets are spelled out in one finding."""
+
+
+def unreadable_records(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
+    """`bucket-lost` for each partition whose lost records are not on a broker's disk, and `bucket-unconfirmed` for
+    each broker that keeps records because it cannot read them from its bucket."""
+    buckets = {node.id: node.state.bucket for node in nodes if node.state and node.state.bucket}
+    urls = {node: bucket.url for node, bucket in buckets.items() if bucket.url is not None}
+    mismatch = ""
+    if len(set(urls.values())) > 1:
+        listed = ", ".join(f"node {node} has {url or 'none'}" for node, url in urls.items())
+        mismatch = (
+            f"The nodes differ in remote.storage.url: {listed}. Restart the node that is wrong with the right URL, "
+            "after copying the objects of its bucket into the right one."
+        )
+    lost: dict[tuple[str, int], dict[int, list[UnreadableOffsets]]] = {}
+    for node, bucket in buckets.items():
+        for row in bucket.unreadable:
+            if not row.is_local:
+                lost.setdefault((row.topic, row.partition), {}).setdefault(node, []).append(row)
+        yield from _unconfirmed(node, bucket, mismatch)
+    partitions = sorted(lost)
+    for partition in partitions[:PARTITIONS_MAX]:
+        yield _lost(lost[partition], mismatch)
+    if others := partitions[PARTITIONS_MAX:]:
+        text = f"the bucket has lost records of further partitions: {len(others)}"
+        advice = "The brokers' logs name them. They are listed here when the partitions above are dealt with."
+        yield Finding(kinds.BUCKET_LOST, text, advice, amount=len(others))
+
+
+def _lost(by_node: dict[int, list[UnreadableOffsets]], mismatch: str) -> Finding:
+    """The finding for one partition, from the rows of the brokers that report it."""
+    rows = sorted((row for rows in by_node.values() for row in rows), key=lambda row: row.first)
+    ranges = [[rows[0].first, rows[0].end]]
+    for row in rows:
+        if row.first <= ranges[-1][1]:
+            ranges[-1][1] = max(ranges[-1][1], row.end)
+        else:
+            ranges.append([row.first, row.end])
+    offsets = ", ".join(f"{first} to {end - 1}" for first, end in ranges[:RANGES_MAX])
+    if len(ranges) > RANGES_MAX:
+        offsets += f" and more up to {ranges[-1][1] - 1}"
+    row = rows[0]
+    partition = f"{row.topic}:{row.partition}"
+    nodes = f"node{'s' * (len(by_node) > 1)} {', '.join(map(str, by_node))}"
+    text = f"{nodes} cannot read offsets {offsets} of {partition} from the bucket: the object {row.name} is {row.why}"
+    if any(row.why == ARCHIVED for row in rows):
+        advice = "Restore the objects from the archive for good, and remove the lifecycle rule that moves them there."
+    else:
+        advice = (
+            "Put the objects back from a version or a copy, and check the bucket's lifecycle rules. Or give up these "
+            f"and all older records: `odradek topic delete-records {shlex.quote(partition)} --before {ranges[-1][1]} "
+            "--execute`."
+        )
+    return Finding(kinds.BUCKET_LOST, text, mismatch or advice, list(by_node))
+
+
+def _unconfirmed(node: int, bucket: BucketState, mismatch: str) -> Iterator[Finding]:
+    """A failed request has no object's name.  It is left to `bucket-failing` if the broker reports that too."""
+    rows = [row for row in bucket.unreadable if row.is_local and (row.name or not bucket.failing)]
+    if not rows:
+        return
+    listed = ", ".join(f"{row.topic}:{row.partition} offsets {row.first} to {row.end - 1}" for row in rows[:RANGES_MAX])
+    more = f" and {len(rows) - RANGES_MAX} more" if len(rows) > RANGES_MAX else ""
+    first = rows[0]
+    cause = f"the object {first.name} is {first.why}" if first.name else f"get: {first.why}"
+    text = f"node {node} keeps records on its disk that it cannot read from its bucket: {listed}{more} ({cause})"
+    if first.name:
+        advice = "Check that all nodes reach the same bucket or mounted directory, and put the objects back."
+    else:
+        advice = f"Check {'that its keys may get objects' if first.why == DENIED else 'its way to the bucket'}."
+    partitions = len({(row.topic, row.partition) for row in rows})
+    yield Finding(kinds.BUCKET_UNCONFIRMED, text, f"{mismatch or advice} The disk fills meanwhile.", [node], partitions)
