@@ -6,7 +6,7 @@ Invariant: every topic of the image is in `broker.topics`, and every partition t
 
 from collections.abc import Iterable, Mapping
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.broker import Broker, Topic
 from odradek.core.cluster.neighbours import Neighbour
@@ -16,6 +16,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.facts import ReplicaDamaged
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.log.log import Log
+from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
 from odradek.core.log.store import log_name, partition_of
 from odradek.core.machine import Out
 from odradek.core.machine_settings import log_config, replica_config
@@ -34,6 +35,7 @@ from odradek.core.quorum.records import (
     TopicRecord,
 )
 from odradek.core.quorum.tier_records import IncarnationRecord, TierRecord
+from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.replicas import Replicas
@@ -42,6 +44,9 @@ from odradek.core.security.records import AccessRecord
 from odradek.core.security.sasl.records import CredentialRecord
 from odradek.core.types import NodeId, Now, TopicId, TopicPartition
 from odradek.core.work import Sweep
+
+if TYPE_CHECKING:
+    from odradek.core.replica.set_aside import SetAside
 
 REPLICATION: Final = "replica"
 """The lane for the fetches of followers."""
@@ -107,6 +112,25 @@ class Catalog:
                 configs[topic] = self._log_config(settings, topic)
             found.append((name, configs[topic]))
         return found
+
+    def load_losses(self, out: Out) -> None:
+        """Read what earlier runs recorded about records that were lost in elections."""
+        assert self._broker.store.directory is not None
+        files = self._broker.store.directory.files
+        kept = dict.fromkeys(file for file in files.files if file.startswith(SET_ASIDE_FOLDER))
+        if kept or LOSSES_FILE in files:
+            self._set_aside().load(files.get(LOSSES_FILE), kept, out)
+
+    def _set_aside(self) -> "SetAside":
+        replicas = self._broker.replicas
+        if replicas.set_aside is None:
+            from odradek.core.replica.set_aside import SetAside  # noqa: PLC0415 (most nodes never need it)
+
+            replicas.set_aside = SetAside(self._broker)
+        return replicas.set_aside
+
+    def _keep_records(self, follower: Follower, now: Now, out: Out) -> None:
+        self._set_aside().keep(follower, now, out)
 
     def delete_strays(self, now: Now, out: Out) -> None:
         """Remove the logs of deleted topics.  For logs of unknown topics only write a note."""
@@ -255,7 +279,13 @@ class Catalog:
             out.tell(ReplicaDamaged(partition))
         if not isinstance(replica, Leader):
             log.traffic = topic.copied
+            # A controller of an earlier release marks an unclean election only with `recovering`.
+            unmarked = state.recovering and state.unclean_epoch < 0
+            replica.unclean_epoch = state.leader_epoch if unmarked else state.unclean_epoch
+            replica.keep_records = self._keep_records
             return None
+        if state.recovering and state.unclean_epoch >= 0 and replica is not known:
+            self._set_aside().elected(replica, state.unclean_epoch, now, out)
         log.traffic = topic.traffic
         return replica
 

@@ -170,6 +170,7 @@ class Life:
             self._broker_registration = BrokerRegistration(broker, request, self)
         else:
             self._controller_registration = ControllerRegistration(broker, self._rng, self)
+        self._catalog.load_losses(out)
         out.note("joining the quorum")
         broker.metadata.begin(now, out)
 

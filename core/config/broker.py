@@ -357,6 +357,20 @@ _LOG = (
     ),
     _long("log.segment.delete.delay.ms", 60_000, "Default of the topic setting file.delete.delay.ms.", dynamic=True),
     _long(
+        "log.set.aside.bytes",
+        1 << 30,
+        "A node keeps at most this many bytes of the records that it cuts after unclean elections. An Odradek setting.",
+        0,
+        dynamic=True,
+    ),
+    _long(
+        "log.set.aside.ms",
+        7 * 24 * _HOUR_MS,
+        "Records that are cut after an unclean election are kept for this many milliseconds. An Odradek setting.",
+        0,
+        dynamic=True,
+    ),
+    _long(
         "log.scrub.interval.ms",
         7 * 24 * _HOUR_MS,
         "Every stored record is read and checked once in this many milliseconds; 0 or -1: never. An Odradek setting.",

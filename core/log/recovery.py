@@ -21,6 +21,7 @@ from odradek.core.log.config import LogConfig
 from odradek.core.log.fullness import RESERVE
 from odradek.core.log.inventory import FILE_NAME, Inventory, base_of, revision_of
 from odradek.core.log.log import Log, LogDirectory
+from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
 from odradek.core.log.marker import MARKER, open_marker, read_marker
 from odradek.core.log.producer_table import decode as decode_producers
 from odradek.core.log.replay import LogPicture, Picture, Pictures
@@ -90,7 +91,8 @@ class Directory:
         return tuple(
             file
             for file in self.files.files
-            if file not in (MARKER, RESERVE)
+            if file not in (MARKER, RESERVE, LOSSES_FILE)
+            and not file.startswith(SET_ASIDE_FOLDER)
             and not FILE_NAME.fullmatch(file)
             and not journal.JOURNAL_NAME.fullmatch(file)
         )

@@ -6,6 +6,7 @@ Invariant: an answer changes something only if the log is still as it was when t
 diverge, this one is cut before anything else from the leader is applied (KAFKA-14704).
 """
 
+from collections.abc import Callable
 from typing import Any, Protocol
 
 from odradek.core.effects import Read
@@ -42,6 +43,7 @@ class Follower:
     __slots__ = (
         "_copying",
         "_errors",
+        "_kept",
         "_leader_start",
         "_probe",
         "_reads",
@@ -53,6 +55,7 @@ class Follower:
         "failure",
         "fenced",
         "high",
+        "keep_records",
         "leader_high",
         "listeners",
         "log",
@@ -62,6 +65,7 @@ class Follower:
         "rests_until",
         "throttle",
         "unanswered",
+        "unclean_epoch",
     )
 
     def __init__(
@@ -101,6 +105,12 @@ class Follower:
         self.cut_to: Offset | None = None
         """The offset at which the log is to be cut, while its position in the file is being looked up."""
         self._probe: Probe | None = None
+        self.unclean_epoch = NO_EPOCH
+        """Records of earlier epochs may be committed although the leader lacks them."""
+        self.keep_records: Callable[[Follower, Now, Out], None] | None = None
+        """Sets aside the records from `cut_to` on, and then calls `records_kept`."""
+        self._kept = False
+        """That was done for the present `cut_to`."""
 
     def start(self, now: Now, out: Out, high: Offset = 0) -> None:
         """Begin to follow.  `high` is the high watermark that this node knew before, as leader or follower."""
@@ -304,12 +314,27 @@ class Follower:
         which both may agree, and fetch again.  If our log then ends in an epoch that the leader does not have, there is
         another round (KIP-279)."""
         self.cut_to = self.log.common_end(theirs.epoch, theirs.end_offset)
+        self._kept = False
+        self._cut(now, out)
+
+    def _may_be_committed(self, first: Offset) -> bool:
+        """Whether the records from `first` on may have been committed.  The high watermark does not tell it all: it
+        lags, and a restart forgets it.  But a leader that was elected cleanly has every committed record."""
+        log = self.log
+        return first < log.end and (first < self.high or 0 <= log.epochs.at(first) < self.unclean_epoch)
+
+    def records_kept(self, now: Now, out: Out) -> None:
+        """The loss is recorded, and the records are set aside as far as possible: cut them."""
+        self._kept = True
         self._cut(now, out)
 
     def _cut(self, now: Now, out: Out) -> None:
         to, log = self.cut_to, self.log
         assert to is not None
         if log.closed:
+            return
+        if self.keep_records is not None and not self._kept and self._may_be_committed(max(to, log.start)):
+            self.keep_records(self, now, out)
             return
         thinned_end = log.cleaned.thinned_end
         copied = 0 <= log.epochs.at(thinned_end - 1) < self.copied_before

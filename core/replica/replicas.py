@@ -6,9 +6,11 @@ Invariant: a partition has one role at a time.  Another leader epoch is another 
 fail.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable
 from itertools import islice
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.errors import ErrorCode
 from odradek.core.log.log import Log
@@ -22,6 +24,9 @@ from odradek.core.replica.leadership import Leadership
 from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.throttle import Throttle
 from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
+
+if TYPE_CHECKING:
+    from odradek.core.replica.set_aside import SetAside
 
 REVIEWS_PER_STEP: Final = 1_000
 
@@ -52,6 +57,7 @@ class Replicas:
         "leader_throttle",
         "leadership",
         "member",
+        "set_aside",
     )
 
     def __init__(
@@ -68,6 +74,8 @@ class Replicas:
         self.by_log: dict[str, Leader | Follower] = {}
         self.leader_throttle = Throttle()
         self.follower_throttle = Throttle()
+        self.set_aside: SetAside | None = None
+        """None on a node that has never lost records in an election."""
         self._reads = reads
         self._review_at: Instant | None = None
         """When to check next whether followers keep up; None while no leader here has followers."""
@@ -184,6 +192,8 @@ class Replicas:
         """The disk is full: other replicas should lead and form the ISR, where there are any.  Or there is space
         again."""
         self.member.full = full
+        if full and self.set_aside is not None:
+            self.set_aside.disk_full(out)
         for replica in list(self.by_partition.values()):
             if isinstance(replica, Leader):
                 replica.review(now, out)

@@ -115,6 +115,12 @@ def _describe_log_dirs() -> Handler:
     return describe_log_dirs
 
 
+def _dismiss_losses() -> Handler:
+    from odradek.core.requests.losses import dismiss
+
+    return dismiss
+
+
 def _sasl() -> Handler:
     from odradek.core.requests.sasl import serve
 
@@ -395,6 +401,10 @@ APIS: Final = (
         rights=(on_cluster(Operation.CLUSTER_ACTION),),
         quota=BETWEEN_NODES, level=AnyLevel("it depends on kraft.version"), work=CLUSTER_SIZE, order=IN_ORDER),
 
+    # Odradek's own.
+    Api(ApiKey.DISMISS_LOSSES, Lazy(_dismiss_losses), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_cluster(Operation.ALTER),),
+        quota=REQUEST_TIME, level=AnyLevel("earlier releases ignore its file"), work=REQUEST_SIZE, order=IN_ORDER),
     # From nodes to the active controller.
     Api(ApiKey.BROKER_REGISTRATION, brokers.register, Listeners.CONTROLLERS, THIS_NODE,
         rights=(on_cluster(Operation.CLUSTER_ACTION),),

@@ -9,13 +9,15 @@ not know.  The value is a JSON object; a later release may add fields.
 """
 
 import json
+from collections.abc import Iterator
 from heapq import nsmallest
+from itertools import islice
 from typing import Final
 
 from odradek.core.broker import Broker
 from odradek.core.config.address import Address
 from odradek.core.config.node import CONTROLLER_ROLE
-from odradek.core.quorum.image import BROKER_RESOURCE
+from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER
 from odradek.core.types import NODE_STATE
 from odradek.core.wire.configs import (
     DescribeConfigsRequest,
@@ -46,7 +48,7 @@ def response(broker: Broker, request: DescribeConfigsRequest) -> DescribeConfigs
 def _state(broker: Broker) -> dict[str, object]:
     metadata, raft = broker.metadata, broker.metadata.raft
     assert raft is not None, "it exists before any connection is accepted"
-    replicas = broker.replicas.by_partition
+    replicas, set_aside = broker.replicas.by_partition, broker.replicas.set_aside
     damaged = [key for key, one in replicas.items() if one.log.quarantined]
     return {
         "node": broker.config.node_id,
@@ -64,7 +66,18 @@ def _state(broker: Broker) -> dict[str, object]:
         "certificates": list(broker.certificates.values()),
         "shortfalls": metadata.advice.shortfalls,
         "bucket": _bucket(broker),
+        "losses": [] if set_aside is None else set_aside.losses.undismissed,
+        "unlisted_losses": 0 if set_aside is None else set_aside.losses.unlisted,
+        "waiting": list(islice(_waiting(broker), QUARANTINED_MAX)),
     }
+
+
+def _waiting(broker: Broker) -> Iterator[tuple[str, int, tuple[int, ...]]]:
+    """The partitions that have a running replica and no leader, each with the brokers that it waits for."""
+    live = broker.metadata.image.live_brokers()
+    for topic, number, partition in broker.metadata.image.partitions():
+        if partition.leader == NO_LEADER and any(node in live for node in partition.replicas):
+            yield topic.name, number, partition.elr or partition.last_known_elr
 
 
 def _bucket(broker: Broker) -> dict[str, object] | None:

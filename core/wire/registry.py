@@ -166,6 +166,7 @@ _TABLE: Final = (
     ApiSchema(ApiKey.CHECKPOINT_MIRRORS, "CheckpointMirrors", "mirrors", 0, 0, 0, CONTROLLER),
     ApiSchema(ApiKey.ALTER_TIERS, "AlterTiers", "tiers", 0, 0, 0, CONTROLLER),
     ApiSchema(ApiKey.DESCRIBE_TIERS, "DescribeTiers", "tiers", 0, 0, 0, BROKER),
+    ApiSchema(ApiKey.DISMISS_LOSSES, "DismissLosses", "losses", 0, 0, 0, BROKER),
 )
 
 APIS: Final[dict[int, ApiSchema]] = {int(api.key): api for api in _TABLE}

@@ -1,4 +1,4 @@
-"""The command `odradek partition`: list, reassign, elect.
+"""The command `odradek partition`: list, reassign, elect, losses.
 
 Knows: its options, Kafka's messages for the result and its JSON format of a reassignment.  Does not know: the protocol.
 Invariant: the exit code is 0 exactly if all named partitions are in the requested state.
@@ -35,8 +35,15 @@ def main(argv: list[str]) -> int:
         "list": (listing, "show leaders and replicas"),
         "reassign": (reassigning, "move partitions to other brokers"),
         "elect": (electing, "make the preferred replicas leaders again"),
+        "losses": (_losses, "show or dismiss the records that unclean elections gave up"),
     }
     return run(lambda rest: verbs(PROG, "Partitions: their leaders and replicas.", table, rest), argv)
+
+
+def _losses(argv: list[str]) -> int:
+    from odradek.io.cli.losses import losses  # noqa: PLC0415 (the other verbs start faster without it)
+
+    return losses(argv)
 
 
 # list -----------------------------------------------------------------------------------------------------------------

@@ -50,6 +50,7 @@ from odradek.core.wire.groups import (
     ListGroupsResponse,
 )
 from odradek.core.wire.log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
+from odradek.core.wire.losses import DismissLossesRequest, DismissLossesResponse
 from odradek.core.wire.membership import (
     FindCoordinatorRequest,
     FindCoordinatorResponse,
@@ -186,6 +187,8 @@ class Ask(Protocol):
     def __call__(self, body: DescribeMirrorsRequest, **how: Unpack[Options]) -> DescribeMirrorsResponse: ...
     @overload
     def __call__(self, body: DescribeTiersRequest, **how: Unpack[Options]) -> DescribeTiersResponse: ...
+    @overload
+    def __call__(self, body: DismissLossesRequest, **how: Unpack[Options]) -> DismissLossesResponse: ...
     @overload
     def __call__(self, body: ListOffsetsRequest, **how: Unpack[Options]) -> ListOffsetsResponse: ...
     @overload

@@ -80,6 +80,20 @@ groups:
         annotations:
           summary: "{{ $value }} partitions have a replica out of sync."
           runbook: docs/operating/health.md#partitions
+      - alert: OdradekElectionWaits
+        expr: max by (cluster) (odradek_health_findings{finding="election-waits"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions wait for a replica that has their records."
+          runbook: docs/operating/lost-records.md#a-partition-waits
+      - alert: OdradekDataLoss
+        expr: max by (cluster) (odradek_health_findings{finding="data-loss"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} losses of records in unclean elections are not dismissed."
+          runbook: docs/operating/lost-records.md
       - alert: OdradekQuarantine
         expr: max by (cluster) (odradek_health_findings{finding="quarantine"}) > 0
         for: 1m

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from odradek.core.cluster.internal_topics import ReplicaShortfall
 from odradek.core.config.address import Address, parse_address
+from odradek.core.log.losses import Loss
 from odradek.io.client import Topic, TopicPartition
 from odradek.io.client.admin.cluster import Feature, Quorum
 from odradek.io.client.admin.txns import PartitionProducer
@@ -88,6 +89,10 @@ class NodeState(NamedTuple):
     certificates: Sequence[Certificate] = ()
     shortfalls: Sequence[ReplicaShortfall] = ()
     bucket: BucketState | None = None
+    losses: Sequence[Loss] = ()
+    unlisted_losses: int = 0
+    waiting: Sequence[tuple[TopicPartition, Sequence[int]]] = ()
+    """The partitions that have a running replica and no leader, each with the brokers that it waits for."""
 
 
 def parse_state(text: str) -> NodeState | None:
@@ -107,6 +112,9 @@ def parse_state(text: str) -> NodeState | None:
             [Certificate(str(name), int(begins), int(expires)) for name, begins, expires in found["certificates"]],
             [ReplicaShortfall(str(topic), int(has), int(wanted)) for topic, has, wanted in found["shortfalls"]],
             _bucket(found["bucket"]) if found.get("bucket") else None,
+            losses=[Loss._make(row[: len(Loss._fields)]) for row in found.get("losses", ())],
+            unlisted_losses=int(found.get("unlisted_losses", 0)),
+            waiting=[(TopicPartition(topic, number), nodes) for topic, number, nodes in found.get("waiting", ())],
         )
     except (ValueError, TypeError, LookupError, OverflowError, RecursionError):
         return None

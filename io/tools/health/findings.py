@@ -40,6 +40,8 @@ DISK_FULL = Kind("disk-full", Status.CRITICAL, "disk-full.md")
 DISK_FAILED = Kind("disk-failed", Status.CRITICAL, "replace-disk.md")
 BUCKET_LOST = Kind("bucket-lost", Status.CRITICAL, "tiered-storage.md#when-objects-are-lost")
 CERTIFICATE_EXPIRED = Kind("certificate-expired", Status.CRITICAL, "tls.md")
+ELECTION_WAITS = Kind("election-waits", Status.CRITICAL, "lost-records.md#a-partition-waits")
+DATA_LOSS = Kind("data-loss", Status.WARNING, "lost-records.md")
 NODE_DOWN = Kind("node-down", Status.WARNING, "health.md#a-node-is-down")
 VOTER_LOST = Kind("voter-lost", Status.WARNING, "replace-disk.md")
 QUORUM_AT_RISK = Kind("quorum-at-risk", Status.WARNING, "add-remove-nodes.md")
@@ -58,7 +60,8 @@ CERTIFICATE_EXPIRING = Kind("certificate-expiring", Status.WARNING, "tls.md")
 UPGRADE = Kind("upgrade-unfinished", Status.WARNING, "upgrades.md")
 
 KINDS = (
-    *(NO_QUORUM, OFFLINE, BELOW_MIN_ISR, DISK_FULL, DISK_FAILED, BUCKET_LOST, CERTIFICATE_EXPIRED),
+    *(NO_QUORUM, OFFLINE, ELECTION_WAITS, BELOW_MIN_ISR, DISK_FULL, DISK_FAILED, BUCKET_LOST, CERTIFICATE_EXPIRED),
+    DATA_LOSS,
     *(NODE_DOWN, VOTER_LOST, QUORUM_AT_RISK, NOT_A_VOTER, UNDER_REPLICATED, QUARANTINE, INTERNAL_TOPIC),
     *(
         BUCKET_FAILING,

@@ -16,6 +16,7 @@ from odradek.io.client import Partition, TopicPartition
 from odradek.io.client.admin.cluster import Quorum, Replica
 from odradek.io.tools.health import findings as kinds
 from odradek.io.tools.health.bucket import unreadable_records
+from odradek.io.tools.health.elections import election_findings
 from odradek.io.tools.health.evidence import Evidence, Gap, NodeEvidence
 from odradek.io.tools.health.findings import KINDS, Finding, Health, Kind, TroubledPartition
 from odradek.io.tools.mirror.status import STOPPED
@@ -46,6 +47,7 @@ def judge(evidence: Evidence) -> Health:
         text = f"{one.topic} has {_some(one.replicas, 'replica')} of a partition, and should have {one.wanted}"
         found.append(Finding(kinds.INTERNAL_TOPIC, text, f"Run `{one.command}`."))
     found += [*_hanging(evidence), *_mirrors(evidence), *unreadable_records(nodes)]
+    found += election_findings(nodes)
     found.sort(key=lambda one: KINDS.index(one.kind))
     return Health(evidence.at, evidence.cluster_id, found, _gaps(evidence, nodes), nodes, _summary(evidence), troubled)
 

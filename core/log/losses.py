@@ -1,0 +1,72 @@
+"""The record that a node keeps of data that an election gave up, and the format of its file.
+
+Earlier releases leave the file and the folder alone, as they do with every file that they do not know.
+"""
+
+import json
+from typing import Final, NamedTuple
+
+from odradek.core.types import FileName, Offset, WallMs
+
+LOSSES_FILE: Final[FileName] = "losses.json"
+SET_ASIDE_FOLDER: Final = "set-aside/"
+
+UNKNOWN_END: Final = -1
+
+
+class Loss(NamedTuple):
+    """Records of one partition that were, or may have been, committed, and that its leader does not have."""
+
+    number: int
+    """Identifies the loss on its node, and is never used again."""
+    topic: str
+    partition: int
+    first: Offset
+    end: Offset
+    """The offset after the last lost record.  `UNKNOWN_END` if this node was elected and lacks the records."""
+    at: WallMs
+    file: FileName = ""
+    """The segment file that has the records from `first` to before `kept_end`; empty if there is none, or no longer."""
+    kept_end: Offset = 0
+    size: int = 0
+    """Bytes of `file`."""
+    dismissed: bool = False
+    """An operator has seen the loss.  It is remembered until its file is deleted."""
+
+
+class Losses:
+    """The content of `LOSSES_FILE`."""
+
+    def __init__(self) -> None:
+        self.by_number: dict[int, Loss] = {}
+        self.last_number = 0
+        self.unlisted = 0
+        """Losses that only the node's log names: the list was full, or the file was damaged."""
+        self.reported_epochs: dict[str, int] = {}
+        """For each log, the newest unclean election that was reported, so that a restart does not report it again."""
+
+    @property
+    def undismissed(self) -> list[Loss]:
+        """The losses that health reports, the oldest first."""
+        return [loss for loss in self.by_number.values() if not loss.dismissed]
+
+    def encode(self) -> bytes:
+        """The content of the file."""
+        rows = [loss._asdict() for loss in self.by_number.values()]
+        counts = {"last_number": self.last_number, "unlisted": self.unlisted}
+        return json.dumps({"losses": rows, "reported_epochs": self.reported_epochs, **counts}).encode()
+
+
+def decode(data: bytes) -> Losses | None:
+    """The content of the file; None if it is damaged."""
+    losses = Losses()
+    try:
+        found = json.loads(bytes(data))
+        for row in found["losses"]:
+            losses.by_number[int(row["number"])] = Loss._make(row[field] for field in Loss._fields)
+        losses.last_number = int(found["last_number"])
+        losses.unlisted = int(found["unlisted"])
+        losses.reported_epochs = {name: int(epoch) for name, epoch in found["reported_epochs"].items()}
+    except (ValueError, TypeError, LookupError, AttributeError):
+        return None
+    return losses
