@@ -95,6 +95,7 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/coordinator/txns/markers.py": "tests/core/requests/test_txn_markers.py",
     **{f"core/mirrored/{name}.py": MIRRORS for name in ("appending", "checkpoints", "replicas", "source_epochs")},
     **dict.fromkeys(("core/quorum/mirror_records.py", "core/quorum/mirrors.py"), MIRRORS),
+    "core/mirror/last_batches.py": "tests/core/mirror/test_comparison.py",
     "core/effects.py": "tests/test_disk_contract.py",
     **{
         f"core/mirror/{name}.py": "tests/core/mirror/test_machine.py"
@@ -498,4 +499,5 @@ def test_a_node_reads_the_batches_of_clients_only_in_slices():
         and any(alias.name in ("records", "read") for alias in node.names)
     }
 
+    users.discard("mirror/last_batches.py")  # The mirror is a client: no node imports it.
     assert users - own_batches - markers - {"records/build.py"} == set(), "use `searching` or `keys_and_values`"

@@ -26,7 +26,10 @@ LANE = "promotion"
 RETRY_MS = 200
 NAMED_MAX = 5
 CATCH_UP_MS = 5000
-"""For how long a comparison waits until a running mirror has removed a difference."""
+"""For how long a difference that no mirror removes must last before a promotion gives up."""
+
+ROUND_WAIT_MS = 8000
+"""For how long `Verification` waits for the next round of a running mirror, which has one every 5 s."""
 
 
 class DifferenceKind(Enum):
@@ -256,6 +259,11 @@ def _compare_group(
         yield Difference(kind, f"group {name}", f"group {name} has {'; '.join(texts)}{advice}")
 
 
+def _next_round_removes(difference: Difference) -> bool:
+    is_group = difference.subject.startswith("group ")
+    return difference.kind is DifferenceKind.STALE or (is_group and difference.kind is DifferenceKind.BEHIND)
+
+
 class Verification(ComparingMachine):
     """One comparison of the topics that are being mirrored.  When it has ended, it has `differences` or a `failure`."""
 
@@ -279,8 +287,8 @@ class Verification(ComparingMachine):
                 }
                 names = [name for name, row in self.topics.items() if row.state == wire.MIRRORING]
                 self.differences = (yield from self.compare(names)) if names else []
-                is_stale = any(difference.kind is DifferenceKind.STALE for difference in self.differences)
-                self.ended = not is_stale or self.now.mono - began >= CATCH_UP_MS * MS
+                may_pass = any(map(_next_round_removes, self.differences))
+                self.ended = not may_pass or self.now.mono - began >= ROUND_WAIT_MS * MS
             except MirrorSetback as setback:
                 self.target.distrust()
                 self.ended = self.now.mono - began >= timeout_ms * MS
