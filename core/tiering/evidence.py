@@ -24,7 +24,6 @@ from odradek.core.log.log import Log
 from odradek.core.log.store import partition_of
 from odradek.core.log.tier import Tier
 from odradek.core.machine import Out
-from odradek.core.retention import retain
 from odradek.core.tiering import names
 from odradek.core.tiering.calls import StoreCalls
 from odradek.core.tiering.condition import FAILING_MS
@@ -149,7 +148,12 @@ class ReplicaEvidence:
         broker = self.checks.broker
         if broker.ready and self.partition in broker.replicas.by_partition and not self.log.closed:
             broker.use_tiering().lead_if_waiting(self.partition, now, out)
-            retain(broker.replicas.by_partition[self.partition], now, out)
+            replica = broker.replicas.by_partition[self.partition]
+            start = replica.log.start
+            if replica.failure is None:
+                replica.log.retain(now, replica.high, out)
+            if replica.log.start != start:
+                replica.poke(out)
 
     # Inspections -------------------------------------------------------------------------------------------------
 

@@ -9,6 +9,7 @@ again when the download has ended.
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -39,7 +40,7 @@ LISTED_MAX: Final = 250
 """The names in one listing of an audit.  They are compared in one step."""
 
 
-class Inspection:
+class Inspection(ABC):
     """One look at a tier, as the metadata had it when the look began."""
 
     def __init__(self, evidence: ReplicaEvidence, tier: Tier, offset: Offset) -> None:
@@ -88,9 +89,9 @@ class Inspection:
 
     arrived = go_on
 
+    @abstractmethod
     def _step(self, now: Now, out: Out) -> bool:
         """Returns whether there is more to do.  Raises `Awaited`."""
-        raise NotImplementedError
 
     def _after_loss(self, lost: LostRange, now: Now, out: Out) -> bool:
         """A loss was recorded.  Returns whether there is more to do."""

@@ -1,49 +1,25 @@
 """A replica discards records only after it has read them from its own bucket, and health names what it cannot read."""
 
-import json
-from types import SimpleNamespace
-
 import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.errors import ErrorCode
-from odradek.core.requests.node_state import _state
-from odradek.core.tiering import names, repair
-from odradek.core.tiering.evidence import AUDIT_PAUSE_CHECKS
-from odradek.io.tools.health.bucket import unreadable_records
-from odradek.io.tools.health.evidence import parse_state
-from odradek.sim.world.bucket import Objects, damaged
-from tests.support.talk import TOPIC, alter, batch, produce
+from odradek.core.tiering import names
+from odradek.sim.world.bucket import Objects
+from tests.support.bucket_findings import expire_locally, findings, named
+from tests.support.talk import batch, produce
 from tests.support.tiers import (
     CHECK_MS,
     GARBAGE_MS,
     TieredTown,
-    delete_before,
     fails,
     fill,
     filled,
     log_of,
-    read,
-    read_from,
     restarted,
     stored,
     value,
 )
-
-
-def findings(*labs):
-    states = [parse_state(json.dumps(_state(lab.node.broker))) for lab in labs]
-    return list(unreadable_records([SimpleNamespace(id=state.node, state=state) for state in states]))
-
-
-def named(lab, kind, offset):
-    return next(name.text for name in stored(lab) if (name.kind, name.offset) == (kind, offset))
-
-
-def expire_locally(lab, client):
-    assert alter(client, TOPIC, "t", local_retention_bytes="1").error_code == 0
-    lab.sleep(15 * CHECK_MS)
 
 
 def test_keys_that_may_not_get_keep_the_records_on_the_disk():
@@ -59,17 +35,6 @@ def test_keys_that_may_not_get_keep_the_records_on_the_disk():
     assert (log_of(lab).start, findings(lab)) == (25, [])
 
 
-def test_a_damaged_part_is_uploaded_again_before_its_records_leave_the_disk():
-    lab, client = filled(30, local_retention_bytes="-1")
-    part = named(lab, "0.log", 10)
-    lab.objects[part] = damaged(lab.objects[part])
-    expire_locally(lab, client)
-
-    assert lab.noted(repair.REPAIRED)
-    assert (log_of(lab).start, findings(lab)) == (25, [])
-    assert read_from(lab, client, 0) == list(map(value, range(30)))
-
-
 def test_records_stay_on_the_disk_from_a_lost_index_on():
     lab, client = filled(30, local_retention_bytes="-1")
     index = named(lab, names.INDEX, 10)
@@ -82,48 +47,6 @@ def test_records_stay_on_the_disk_from_a_lost_index_on():
     lab.objects[index] = content
     lab.sleep(3 * CHECK_MS)
     assert (log_of(lab).start, findings(lab)) == (25, [])
-
-
-def test_a_missing_object_is_found_without_a_reader_and_again_after_a_restart():
-    lab, _ = filled(400)
-    for name in stored(lab):
-        if name.is_part and name.offset in (370, 375):
-            del lab.objects[name.text]
-    lab.sleep((AUDIT_PAUSE_CHECKS + 2) * CHECK_MS)
-    (before,) = findings(lab)
-    lab, client = restarted(lab)
-    lab.sleep(2 * CHECK_MS)
-
-    assert findings(lab) == [before]
-    assert "offsets 370 to 379 of t:0" in before.text
-    assert "`odradek topic delete-records t:0 --before 380 --execute`" in before.advice
-    assert delete_before(lab, client, 380).error_code == 0
-    assert findings(lab) == []
-
-
-def test_damage_that_a_reader_has_met_is_a_finding_until_the_object_is_back():
-    lab, client = filled(30)
-    part = named(lab, "0.log", 10)
-    size = len(lab.objects[part])
-    lab.objects[part], intact = bytes(size), lab.objects[part]
-    assert read(lab, client, 10).error_code == ErrorCode.KAFKA_STORAGE_ERROR
-    lab.sleep(100 * CHECK_MS)
-    (finding,) = findings(lab)
-    assert finding.kind.name == "bucket-lost"
-    assert finding.text.endswith(f"{part} is damaged")
-
-    lab.objects[part] = intact
-    lab.sleep(2 * CHECK_MS)
-    assert findings(lab) == []
-
-
-def test_an_archived_object_is_not_given_up():
-    lab, client = filled(30)
-    lab.fail = lambda effect: ev.ARCHIVED if isinstance(effect, ef.GetObject) and effect.name.endswith("log") else None
-    assert read(lab, client, 0).error_code == ErrorCode.KAFKA_STORAGE_ERROR
-    lab.sleep(CHECK_MS)
-
-    assert [finding.advice[:36] for finding in findings(lab)] == ["Restore the objects from the archive"]
 
 
 def test_the_janitor_keeps_older_manifests_if_the_newest_is_lost():

@@ -1,0 +1,27 @@
+"""What health says about the buckets of nodes in a `Lab`, and helpers that provoke it."""
+
+import json
+from types import SimpleNamespace
+
+from odradek.core.requests.node_state import _state
+from odradek.io.tools.health.bucket import unreadable_records
+from odradek.io.tools.health.evidence import parse_state
+from tests.support.talk import TOPIC, alter
+from tests.support.tiers import (
+    CHECK_MS,
+    stored,
+)
+
+
+def findings(*labs):
+    states = [parse_state(json.dumps(_state(lab.node.broker))) for lab in labs]
+    return list(unreadable_records([SimpleNamespace(id=state.node, state=state) for state in states]))
+
+
+def named(lab, kind, offset):
+    return next(name.text for name in stored(lab) if (name.kind, name.offset) == (kind, offset))
+
+
+def expire_locally(lab, client):
+    assert alter(client, TOPIC, "t", local_retention_bytes="1").error_code == 0
+    lab.sleep(15 * CHECK_MS)
