@@ -1,10 +1,10 @@
 """Writes data with the installed release, to be kept for all that follow.
 
-    python -m tests.released.make tests/released/format-3
+    python -m tests.released.make tests/released/format-4
 
 The folder gets the directories of one node that was stopped, of one that was killed, and of three that were stopped,
-and a backup, each as an archive; `expected.json` with what clients must find in them; and the release itself, for tests
-that upgrade a running cluster of it.
+each with its bucket, and a backup, all as archives; `expected.json` with what clients must find in them; and the
+release itself, for tests that upgrade a running cluster of it.
 """
 
 import json
@@ -16,7 +16,8 @@ from pathlib import Path
 import odradek.core.types
 from odradek.io.testing import Broker, Cluster
 from tests.released.contents import Found
-from tests.released.contents_2 import CONFIG, back_up, fill, found, restored
+from tests.released.contents_2 import back_up, restored
+from tests.released.contents_3 import BUCKET, config, fill, found, restored_from_bucket
 
 RELEASE, BACKUP = "release", "backup"
 
@@ -24,38 +25,50 @@ RELEASE, BACKUP = "release", "backup"
 def make(folder: Path) -> None:
     """Write all that belongs to a format.  Raises FileExistsError where there is one."""
     folder.mkdir()
-    expected: dict[str, Found] = {}
     with tempfile.TemporaryDirectory() as home:
-        broker = Broker(home=f"{home}/single", config=CONFIG)
-        try:
-            broker.start()
-            fill(broker.bootstrap_servers, replicas=1)
-            expected["single-stopped"] = found(broker.bootstrap_servers)
-            back_up(broker.bootstrap_servers, Path(home, BACKUP))
-            broker.stop()
-            pack(folder, "single-stopped", Path(broker.home), "data")
-            broker.start()
-            expected["single-killed"] = found(broker.bootstrap_servers)
-            broker.kill()
-            pack(folder, "single-killed", Path(broker.home), "data")
-        finally:
-            broker.close()
-        with Broker() as empty:
-            expected[BACKUP] = restored(empty.bootstrap_servers, Path(home, BACKUP))
-        pack(folder, BACKUP, Path(home), BACKUP)
-        cluster = Cluster(home=f"{home}/cluster", config=CONFIG)
-        try:
-            cluster.start()
-            fill(cluster.bootstrap_servers, replicas=len(cluster.nodes))
-            expected["cluster-stopped"] = found(cluster.bootstrap_servers)
-            cluster.stop()
-            nodes = [f"{Path(node.home).name}/data" for node in cluster.nodes]
-            pack(folder, "cluster-stopped", Path(home, "cluster"), *nodes)
-        finally:
-            cluster.close()
+        expected = keep_single_node(folder, Path(home, "single")) | keep_cluster(folder, Path(home, "cluster"))
     packages = Path(odradek.core.types.__file__).parents[1]
-    pack(folder, RELEASE, packages, *(str(one.relative_to(packages)) for one in sources(packages)))
+    pack(folder, RELEASE, packages, *(str(path.relative_to(packages)) for path in sources(packages)))
     (folder / "expected.json").write_text(json.dumps(expected, indent=1, sort_keys=True) + "\n")
+
+
+def keep_single_node(folder: Path, home: Path) -> dict[str, Found]:
+    """Write the archives of one node and of its backup; returns what must be found in each, and in the bucket alone."""
+    expected: dict[str, Found] = {}
+    broker = Broker(home=str(home), config=config(home))
+    try:
+        broker.start()
+        fill(broker.bootstrap_servers, replicas=1)
+        expected["single-stopped"] = found(broker.bootstrap_servers)
+        back_up(broker.bootstrap_servers, home / BACKUP)
+        broker.stop()
+        pack(folder, "single-stopped", home, "data", BUCKET)
+        with Broker() as empty:
+            expected[BUCKET] = restored_from_bucket(empty.bootstrap_servers, home / BUCKET)
+        broker.start()
+        expected["single-killed"] = found(broker.bootstrap_servers)
+        broker.kill()
+        pack(folder, "single-killed", home, "data", BUCKET)
+    finally:
+        broker.close()
+    with Broker() as empty:
+        expected[BACKUP] = restored(empty.bootstrap_servers, home / BACKUP)
+    pack(folder, BACKUP, home, BACKUP)
+    return expected
+
+
+def keep_cluster(folder: Path, home: Path) -> dict[str, Found]:
+    """Write the archive of three nodes; returns what must be found in it."""
+    cluster = Cluster(home=str(home), config=config(home))
+    try:
+        cluster.start()
+        fill(cluster.bootstrap_servers, replicas=len(cluster.nodes))
+        expected = found(cluster.bootstrap_servers)
+        cluster.stop()
+        pack(folder, "cluster-stopped", home, BUCKET, *(f"{Path(node.home).name}/data" for node in cluster.nodes))
+    finally:
+        cluster.close()
+    return {"cluster-stopped": expected}
 
 
 def sources(packages: Path) -> list[Path]:

@@ -18,11 +18,12 @@ PROMISED = (
     *("odradek.io.testing", "odradek.io.main", "pytest_odradek", "odradek.io.client", "odradek.io.faults.control"),
     *("odradek.io.registry.service", "odradek.io.shims.tools", "odradek.io.deploy.image", "odradek.specs"),
     *("odradek.core.node", "odradek.core.events", "odradek.core.effects", "odradek.core.configs"),
-    *("odradek.sim.main", "odradek.sim.history"),
+    *("odradek.sim.main", "odradek.sim.history", "odradek.sim.testing", "odradek.core.limits"),
 )
 
 
 def released_modules() -> list[str]:
+    """Release 0.2.0 promised all its modules under `odradek.io`; later releases promise those of `PROMISED`."""
     with tarfile.open(HERE / "format-2" / "release.tar.xz") as release:
         paths = [name.removesuffix(".py").removesuffix("/__init__") for name in release.getnames()]
     return [f"odradek.{path.replace('/', '.')}" for path in paths if path.startswith("io/")]

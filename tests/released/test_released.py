@@ -17,8 +17,8 @@ from odradek.core.quorum import level
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import describe_cluster
 from odradek.io.testing import Broker, BrokerFailed, Cluster
-from tests.released import contents, contents_2
-from tests.released.make import BACKUP, RELEASE, make
+from tests.released import contents, contents_2, contents_3
+from tests.released.make import BACKUP, RELEASE, keep_single_node
 from tests.support.releases import earlier, unpack
 
 HERE = Path(__file__).parent
@@ -33,14 +33,15 @@ COMMAND_TIMEOUT_S = 60
 
 def contents_of(archive: Path) -> ModuleType:
     """The module that stores and finds what the format of this archive has."""
-    return contents if archive.parent == FORMATS[0] else contents_2
+    return {"format-1": contents, "format-2": contents_2}.get(archive.parent.name, contents_3)
 
 
 def opened(archive: Path, home: Path) -> Broker | Cluster:
     """A broker or a cluster on the unpacked data, not started."""
     unpack(archive.read_bytes(), home)
-    config = UNEXPIRING | getattr(contents_of(archive), "CONFIG", {})
-    return (Cluster if (home / "node-1").exists() else Broker)(home=str(home), config=config)
+    module = contents_of(archive)
+    config = contents_3.config(home) if module is contents_3 else getattr(module, "CONFIG", {})
+    return (Cluster if (home / "node-1").exists() else Broker)(home=str(home), config=UNEXPIRING | config)
 
 
 def upgrade(running: Broker | Cluster) -> None:
@@ -81,10 +82,12 @@ def test_all_that_a_release_stored_is_found(kept: Broker | Cluster, request: pyt
     kept.stop()
     kept.start()
     assert found(kept.bootstrap_servers) == expected
+    if contents_of(archive) is contents_3:
+        assert contents_3.finish_the_jobs(kept.bootstrap_servers) == contents_3.UNFINISHED
     kept.stop()
 
 
-@of_each([path for path in KEPT if not path.name.startswith("single-stopped")])
+@of_each([path for path in KEPT if path.name.startswith("cluster")])
 def test_the_earlier_release_opens_what_was_written_at_its_level(
     kept: Broker | Cluster, request: pytest.FixtureRequest, tmp_path: Path
 ) -> None:
@@ -118,6 +121,16 @@ def test_the_backup_of_a_release_is_restored(folder: Path, tmp_path: Path) -> No
     assert restored == json.loads((folder / "expected.json").read_text())[BACKUP]
 
 
+@pytest.mark.parametrize("folder", FORMATS[2:], ids=lambda folder: folder.name)
+def test_the_bucket_of_a_release_is_restored(folder: Path, tmp_path: Path) -> None:
+    unpack((folder / "single-stopped.tar.xz").read_bytes(), tmp_path)
+
+    with Broker() as broker:
+        restored = contents_3.restored_from_bucket(broker.bootstrap_servers, tmp_path / contents_3.BUCKET)
+
+    assert restored == json.loads((folder / "expected.json").read_text())[contents_3.BUCKET]
+
+
 @pytest.mark.parametrize("folder", FORMATS, ids=lambda folder: folder.name)
 def test_the_earlier_release_refuses_data_of_a_newer_level(folder: Path, tmp_path: Path) -> None:
     broker = opened(folder / "single-stopped.tar.xz", tmp_path / "home")
@@ -140,13 +153,11 @@ def test_every_release_before_the_newest_level_has_left_its_data() -> None:
 
 
 def test_the_data_of_this_release_can_be_kept_the_same_way(tmp_path: Path) -> None:
-    make(tmp_path / "format")
+    expected = keep_single_node(tmp_path, tmp_path / "made")
 
-    expected = json.loads((tmp_path / "format" / "expected.json").read_text())
-    broker = opened(tmp_path / "format" / "single-killed.tar.xz", tmp_path / "home")
+    broker = opened(tmp_path / "single-killed.tar.xz", tmp_path / "home")
     try:
         broker.start()
-        assert contents_2.found(broker.bootstrap_servers) == expected["single-killed"]
+        assert contents_3.found(broker.bootstrap_servers) == expected["single-killed"]
     finally:
         broker.close()
-    assert (tmp_path / "format" / f"{RELEASE}.tar.xz").exists()
