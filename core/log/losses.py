@@ -34,7 +34,7 @@ class Loss(NamedTuple):
     """An operator has seen the loss.  It is remembered until its file is deleted."""
 
 
-class Losses:
+class LossList:
     """The content of `LOSSES_FILE`."""
 
     def __init__(self) -> None:
@@ -57,9 +57,9 @@ class Losses:
         return json.dumps({"losses": rows, "reported_epochs": self.reported_epochs, **counts}).encode()
 
 
-def decode(data: bytes) -> Losses | None:
+def decode(data: bytes) -> LossList | None:
     """The content of the file; None if it is damaged."""
-    losses = Losses()
+    losses = LossList()
     try:
         found = json.loads(bytes(data))
         for row in found["losses"]:

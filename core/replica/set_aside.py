@@ -20,7 +20,7 @@ from odradek.core.effects import Append, Read, Remove, Replace, Sync
 from odradek.core.errors import Refused
 from odradek.core.limits import MIB
 from odradek.core.log.log import Probe, Slice
-from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER, UNKNOWN_END, Loss, Losses, decode
+from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER, UNKNOWN_END, Loss, LossList, decode
 from odradek.core.log.tokens import Dropped
 from odradek.core.machine import Out
 from odradek.core.types import MS, Now
@@ -70,7 +70,7 @@ class SetAside:
     """The losses of one node, and their files.  Created at the first loss, or at a start that finds earlier ones."""
 
     def __init__(self, broker: Broker) -> None:
-        self.losses = Losses()
+        self.losses = LossList()
         self._broker = broker
         self._loading = False
         self._after_load: list[Callable[[Now, Out], None]] = []

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from odradek.core.log.losses import LOSSES_FILE, Loss, Losses
+from odradek.core.log.losses import LOSSES_FILE, Loss, LossList
 from odradek.io.testing import Broker
 
 
@@ -15,7 +15,7 @@ def odradek(broker, *words):
 
 
 def test_health_reports_a_loss_until_it_is_dismissed():
-    losses = Losses()
+    losses = LossList()
     losses.by_number[1] = Loss(1, "events", 0, 2, 5, 0)
     with Broker() as broker:
         (Path(broker.data_dir) / LOSSES_FILE).write_bytes(losses.encode())
