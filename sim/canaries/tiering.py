@@ -73,8 +73,8 @@ ABORTED: Final = "ReadCommitted"
 # fmt: off
 TIERING_CANARIES: Final = (
     _written("TS1", "records leave the disk before their upload is decided", TIED, "log.retention",
-             "return _expired_until(log, now, log.remote.confirmed_until(log, expired, now), ms, size)",
-             "return _expired_until(log, now, stable, ms, size)"),
+             "max(start, _local_start(log, now, stable))",
+             "max(start, _expired_until(log, now, stable, config.local_retention_ms, config.local_retention_bytes))"),
     _written("TS2", "a new manifest undoes the log start (redpanda#27952, KAFKA-15351)", TIED, "quorum.tiers",
              "return new._replace(start=start)", "return new._replace(start=start if new is old else 0)"),
     _written("TS3", "uploaded bytes count twice for retention (KAFKA-15479)", "RetainedAsConfigured", "tiering.led",

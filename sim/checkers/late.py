@@ -178,12 +178,19 @@ def _check_retention(host: Host, node: Node, duties: Duties) -> None:
     wall, check_ms = host.now.wall, node.broker.config.log_retention_check_interval_ms
     for replica in node.broker.replicas.by_log.values():
         log = replica.log
-        if log.segments and (why := _why_expired(replica, log.segments[0], wall)):
+        if log.segments and not _awaits_bucket(node, replica) and (why := _why_expired(replica, log.segments[0], wall)):
             key = (replica, log.segments[0], why, log.generation, id(log.config), host.skew_ms)
             since = duties.expired[key] = before.get(key, host.mono)
             if host.mono - since > (2 * check_ms + SLACK_MS) * MS:
                 what = f"{host.name} keeps {log.segments[0].file}, which has been {why}"
                 raise Violation("RetentionKept", f"{what} for {(host.mono - since) // MS} ms")
+
+
+def _awaits_bucket(node: Node, replica: Replica) -> bool:
+    """Whether the replica wants to delete its oldest segment, and has not read it from the bucket yet."""
+    tiering = node.broker.tiering
+    evidence = None if tiering is None else tiering.checks.replicas.get(replica.partition)
+    return evidence is not None and evidence.confirmed < replica.log.segments[0].next <= evidence.wanted
 
 
 def _why_expired(replica: Replica, oldest: Segment, wall: int) -> str:
