@@ -13,6 +13,9 @@ VERSION = "0.4.0.dev0"
 NODE_STATE = "odradek.node.state"
 """The name under which DescribeConfigs gives the state of a node."""
 
+HIDDEN_NAME = "(hidden)"
+"""In the state of a node, a topic that the client may not describe has a name that begins so.  No real topic has."""
+
 RELEASE_QUERY = "odradek-release"
 """A client that sends this name of its software in ApiVersions also finds the feature `odradek-release=VERSION`."""
 

@@ -42,7 +42,7 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer a DescribeConfigs request (key 32)."""
     body: DescribeConfigsRequest = call.body
     if node_state.is_asked(body):
-        broker.reply(call, node_state.response(broker, body), out)
+        broker.reply(call, node_state.response(broker, call.session, body), out)
         return
     results = broker.metadata.viewer.describe_configs(body.resources, body.include_synonyms, body.include_documentation)
     own = {one.resource_name: one for one in body.resources if one.resource_type == BROKER_LOGGER}

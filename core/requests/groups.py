@@ -20,7 +20,7 @@ from odradek.core.coordinator.host import ShardAsker, ShardHost
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
-from odradek.core.security.acl import ResourceType
+from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import HISTORY_QUERY, Now
 from odradek.core.wire.groups import (
     DeletableGroupResult,
@@ -249,7 +249,8 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
     def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
         if call.client_id == HISTORY_QUERY and len(body.groups) == 1:
-            shard.explain(group, ticket, now, step)
+            may_describe = partial(broker.authorizer.allows, call.session, Operation.DESCRIBE, ResourceType.TOPIC)
+            shard.explain(group, may_describe, ticket, now, step)
         else:
             shard.describe(group, call.version, ticket, step)
 

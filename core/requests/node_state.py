@@ -6,10 +6,14 @@ Invariant: the answer needs no other node, so it also comes without a quorum.  I
 
 DescribeConfigs is served on every listener, needs a right on the cluster, and other brokers ignore a name that they do
 not know.  The value is a JSON object; a later release may add fields.
+
+That right does not include the names of topics.  A topic that the client may not describe keeps its rows, so that
+health counts them, but under a placeholder.  The names of Kafka's internal topics are no secret, and stay.
 """
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from heapq import nsmallest
 from itertools import islice
 from typing import Final
@@ -17,8 +21,12 @@ from typing import Final
 from odradek.core.broker import Broker
 from odradek.core.config.address import Address
 from odradek.core.config.node import CONTROLLER_ROLE
+from odradek.core.connections.session import Session
+from odradek.core.log.losses import Loss
 from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER
-from odradek.core.types import NODE_STATE
+from odradek.core.quorum.names import INTERNAL_TOPICS
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.types import HIDDEN_NAME, NODE_STATE
 from odradek.core.wire.configs import (
     DescribeConfigsRequest,
     DescribeConfigsResourceResult,
@@ -37,19 +45,36 @@ def is_asked(request: DescribeConfigsRequest) -> bool:
     return resource.resource_type == BROKER_RESOURCE and tuple(resource.configuration_keys or ()) == (NODE_STATE,)
 
 
-def response(broker: Broker, request: DescribeConfigsRequest) -> DescribeConfigsResponse:
+def response(broker: Broker, session: Session, request: DescribeConfigsRequest) -> DescribeConfigsResponse:
     """The state of this node, whichever node the request names."""
-    row = DescribeConfigsResourceResult(name=NODE_STATE, value=json.dumps(_state(broker)), read_only=True)
+    state = _state(broker, partial(_visible_name, broker, session))
+    row = DescribeConfigsResourceResult(name=NODE_STATE, value=json.dumps(state), read_only=True)
     name = request.resources[0].resource_name
     result = DescribeConfigsResult(resource_type=BROKER_RESOURCE, resource_name=name, configs=(row,))
     return DescribeConfigsResponse(results=(result,))
 
 
-def _state(broker: Broker) -> dict[str, object]:
+def _visible_name(broker: Broker, session: Session, name: str) -> str:
+    """The name of a topic, or a placeholder if the client may not describe it.  The placeholder ends with a part of the
+    topic's id, so that the rows of different topics stay apart and those from different nodes match."""
+    if name in INTERNAL_TOPICS or broker.authorizer.allows(session, Operation.DESCRIBE, ResourceType.TOPIC, name):
+        return name
+    topic = broker.metadata.image.topics.get(name)
+    return HIDDEN_NAME if topic is None else f"{HIDDEN_NAME}{topic.topic_id.hex()[-8:]}"
+
+
+def _visible_loss(loss: Loss, visible_name: Callable[[str], str]) -> Loss:
+    """The path of a file with records that were set aside contains the name of their topic."""
+    topic = visible_name(loss.topic)
+    return loss if topic == loss.topic else loss._replace(topic=topic, file=loss.file and HIDDEN_NAME)
+
+
+def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, object]:
     metadata, raft = broker.metadata, broker.metadata.raft
     assert raft is not None, "it exists before any connection is accepted"
     replicas, set_aside = broker.replicas.by_partition, broker.replicas.set_aside
     damaged = [key for key, one in replicas.items() if one.log.quarantined]
+    losses = [] if set_aside is None else set_aside.losses.undismissed
     return {
         "node": broker.config.node_id,
         "directory": raft.key.directory.hex(),
@@ -62,38 +87,39 @@ def _state(broker: Broker) -> dict[str, object]:
         ],
         "disk_full": broker.store.committer.fullness.full,
         "disk": [broker.config.log_dirs[0], *broker.space],
-        "quarantined": [[replicas[key].name, key.partition] for key in damaged[:QUARANTINED_MAX]],
+        "quarantined": [[visible_name(replicas[key].name), key.partition] for key in damaged[:QUARANTINED_MAX]],
         "certificates": list(broker.certificates.values()),
         "shortfalls": metadata.advice.shortfalls,
-        "bucket": _bucket(broker),
-        "losses": [] if set_aside is None else set_aside.losses.undismissed,
+        "bucket": _bucket(broker, visible_name),
+        "losses": [_visible_loss(loss, visible_name) for loss in losses],
         "unlisted_losses": 0 if set_aside is None else set_aside.losses.unlisted,
-        "waiting": list(islice(_waiting(broker), QUARANTINED_MAX)),
+        "waiting": list(islice(_waiting(broker, visible_name), QUARANTINED_MAX)),
     }
 
 
-def _waiting(broker: Broker) -> Iterator[tuple[str, int, tuple[int, ...]]]:
+def _waiting(broker: Broker, visible_name: Callable[[str], str]) -> Iterator[tuple[str, int, tuple[int, ...]]]:
     """The partitions that have a running replica and no leader, each with the brokers that it waits for."""
     live = broker.metadata.image.live_brokers()
     for topic, number, partition in broker.metadata.image.partitions():
         if partition.leader == NO_LEADER and any(node in live for node in partition.replicas):
-            yield topic.name, number, partition.elr or partition.last_known_elr
+            yield visible_name(topic.name), number, partition.elr or partition.last_known_elr
 
 
-def _bucket(broker: Broker) -> dict[str, object] | None:
+def _bucket(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, object] | None:
     if broker.tiering is None:
         return None
     failing, backlog = broker.tiering.calls.condition.failing, broker.tiering.backlog
+    unreadable = nsmallest(QUARANTINED_MAX, broker.tiering.checks.unreadable(), key=lambda row: row.is_local)
     return {
         "incarnation": broker.metadata.image.incarnation.hex(),
         "failing": [[name, one.why, one.detail] for name, one in failing.items()],
         "pending": backlog.bytes,
         "behind_ms": backlog.waited_ms if backlog.is_behind else None,
         "url": broker.config.remote_storage_url or "",
-        "unreadable": nsmallest(QUARANTINED_MAX, broker.tiering.checks.unreadable(), key=lambda row: row.is_local),
+        "unreadable": [row._replace(topic=visible_name(row.topic)) for row in unreadable],
         "disputed": broker.tiering.is_disputed,
         "stranded": [
-            [broker.topics_by_id[led.partition.topic_id].name, led.partition.partition]
+            [visible_name(broker.topics_by_id[led.partition.topic_id].name), led.partition.partition]
             for led in list(broker.tiering.stranded)[:QUARANTINED_MAX]
             if led.is_stranded and led.partition.topic_id in broker.topics_by_id
         ],

@@ -12,6 +12,7 @@ from odradek.core.machine import Out
 from odradek.core.quorum import tiers
 from odradek.core.requests.decisions import respond
 from odradek.core.requests.splicing import ListedResponse, reply_listed
+from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import Now, TopicPartition
 from odradek.core.wire.tiers import DescribedTier, DescribedTieredTopic, DescribeTiersResponse
 
@@ -25,20 +26,20 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeTiers request (key 20011)."""
+    """Answer a DescribeTiers request (key 20011).  Topics that the client may not describe are left out."""
     image = broker.metadata.image
     names = sorted(image.topics) if image.tiers else []
     listed = ListedResponse(
-        "topics", names.copy, partial(_topic, broker), lambda some: DescribeTiersResponse(topics=some)
+        "topics", names.copy, partial(_topic, broker, call), lambda some: DescribeTiersResponse(topics=some)
     )
     broker.turns.begin(now)
     reply_listed(broker, call, listed, ENTRY_WORK * (image.partition_count if names else 0), out)
 
 
-def _topic(broker: Broker, name: str, out: Out) -> tuple[DescribedTieredTopic | None, int]:
+def _topic(broker: Broker, call: Call, name: str, out: Out) -> tuple[DescribedTieredTopic | None, int]:
     image = broker.metadata.image
     topic = image.topics.get(name)
-    if topic is None:
+    if topic is None or not broker.authorizer.allows(call.session, Operation.DESCRIBE, ResourceType.TOPIC, name):
         return None, ENTRY_WORK
     partitions = tuple(
         DescribedTier(partition_index=index, start=tier.start, end=tier.end, size=tier.size, segments=tier.segments)

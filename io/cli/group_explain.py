@@ -58,6 +58,8 @@ def _time(ms: int) -> str:
 def _partitions(found: Explanation) -> list[str]:
     rows = [_row(one) for one in found.partitions]
     parts = [table(PARTITION_COLUMNS.split(), rows)] if rows else []
+    if found.hidden_partitions:
+        parts.append(f"Partitions of topics that you may not describe: {found.hidden_partitions}\n")
     return parts + ["The group has more partitions than its coordinator follows.\n"] * found.partial
 
 

@@ -64,7 +64,7 @@ MISBEHAVIOUR_CANARIES: Final = (
               "    setattr(body, answered.asked, tuple(allowed))\n", "    allowed = True\n"),
     _no_reader("A3", "only the first right of an API is checked", RIGHTS, GUARD,
                "    for need in needs:", "    for need in needs[:1]:"),
-    _no_node("A4", "controllers take the rights of brokers", RIGHTS, GUARD,
+    _no_node("A4", "Fetch and DescribeCluster have no guard", RIGHTS, GUARD,
              "in api.needs if", "in (() if api.key in (1, 60) else api.needs) if"),
     _forger("L1", "a SCRAM nonce may have a prefix (CVE-2024-56128)", FORGED, SCRAM,
             NONCE, "not final[3].endswith(self._nonce)"),

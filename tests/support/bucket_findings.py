@@ -14,7 +14,7 @@ from tests.support.tiers import (
 
 
 def findings(*labs):
-    states = [parse_state(json.dumps(_state(lab.node.broker))) for lab in labs]
+    states = [parse_state(json.dumps(_state(lab.node.broker, str))) for lab in labs]
     return list(unreadable_records([SimpleNamespace(id=state.node, state=state) for state in states]))
 
 

@@ -1,15 +1,16 @@
 """The history of a group as an answer to DescribeGroups, for `odradek group explain`.
 
-Knows: the JSON form of a history.  Does not know: who may ask, how it is shown.
-Invariant: nothing is changed.  The answer is what this coordinator has seen; it does not wait for the log.
+Invariant: nothing is changed.  The answer is what this coordinator has seen; it does not wait for the log.  It names no
+topic that the client may not describe.  So an event that concerns a topic must name it in its field `topic` only.
 
 The entry has the protocol type HISTORY_QUERY and one member, whose metadata is the JSON.  Fields may be added to it.
 """
 
 import json
+from collections.abc import Callable
 from typing import Any
 
-from odradek.core.coordinator.groups.events import GroupHistory
+from odradek.core.coordinator.groups.events import GroupEvent, GroupHistory
 from odradek.core.coordinator.groups.kinds import AnyGroup
 from odradek.core.coordinator.groups.states import GroupState
 from odradek.core.errors import ErrorCode
@@ -17,20 +18,30 @@ from odradek.core.types import HISTORY_QUERY, WallMs
 from odradek.core.wire.groups import DescribedGroup, DescribedGroupMember
 
 
-def explained(group_id: str, group: AnyGroup | None, history: GroupHistory | None, now: WallMs) -> DescribedGroup:
-    """A group that no longer exists may still have a history."""
+def explained(
+    group_id: str,
+    group: AnyGroup | None,
+    history: GroupHistory | None,
+    may_describe: Callable[[str], bool],
+    now: WallMs,
+) -> DescribedGroup:
+    """A group that no longer exists may still have a history.  `may_describe` says whether the client may see a topic:
+    the partitions of other topics are only counted."""
     if history is None:
         if group is None:
             return DescribedGroup(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND)
         history = group.history
+    partitions = _partitions(history, may_describe, now)
+    hidden_partitions = len(history.standstills.partitions) - len(partitions)
     document = {
         "type": None if group is None else group.kind,
         "members": 0 if group is None else len(group.members),
         "now": now,
         "dropped": history.dropped,
         "partial": history.standstills.partial,
-        "events": list(history),
-        "partitions": _partitions(history, now),
+        "events": [_visible_part(event, may_describe, hidden_partitions > 0) for event in history],
+        "partitions": partitions,
+        "hidden_partitions": hidden_partitions,
     }
     data = json.dumps(document, separators=(",", ":"), default=str).encode()
     return DescribedGroup(
@@ -41,9 +52,22 @@ def explained(group_id: str, group: AnyGroup | None, history: GroupHistory | Non
     )
 
 
-def _partitions(history: GroupHistory, now: WallMs) -> list[tuple[Any, ...]]:
+def _visible_part(event: GroupEvent, may_describe: Callable[[str], bool], has_hidden_topics: bool) -> GroupEvent:
+    """The event without the fields that could name a hidden topic.  A `reason` is a member's own text, in which the
+    Java consumer lists its topics."""
+    left_out = ["reason"] if has_hidden_topics else []
+    if "topic" in event.fields and not may_describe(event.fields["topic"]):
+        left_out += ["topic", "partitions"]
+    if not left_out:
+        return event
+    return event._replace(fields={name: value for name, value in event.fields.items() if name not in left_out})
+
+
+def _partitions(history: GroupHistory, may_describe: Callable[[str], bool], now: WallMs) -> list[tuple[Any, ...]]:
     rows = []
     for place, it in history.standstills.partitions.items():
+        if not may_describe(place[0]):
+            continue
         still_ms = None if it.since is None else max(now - it.since, 0)
         ended = it.count, it.last_ms, it.longest_ms, it.total_ms
         rows.append((*place, it.owner, still_ms, *ended, it.cause, it.previous))

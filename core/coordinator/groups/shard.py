@@ -340,12 +340,15 @@ class Shard:
         body = viewing.description(group_id, version, None if group is None else (group, group.state))
         out.show(ticket, body, partial(self._described_committed, self.turn(NEVER, out), group_id, version))
 
-    def explain(self, group_id: str, ticket: Ticket, now: Now, out: ShardOut) -> None:
+    def explain(
+        self, group_id: str, may_describe: Callable[[str], bool], ticket: Ticket, now: Now, out: ShardOut
+    ) -> None:
         """As `describe`, with the history of a group of any type in place of its members (see `explaining`)."""
         if not self.serving:
             out.reply(ticket, DescribedGroup(group_id=group_id, error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
             return
-        out.reply(ticket, explained(group_id, self.groups.get(group_id), self.table.histories.get(group_id), now.wall))
+        history = self.table.histories.get(group_id)
+        out.reply(ticket, explained(group_id, self.groups.get(group_id), history, may_describe, now.wall))
 
     def _described_committed(self, t: Turn, group_id: str, version: int) -> DescribedGroup:
         try:

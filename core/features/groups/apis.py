@@ -185,7 +185,10 @@ APIS: Final = (
         rights=(on_group(Operation.READ),),
         quota=REQUEST_TIME, level=FIRST_RELEASE, work=_GROUP_SIZE, order=_MEMBERSHIP),
     Api(ApiKey.DESCRIBE_GROUPS, Lazy(_describe_groups), Listeners.CLIENTS, THIS_NODE,
-        rights=(on_each_group(Operation.DESCRIBE),),
+        rights=(
+            on_each_group(Operation.DESCRIBE),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "in the history of `odradek group explain`"),
+        ),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=InPieces(30), order=IN_ORDER),
 
     # Consumer groups (KIP-848).

@@ -1,8 +1,8 @@
 """The declarations of the APIs of mirrored topics.  They are Odradek's own (`wire/mirrors.py`)."""
 
-# ruff: noqa: PLC0415 - a handler is imported with its first request
+# ruff: noqa: PLC0415 - handlers and messages are imported with their first request
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.api import (
     ACTIVE_CONTROLLER,
@@ -32,19 +32,34 @@ from odradek.core.security.rights import (
     on_each_topic,
 )
 from odradek.core.wire.keys import ApiKey
-from odradek.core.wire.mirrors import ATTACH, RESET, MirrorChange
+
+if TYPE_CHECKING:
+    from odradek.core.wire.mirrors import MirrorChange
 
 _LEVEL: Final = Level(level.MIRRORS, "a mirrored topic")
 
-_TO_ATTACH: Final = When("to attach", lambda _, change: change.operation == ATTACH)
-_TO_RESET: Final = When("to reset", lambda _, change: change.operation == RESET)
-_TO_PROMOTE: Final = When("to promote", lambda _, change: change.operation not in (ATTACH, RESET))
+
+def _attaches(change: "MirrorChange") -> bool:
+    from odradek.core.wire.mirrors import ATTACH
+
+    return change.operation == ATTACH
+
+
+def _resets(change: "MirrorChange") -> bool:
+    from odradek.core.wire.mirrors import RESET
+
+    return change.operation == RESET
+
+
+_TO_ATTACH: Final = When("to attach", lambda _, change: _attaches(change))
+_TO_RESET: Final = When("to reset", lambda _, change: _resets(change))
+_TO_PROMOTE: Final = When("to promote", lambda _, change: not _attaches(change) and not _resets(change))
 """It includes unknown operations, so that none is served without a right."""
 
 
-def _created_by_attach(broker: Broker, change: MirrorChange, existing: int | None) -> int:
+def _created_by_attach(broker: Broker, change: "MirrorChange", existing: int | None) -> int:
     """The partitions that an entry of AlterMirrors creates: ATTACH creates its topic if that is missing."""
-    if change.operation != ATTACH or existing is not None:
+    if not _attaches(change) or existing is not None:
         return 0
     return mutations.of_new_topic(broker, change.num_partitions)
 

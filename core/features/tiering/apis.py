@@ -19,8 +19,8 @@ from odradek.core.api import (
 )
 from odradek.core.broker import Handler
 from odradek.core.quorum import level
-from odradek.core.security.acl import Operation
-from odradek.core.security.rights import on_cluster
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.security.rights import checked_by_handler, on_cluster
 from odradek.core.wire.keys import ApiKey
 
 
@@ -42,7 +42,10 @@ APIS: Final = (
         rights=(on_cluster(Operation.CLUSTER_ACTION),),
         quota=BETWEEN_NODES, level=Level(level.TIERED_STORAGE, "Tiered storage"), work=REQUEST_SIZE, order=IN_ORDER),
     Api(ApiKey.DESCRIBE_TIERS, Lazy(_describe_tiers), Listeners.CLIENTS, THIS_NODE,
-        rights=(on_cluster(Operation.DESCRIBE),),
+        rights=(
+            on_cluster(Operation.DESCRIBE),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "that is tiered"),
+        ),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=OWN_TURNS, order=IN_ORDER),
 )
 # fmt: on

@@ -74,6 +74,8 @@ class Explanation(NamedTuple):
     partial: bool
     events: list[HistoryEvent]
     partitions: list[PartitionStandstills]
+    hidden_partitions: int = 0
+    """How many partitions are left out because the user may not describe their topics."""
 
 
 def explain_group(client: Client, name: str) -> Explanation:
@@ -106,4 +108,5 @@ def _read(row: DescribedGroup, address: str) -> Explanation:
     events = [HistoryEvent(at, text, fields.pop("member", None), fields) for at, text, fields, *_ in said["events"]]
     partitions = sorted([PartitionStandstills(*one[: len(PartitionStandstills._fields)]) for one in said["partitions"]])
     head = row.group_id, said["type"], row.group_state, said["members"], address
-    return Explanation(*head, said["now"], said["dropped"], said["partial"], events, partitions)
+    hidden_partitions = int(said.get("hidden_partitions", 0))
+    return Explanation(*head, said["now"], said["dropped"], said["partial"], events, partitions, hidden_partitions)

@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 
 from odradek.core.events import ARCHIVED, DENIED
+from odradek.core.types import HIDDEN_NAME
 from odradek.io.tools.health import findings as kinds
 from odradek.io.tools.health.evidence import BucketState, NodeEvidence, UnreadableOffsets
 from odradek.io.tools.health.findings import Finding
@@ -60,6 +61,8 @@ def _lost(by_node: dict[int, list[UnreadableOffsets]], mismatch: str) -> Finding
     text = f"{nodes} cannot read offsets {offsets} of {partition} from the bucket: the object {row.name} is {row.why}"
     if any(row.why == ARCHIVED for row in rows):
         advice = "Restore the objects from the archive for good, and remove the lifecycle rule that moves them there."
+    elif row.topic.startswith(HIDDEN_NAME):
+        advice = "Put the objects back from a version or a copy. A user who may describe the topic sees its name."
     else:
         advice = (
             "Put the objects back from a version or a copy, and check the bucket's lifecycle rules. Or give up these "

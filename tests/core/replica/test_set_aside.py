@@ -24,7 +24,7 @@ def log(town, node):
 
 
 def state(town, node):
-    return parse_state(json.dumps(_state(town.labs[node].node.broker)))
+    return parse_state(json.dumps(_state(town.labs[node].node.broker, str)))
 
 
 def findings(town, node):

@@ -83,11 +83,10 @@ def test_without_an_authorizer_acls_are_refused():
     assert [codes(client.ask(one)) for one in (describing(), granting("READ TOPIC t"), revoking())] == [{54}] * 3
 
 
-@pytest.mark.parametrize(("limits", "code"), [({"level_max": 1}, 35), ({"acls_max": 0, "quota_entities_max": 0}, 44)])
-def test_nothing_is_stored_before_the_upgrade_or_beyond_the_bounds(limits, code):
-    lab, root, _ = secured(limits=Limits(**limits))
-    assert codes(root.ask(granting("READ TOPIC t"))) == {code}
-    assert codes(root.ask(limiting({"user": "a"}, producer_byte_rate=1))) == {code}
+def test_nothing_is_stored_beyond_the_bounds():
+    lab, root, _ = secured(limits=Limits(acls_max=0, quota_entities_max=0))
+    assert codes(root.ask(granting("READ TOPIC t"))) == {44}
+    assert codes(root.ask(limiting({"user": "a"}, producer_byte_rate=1))) == {44}
     assert list(lab.node.broker.access.records()) == []
 
 

@@ -51,7 +51,7 @@ def scanned(town):
 
 
 def stranded(town):
-    return parse_state(json.dumps(_state(town.labs[1].node.broker))).bucket.stranded
+    return parse_state(json.dumps(_state(town.labs[1].node.broker, str))).bucket.stranded
 
 
 @pytest.mark.parametrize(("before", "restarts"), [(20, True), (20, False), (0, True)])

@@ -13,7 +13,7 @@ from tests.support.tiers import fill, filled, tiered_lab
 
 
 def state(lab):
-    return parse_state(json.dumps(_state(lab.node.broker))).bucket
+    return parse_state(json.dumps(_state(lab.node.broker, str))).bucket
 
 
 def lines(lab):

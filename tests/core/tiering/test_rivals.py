@@ -15,7 +15,7 @@ from tests.support.tiers import fill, filled, read_from, restarted, stored, tier
 
 
 def is_disputed(lab):
-    return parse_state(json.dumps(_state(lab.node.broker))).bucket.disputed
+    return parse_state(json.dumps(_state(lab.node.broker, str))).bucket.disputed
 
 
 def run(rounds, *labs):

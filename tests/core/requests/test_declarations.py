@@ -1,0 +1,186 @@
+"""Every API keeps the rules that it declares: it is denied without its rights, delayed over its quota, and rejected
+below its feature level.  The requests are made from the declarations, so a new API is tested without a change here."""
+
+import pytest
+
+from odradek.core.api import Level, PartitionQuota
+from odradek.core.errors import ErrorCode
+from odradek.core.events import Spent
+from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
+from odradek.core.limits import Limits
+from odradek.core.requests.versions import served_range
+from odradek.core.security.acl import Permission, ResourceType
+from odradek.core.security.rights import Without
+from odradek.core.security.throttling import Exempt, Meter, Quota
+from odradek.core.types import MS
+from odradek.core.wire.fetch import ReplicaState
+from odradek.core.wire.registry import APIS
+from odradek.core.wire.schema import shape
+from odradek.sim.clients.contents import filled
+from tests.support.secured import CODELESS, SETTINGS, acl, as_user, codes, grant, limit, limiting, revoking
+from tests.support.talk import booted, create, creation, find
+from tests.support.town import Town
+
+RIGHTS = {key: api.needs for key, api in (CONTROLLER_APIS | CLIENT_APIS).items()}
+AT_CONTROLLERS = {key: api.needs for key, api in CONTROLLER_APIS.items()}
+DENIALS = {29, 30, 31, 53}
+CASES = {
+    "to attach": {"operation": 0},
+    "to reset": {"operation": 1},
+    "to promote": {"operation": 2},
+    "without a transactional id": {"transactional_id": None},
+    "by a replica": {"replica_id": 2, "replica_state": ReplicaState(replica_id=2)},
+    "of a topic": {"resource_type": 2},
+    "of a group": {"resource_type": 32},
+    "of anything else": {"resource_type": 4},
+    "of a share partition": {"key_type": 2},
+    "of a transaction": {"key_type": 1},
+    "to create a missing topic": {"name": "new", "topic_id": bytes(16)},
+}
+IN_OTHER_TESTS = (Without.HIDDEN, Without.NO_SETTINGS)
+"""These need state to hide, as tokens do: see `test_guard.py` and the tests of tokens."""
+
+EVERY = [(key, False) for key in CLIENT_APIS] + [(key, True) for key in CONTROLLER_APIS]
+
+OF_MEMBERS = [(key, need) for key in (15, 69, 77, 78, 79, 88, 89, 20011) for need in RIGHTS[key][1:]]
+OF_MEMBERS += [(20002, RIGHTS[20002][0])]
+"""They need a group with members, or a mirrored or tiered topic: see `test_hidden_topics.py`, and the tests of their
+handlers."""
+
+
+def versions(key):
+    lowest, highest = served_range(key)
+    return range(lowest, highest + 1)
+
+
+def entry(operation, resource, **more):
+    return acl(f"{operation.name} {resource.name} {'' if resource is ResourceType.CLUSTER else '*'}", **more)
+
+
+@pytest.mark.parametrize(("key", "at_controller"), [one for one in EVERY if one[0] not in (17, 36, 38, 41)])
+def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
+    town = Town(2, roles={2: "broker"}, **SETTINGS, offsets_topic_replication_factor="1")
+    assert town.run(20_000, lambda: town.ready)
+    town.kill(2)
+    town.run(20_000)
+    root = town.client(1)
+    find(root, "x")
+    topics = root.lab.node.broker.topics
+
+    def denials(version, values, *acls):
+        root.ask(revoking())
+        grant(root, *acls)
+        topic_id = topics["x"].id if "x" in topics else create(root, "x")
+        values = {"topic_id": topic_id, "acks": 1, "error_code": 0, **values}
+        if key == 20:  # A name and an id together are invalid, with any rights.
+            values["topic_id"] = bytes(16)
+        if "name" in values:
+            values["name"] += str(len(topics))
+        user = as_user(town.client(1, at_controller))
+        user.send(filled(APIS[key].request, version, **values), version)
+        assert town.run(70_000, user.answers)
+        told = user.take()
+        return {31} if (key, version) in CODELESS and not told.results else codes(told) & DENIALS
+
+    for version in versions(key):
+        needs = [one for one in (AT_CONTROLLERS if at_controller else RIGHTS)[key] if version in one.versions]
+        least = [entry(*one[:2]) for one in needs]
+        assert denials(version, {}, *least) == set(), version
+        for need in (one for one in needs if one.without not in IN_OTHER_TESTS and (key, one) not in OF_MEMBERS):
+            values = CASES.get(need.when and need.when.text, {})
+            but = [entry(*need[:2], permission=Permission.DENY), *least]
+            assert denials(version, values, *but) == {need.error}, (version, need)
+            assert denials(version, values, *least) == set(), (version, need)
+            if need.instead is not None:
+                assert denials(version, values, entry(need.instead, ResourceType.CLUSTER), *but) == set()
+
+
+def is_exempt(api, request, version):
+    exempt = api.quota.exempt if isinstance(api.quota, Quota) else api.quota
+    return isinstance(exempt, Exempt) and (exempt.applies is None or exempt.applies(request, version))
+
+
+def has_records(message_type):
+    return any(
+        field.kind == "records" or (field.kind == "array" and isinstance(field.of, type) and has_records(field.of))
+        for field in shape(message_type).fields
+    )
+
+
+@pytest.mark.parametrize("key", CLIENT_APIS)
+def test_a_client_over_its_request_time_is_delayed_unless_the_request_is_exempt(key):
+    lab, root = booted(config={"offsets.topic.num.partitions": "1"})
+    limit(root, {"user": "app"}, request_percentage=1)
+    first = as_user(lab.connect())
+    find(first, "x")
+    lab.feed(Spent(first.conn, 500 * MS))
+
+    for version in versions(key):
+        for replica_id in (-1, 2):
+            replica = {"replica_id": replica_id, "replica_state": ReplicaState(replica_id=replica_id)}
+            request = filled(APIS[key].request, version, acks=1, **replica)
+            user = as_user(lab.connect())
+            user.send(request, version)
+            assert (user.conn in lab.paused) != is_exempt(CLIENT_APIS[key], request, version), version
+
+
+@pytest.mark.parametrize("key", CLIENT_APIS)
+def test_an_api_that_carries_records_declares_a_quota_on_bytes(key):
+    meter = getattr(CLIENT_APIS[key].quota, "meter", None)
+    assert (meter is Meter.PRODUCED_BYTES) == has_records(APIS[key].request)
+    assert (meter is Meter.FETCHED_BYTES) == has_records(APIS[key].response)
+
+
+@pytest.mark.parametrize("key", [key for key in CLIENT_APIS if has_records(APIS[key].request)])
+def test_a_client_that_sends_too_many_bytes_of_records_is_delayed(key):
+    lab, root = booted()
+    limit(root, {"user": "app"}, producer_byte_rate=100)
+    user, version = as_user(lab.connect()), versions(key)[-1]
+
+    response = user.ask(filled(APIS[key].request, version, acks=1, records=bytes(3000)), version)
+
+    assert 20_000 < response.throttle_time_ms < 22_000
+    assert lab.paused == {user.conn}
+
+
+@pytest.mark.parametrize("key", [key for key, api in CLIENT_APIS.items() if isinstance(api.quota, PartitionQuota)])
+def test_changed_partitions_are_charged_and_then_rejected_until_the_quota_allows_more(key):
+    town = Town(1)
+    assert town.run(20_000, lambda: town.ready)
+    names = ("a", "b")
+    if APIS[key].name in ("DeleteTopics", "CreatePartitions"):
+        for name in names:
+            assert not codes(town.ask(1, creation(name, 20)))
+    assert not codes(town.ask(1, limiting({"user": None}, controller_mutation_rate=1)))
+    topic = {"num_partitions": 20, "count": 40, "replication_factor": 1, "assignments": (), "configs": ()}
+    if APIS[key].name == "CreatePartitions":
+        topic["assignments"] = None
+    mirror = {"owner": b"o" * 16, "partitions": ()}
+    first, second = (filled(APIS[key].request, versions(key)[-1], name=name, **topic, **mirror) for name in names)
+
+    response = town.ask(1, first)
+    assert (codes(response), response.throttle_time_ms) == (set(), 9_000)
+    assert codes(town.ask(1, second)) == {ErrorCode.THROTTLING_QUOTA_EXCEEDED}
+    town.run(10_000)
+    assert codes(town.ask(1, second)) == set()
+
+
+@pytest.mark.parametrize(
+    ("key", "at_controller"),
+    [
+        (key, at_controller)
+        for key, at_controller in EVERY
+        if isinstance((CONTROLLER_APIS if at_controller else CLIENT_APIS)[key].level, Level)
+    ],
+)
+def test_a_request_is_rejected_below_its_feature_level_and_stores_nothing(key, at_controller):
+    needed = (CONTROLLER_APIS if at_controller else CLIENT_APIS)[key].level
+    town = Town(1, limits=Limits(level_max=needed.level - 1))
+    assert town.run(20_000, lambda: town.ready)
+    metadata_log = town.labs[1].node.broker.metadata.log
+    end = metadata_log.end
+
+    for version in versions(key):
+        response = town.ask(1, filled(APIS[key].request, version), version, among_nodes=at_controller)
+        assert codes(response) == {needed.code}, version
+    assert metadata_log.end == end
