@@ -14,7 +14,7 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
 from odradek.core.mirrored.appending import AppendStep, PartitionAppend
-from odradek.core.quorum import level, mirrors
+from odradek.core.quorum import mirrors
 from odradek.core.replica.leader import Wait
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.security.acl import Operation, ResourceType
@@ -143,8 +143,6 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer a DescribeMirrors request."""
     body: w.DescribeMirrorsRequest = call.body
     image, response = broker.metadata.image, w.DescribeMirrorsResponse(now_ms=now.wall)
-    if not level.reached(image, level.MIRRORS):
-        response.error_code = ErrorCode.UNSUPPORTED_VERSION
     named = None if body.topics is None else set(body.topics)
     mirrored = (broker.topics_by_id.get(topic_id) for topic_id in image.mirrors.topics)
     names = sorted(one.name for one in mirrored if one is not None and (named is None or one.name in named))

@@ -6,6 +6,7 @@ from odradek.core.coordinator.groups import events
 from odradek.core.coordinator.groups.events import GroupEvent
 from odradek.core.coordinator.shares.provision import STATE_LOST
 from odradek.core.log.losses import Loss
+from odradek.core.replica.set_aside import SetAside
 from odradek.core.types import HIDDEN_NAME, HISTORY_QUERY, NODE_STATE
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.core.wire.groups import DescribeGroupsRequest
@@ -81,7 +82,8 @@ def test_health_counts_the_damaged_logs_and_the_losses_of_hidden_topics():
     grant(root, "DESCRIBE_CONFIGS CLUSTER", "DESCRIBE TOPIC open")
     for name in ("open", "secret", "secret2"):
         lab.act(lambda now, out, name=name: tiers.log_of(lab, name).quarantine("a bad sector", out))
-    losses = lab.node.broker.replicas.set_aside.losses.by_number
+    set_aside = lab.node.broker.replicas.set_aside = SetAside(lab.node.broker)
+    losses = set_aside.losses.by_number
     losses[1] = Loss(1, "secret", 0, 5, 9, 0, "secret-0/5.log", 9)
     losses[2] = Loss(2, "secret-and-deleted", 0, 5, 9, 0)
 
