@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core import configs
+from odradek.core.config.remote import OF_THE_DRIVER
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigError, ConfigType, Setting, default, read
 from odradek.core.config.topic import IDLE
 from odradek.core.config.topic import REFUSED as TOPIC_REFUSED
@@ -131,7 +132,7 @@ def test_no_setting_that_a_client_can_change_names_a_class_or_is_a_secret() -> N
     for row in (
         row
         for row in ROWS
-        if row.dynamic or row.name not in (*configs.AUTHENTICATION, *configs.KEYS, "remote.storage.url")
+        if row.dynamic or row.name not in (*configs.AUTHENTICATION, *OF_THE_DRIVER, "remote.storage.url")
     ):
         assert row.type is not ConfigType.PASSWORD
         names = row.name.endswith((".class", ".class.name", ".classes", ".password", ".path", ".url", ".location"))
