@@ -1,10 +1,19 @@
-"""ShareFetch and ShareAcknowledge (KIP-932): acknowledge records, then acquire others.
+"""This module serves ShareFetch and ShareAcknowledge (KIP-932). `core/shares/README.md` gives an overview.
 
-Knows: the budgets of a fetch, and what makes it wait.  Does not know: the states of records (`shares.flight`).
-Invariant: an acknowledgement succeeds only when it is stored.  A record that another leader may have finished before
-the request arrived is acquired only after the proof that there was none.  A call is answered exactly once.
+A request goes through these steps; ShareAcknowledge leaves out the third:
 
-A call works in turns, on one page of its partitions at a time.  The records of a response are all of one page.
+1. Apply its acknowledgements, and close the session if the request says so.
+2. Wait until the share coordinator has stored the acknowledgements.
+3. Acquire records, or wait for some until MaxWaitMs is over.
+
+A deposed leader must not deliver a record that its successor has finished. So a record that another leader may have
+finished before the request arrived is acquired only after a later state request to the share coordinator has succeeded.
+That success is the proof that there was no successor.
+
+A session may have more partitions than one turn of the node (see `work.py`) can examine. They are therefore divided
+into pages, and a call examines one page at a time. The records of a response are all from one page.
+
+Invariant: an acknowledgement succeeds only when it is stored. A call gets exactly one response.
 """
 
 from collections import deque
@@ -38,19 +47,22 @@ STORE_MS: Final = 5_000
 """How long a call waits for the share coordinator, or for a read, whatever its MaxWaitMs."""
 
 TURN_MS: Final = 200
-"""How long a partition that waits for the same keeps the next ones of the fetch waiting."""
+"""How long a partition that waits for the share coordinator or a read holds back the later partitions of a fetch."""
 
 ACKNOWLEDGED_MAX: Final = 100_000
-"""Batches and types of acknowledgement in one request."""
+"""The most acknowledgement batches and acknowledge types, counted together, in one request."""
 
 NARROW_MAX: Final = 16
-"""A call with more partitions goes on in its next turn, once for all that have news: it looks at whole pages."""
+"""A call with more partitions than this does not resume at once when one of them notifies it.
+
+Resuming examines whole pages, so the call is queued, and handles all notifications together in its next turn.
+"""
 
 PAGE_MAX: Final = 200
-"""Partitions that are looked at together.  A session with more does not wait for MinBytes."""
+"""The number of partitions in a page. A session with more than one page does not wait for MinBytes."""
 
 LOOK_WORK, CHANGE_WORK, BATCH_WORK = 8, 40, 5
-"""For a look at a partition; for loading it, acquiring or acknowledging; for each type in an acknowledgement."""
+"""Units of work: to examine a partition; to load it, acquire or acknowledge; for each acknowledge type."""
 
 WITHHELD: Final = "The leader cannot deliver now: the share coordinator, or a read of the log, does not answer."
 
@@ -68,17 +80,7 @@ _NO_LEADER: Final = wire.ShareFetchResponseLeaderIdAndEpoch()
 
 
 class ShareCall:
-    """One request (see `work.Task`).  `results` are its partitions as a ShareFetch answers them.  `named` are those
-    that are not acknowledged yet.  `unsaved`: the share partitions whose acknowledgements wait for a question.  `seen`:
-    for each share partition that was looked at, the number of the next question then, and how far its log was written.
-    `registered`: those in whose queues the call may be, each with its page.  `unproven`: those that lack a proof.
-
-    `pages` are the partitions of the session, and `due` the pages to look at.  `busy` has, by page, the partitions that
-    wait for a question or a read.  Until `turn_ends` only the page `holder` may deliver.
-
-    `ending` releases the records of a session that this call has closed.  The answer waits for it, so that the next
-    request of the connection finds them available.
-    """
+    """One ShareFetch or ShareAcknowledge request in progress. It runs as a task (see `work.Task`)."""
 
     __slots__ = (
         "broker", "busy", "call", "due", "ending", "failed", "holder", "limit", "named", "pages", "partial", "queued",
@@ -94,44 +96,68 @@ class ShareCall:
         self.call = call
         self.session = session
         self.named: deque[tuple[Place, list[Any]]] | None = deque(named.items())
+        """The request's partitions whose acknowledgements are not applied yet; None after that step."""
         wanted = list(session.wanted) if fetches else []
         self.pages = [wanted[at : at + PAGE_MAX] for at in range(0, len(wanted), PAGE_MAX)]
+        """The partitions of the session, in pages. Empty if the request does not fetch."""
         self.due = dict.fromkeys(range(len(self.pages)))
+        """The indexes of the pages that must be examined."""
         self.busy: dict[int, dict[SharePartition, None]] = {}
+        """By page, the partitions that wait for a state request or a read of the log."""
         self.holder: int | None = None
-        self.queued = self.failed = False
+        """A page that has records in a busy partition. Until `turn_ends`, only this page may deliver."""
+        self.queued = False
+        """Whether the call waits in the node's queue of tasks."""
+        self.failed = False
+        """Whether a partition has an error that ends the fetch early: one that is not in LASTING_ERRORS."""
         self.partial: Sliced[Any] | None = None
         self.ending: Task | None = None
+        """The task that releases the records of a session that this call has closed. The response waits for it, so that
+        the next request of the connection finds them available."""
         self.until: Instant = now.mono + (max(0, body.max_wait_ms) if fetches else 0) * MS
+        """When MaxWaitMs is over."""
         self.limit: Instant = max(self.until, now.mono + STORE_MS * MS)
+        """When the call also stops waiting for the share coordinator and for reads."""
         self.turn_ends: Instant | None = None
+        """When busy partitions stop holding back the others (see TURN_MS)."""
         self.results: dict[Place, wire.ShareFetchResponsePartitionData] = {}
+        """The partitions of the response. They have the form of ShareFetch, also for ShareAcknowledge."""
         self.unsaved: dict[SharePartition, int] = {}
+        """The share partitions with acknowledgements to store, each with the number of the write to wait for."""
         self.seen: dict[SharePartition, tuple[int, Offset]] = {}
+        """For each share partition, as of its first use by this call: the number of its next state request, and the
+        offset up to which its log was written."""
         self.used: dict[Place, SharePartition] = {}
         """The share partitions of this call.  Unlike its session, the call keeps those that have ended."""
         self.registered: dict[SharePartition, int] = {}
+        """The share partitions in whose queues the call may be waiting, each with its page."""
         self.unproven: dict[SharePartition, None] = {}
+        """The share partitions that cannot deliver until a state request has succeeded."""
 
-    def result(self, place: Place) -> wire.ShareFetchResponsePartitionData:
-        """The entry of a partition in the response."""
-        if place not in self.results:
-            self.results[place] = _data(partition_index=place[1], current_leader=_NO_LEADER, records=b"")
-        return self.results[place]
+    def result(self, topic_partition: Place) -> wire.ShareFetchResponsePartitionData:
+        """Return the entry of a partition in the response, and add it if it is missing."""
+        if topic_partition not in self.results:
+            self.results[topic_partition] = _data(
+                partition_index=topic_partition[1], current_leader=_NO_LEADER, records=b""
+            )
+        return self.results[topic_partition]
 
-    def _use(self, place: Place, now: Now, out: Out) -> tuple[SharePartition, int]:
-        """The right is checked each time: a session keeps its partitions when an ACL is deleted."""
+    def _use(self, topic_partition: Place, now: Now, out: Out) -> tuple[SharePartition, int]:
+        """Return a share partition, and the number of the state request that its session must wait for.
+
+        The ACLs are checked each time, because a session keeps its partitions when an ACL is deleted. Raises `Refused`.
+        """
         broker = self.broker
         if not self.session.is_open:
             raise Refused(ErrorCode.INVALID_RECORD_STATE, "The share session has ended.")
-        if broker.authorizer.enabled and (topic := broker.topics_by_id.get(place[0])) is not None:  # noqa: SIM102
+        if broker.authorizer.enabled and (topic := broker.topics_by_id.get(topic_partition[0])) is not None:  # noqa: SIM102
             if not broker.authorizer.admits(self.call, Operation.READ, ResourceType.TOPIC, topic.name, out):
                 raise Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-        known = self.used.get(place)
+        known = self.used.get(topic_partition)
         if known is not None and known.failure not in (None, ErrorCode.FENCED_STATE_EPOCH):
             raise Refused(known.failure or ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        partition, number = broker.shares.sessions.use(self.session, place)
-        self.used[place] = partition
+        partition, number = broker.shares.sessions.use(self.session, topic_partition)
+        self.used[topic_partition] = partition
         if partition.leader.failure is not None:
             raise Refused(partition.leader.failure)
         if partition not in self.seen:
@@ -140,22 +166,22 @@ class ShareCall:
             broker.turns.left -= CHANGE_WORK * (partition.flight is None)
         return partition, number
 
-    def _acknowledge(self, place: Place, batches: Sequence[Any], now: Now, out: Out) -> None:
-        result = self.result(place)
+    def _acknowledge(self, topic_partition: Place, batches: Sequence[Any], now: Now, out: Out) -> None:
+        result = self.result(topic_partition)
         self.broker.turns.left -= LOOK_WORK
         if not batches:
             return
-        self.broker.turns.left -= CHANGE_WORK + BATCH_WORK * sum([len(it.acknowledge_types) for it in batches])
+        self.broker.turns.left -= CHANGE_WORK + BATCH_WORK * sum([len(batch.acknowledge_types) for batch in batches])
         try:
             _check_batches(batches, self.call.body.is_renew_ack)
-            partition, _ = self._use(place, now, out)
+            partition, _ = self._use(topic_partition, now, out)
             if number := partition.acknowledge(self.session.member, batches, now, out):
                 self.unsaved[partition] = number
         except Refused as refused:
             result.acknowledge_error_code, result.acknowledge_error_message = refused.code, refused.message
 
     def go_on(self, now: Now, out: Out) -> None:
-        """Answer if that is possible now; otherwise wait."""
+        """Continue the call: send the response if that is possible now, otherwise wait."""
         self.broker.turns.begin(now)
         if not self.queued and not self.advance(now, out):
             self._queue()
@@ -181,7 +207,8 @@ class ShareCall:
         return True
 
     def _step(self, now: Now, out: Out) -> Instant | None:
-        """Returns until when to wait, which is now if there is more to do; None to answer."""
+        """Do the next piece of work. Returns the time to wait until (now, if there is more to do), or None to
+        respond."""
         if self.named is not None:
             while self.named:
                 if self.broker.turns.left <= 0:
@@ -196,21 +223,21 @@ class ShareCall:
             return now.mono
         if self.unsaved and self._waits_for_store(now):
             return self.limit
-        self._give_up_store()
+        self._time_out_acknowledgements()
         return self._collect(now, out) if self.pages and self.session.wanted else None
 
     def expire(self, now: Now, out: Out) -> None:
-        """A time of waiting is over."""
+        """Continue the call, because one of its deadlines has passed."""
         self.due |= dict.fromkeys([0, *self.busy] if self.pages else ())
         self.go_on(now, out)
 
     def offered(self, partition: SharePartition, now: Now, out: Out) -> None:
-        """See `ShareWaiter`."""
+        """Continue the call, because a partition has records (see `ShareWaiter`)."""
         self._mark(partition, now)
         self.go_on(now, out)
 
     def resume(self, partition: SharePartition, now: Now, out: Out) -> None:
-        """See `ShareWaiter`."""
+        """Continue the call, because what it waited for in a partition has ended (see `ShareWaiter`)."""
         self._mark(partition, now)
         if len(self.seen) <= NARROW_MAX:
             self.go_on(now, out)
@@ -222,7 +249,7 @@ class ShareCall:
             self.due[self.registered.get(partition, 0)] = None
 
     def _waits_for_store(self, now: Now) -> bool:
-        """It waits for one partition at a time."""
+        """Return whether acknowledgements are still being stored. The call waits for one partition at a time."""
         for partition, number in list(self.unsaved.items()):
             if partition.proven < number and partition.failure is None:
                 if now.mono >= self.limit:
@@ -237,14 +264,14 @@ class ShareCall:
                 self.result(partition.key[1:]).acknowledge_error_code = code or 0
         return False
 
-    def _give_up_store(self) -> None:
+    def _time_out_acknowledgements(self) -> None:
         for partition, number in self.unsaved.items():
             if partition.proven < number:
                 self.result(partition.key[1:]).acknowledge_error_code = ErrorCode.REQUEST_TIMED_OUT
         self.unsaved.clear()
 
     def _collect(self, now: Now, out: Out) -> Instant | None:
-        """Acquire what the next page has.  Returns as `_step` does."""
+        """Acquire the records of the next page. The result has the same meaning as that of `_step`."""
         page = self._next_page(now)
         if page is not None and self._serve(page, now, out):
             return None
@@ -253,7 +280,7 @@ class ShareCall:
         overdue = now.mono >= self.until
         ends_early = self.failed or self._has_only_errors()
         if (ends_early and not self._holds(now)) or now.mono >= self.limit or (overdue and not self.busy):
-            self._name_withheld(now)
+            self._report_withheld(now)
             return None
         until = self.limit if overdue else self.until
         return until if self.turn_ends is None or self.turn_ends <= now.mono else min(until, self.turn_ends)
@@ -265,8 +292,11 @@ class ShareCall:
         )
 
     def _holds(self, now: Now) -> bool:
-        """Whether records wait for a proof or a read, and keep their turn.  An error waits with them: each fetch needs
-        a new proof, so an error that lasts would starve them."""
+        """Return whether records that wait for a state request or a read still hold back the other pages.
+
+        The error of another partition is held back too. Each fetch needs a new state request, so an error that lasts
+        would otherwise starve these records.
+        """
         return self.holder is not None and now.mono < min(self.turn_ends or 0, self.limit)
 
     def _next_page(self, now: Now) -> int | None:
@@ -275,11 +305,13 @@ class ShareCall:
         return next(iter(self.due), None)
 
     def _serve(self, page: int, now: Now, out: Out) -> bool:
-        """Returns whether there is something to send.  If not, the call waits for the partitions of this page."""
+        """Acquire records from a page. Returns whether there is something to send; if not, wait for the page."""
         del self.due[page]
-        places = [place for place in self.pages[page] if place in self.session.wanted]
-        self.broker.turns.left -= LOOK_WORK * (1 + len(places))
-        offers, busy = self._offers(places, now, out)
+        topic_partitions = [
+            topic_partition for topic_partition in self.pages[page] if topic_partition in self.session.wanted
+        ]
+        self.broker.turns.left -= LOOK_WORK * (1 + len(topic_partitions))
+        offers, busy = self._offers(topic_partitions, now, out)
         takes = offers and (now.mono >= self.until or self.failed or len(self.pages) > 1 or self._has_enough(offers))
         if takes and self._acquire(offers, busy, now, out):
             return True
@@ -287,7 +319,11 @@ class ShareCall:
         self.busy.pop(page, None)
         if busy:
             self.busy[page] = busy
-        usable = [place for place in places if place not in self.results or not self.results[place].error_code]
+        usable = [
+            topic_partition
+            for topic_partition in topic_partitions
+            if topic_partition not in self.results or not self.results[topic_partition].error_code
+        ]
         for partition, _ in filter(None, map(self.session.used.get, usable)):
             partition.waiting[self], self.registered[partition] = None, page
         for partition in busy:
@@ -295,28 +331,28 @@ class ShareCall:
         return False
 
     def _offers(
-        self, places: list[Place], now: Now, out: Out
+        self, topic_partitions: list[Place], now: Now, out: Out
     ) -> tuple[dict[SharePartition, Offset], dict[SharePartition, None]]:
-        """The partitions that have records, each with the first; and those that wait for a question."""
+        """Return the partitions that have records, with their first offsets, and those that await a state request."""
         offers, busy = {}, dict[SharePartition, None]()
-        for place in places:
-            if place in self.results and self.results[place].error_code:
+        for topic_partition in topic_partitions:
+            if topic_partition in self.results and self.results[topic_partition].error_code:
                 continue  # A client ignores records that come with an error.
             try:
-                partition, number = self._use(place, now, out)
+                partition, required_request = self._use(topic_partition, now, out)
             except Refused as refused:
-                result = self.result(place)
+                result = self.result(topic_partition)
                 self.failed |= refused.code not in LASTING_ERRORS
                 result.error_code, result.error_message = refused.code, refused.message
                 continue
             pick = partition.pick(1, now, out)
-            asked_next, written = self.seen[partition]
+            next_request, written = self.seen[partition]
             if pick is not None:
                 offers[partition] = pick.first
                 if pick.first < written and partition.leader.followers is not None:
-                    number = max(number, asked_next)
-            if partition.proven < number:
-                partition.need(number, now, out)
+                    required_request = max(required_request, next_request)
+            if partition.proven < required_request:
+                partition.need(required_request, now, out)
                 self.unproven[partition] = None
                 if partition.trouble is None:
                     busy[partition] = None
@@ -326,9 +362,12 @@ class ShareCall:
                 self.unproven.pop(partition, None)
         return offers, busy
 
-    def _name_withheld(self, now: Now) -> None:
-        """An empty response without an error says that the queue is empty.  Every client fetches again after
-        KAFKA_STORAGE_ERROR; Java's stops at an error of a coordinator."""
+    def _report_withheld(self, now: Now) -> None:
+        """Set an error for each partition that could not deliver, so that it does not look like an empty queue.
+
+        The error is KAFKA_STORAGE_ERROR, after which every client fetches again. The Java client stops at an error of a
+        coordinator.
+        """
         withheld = [partition for partition in self.unproven if partition.trouble is not None]
         if now.mono >= self.limit:
             withheld += [partition for busy in self.busy.values() for partition in busy]
@@ -354,26 +393,29 @@ class ShareCall:
     def _acquire(
         self, offers: dict[SharePartition, Offset], busy: dict[SharePartition, None], now: Now, out: Out
     ) -> bool:
-        """Returns whether there is something to send.  A partition that is served, or cannot be read, goes to the end
-        of the session, and one that is busy keeps its turn for a while: so none is starved."""
+        """Acquire records within the limits of the request. Returns whether there is something to send.
+
+        So that no partition is starved, one that is served or cannot be read moves to the end of the session, and one
+        that is busy holds back the later ones for a while.
+        """
         broker, body, wanted = self.broker, self.call.body, self.session.wanted
         records, size, served = body.max_records, min(body.max_bytes, broker.limits.fetch_bytes_max), False
         since = self.call.received - broker.limits.fetch_trust_ms * MS
         for partition in offers:
-            place, exact = partition.key[1:], body.share_acquire_mode == RECORD_LIMIT
-            wish = ShareWish(self.session.member, records, max(0, size), exact, not served, since)
+            topic_partition, exact = partition.key[1:], body.share_acquire_mode == RECORD_LIMIT
+            budget = ShareWish(self.session.member, records, max(0, size), exact, not served, since)
             broker.turns.left -= CHANGE_WORK
             try:
-                found = None if partition in busy else partition.deliver(wish, now, out)
+                delivery = None if partition in busy else partition.deliver(budget, now, out)
             except Refused as refused:
-                self.result(place).error_code = refused.code
-                wanted[place] = wanted.pop(place)
+                self.result(topic_partition).error_code = refused.code
+                wanted[topic_partition] = wanted.pop(topic_partition)
                 return True
-            if found is not None:
-                self._take(partition, found)
-                wanted[place] = wanted.pop(place)
-                records -= sum([after - first for first, after, _ in found.acquired])
-                size, served = size - found.size, True
+            if delivery is not None:
+                self._take(partition, delivery)
+                wanted[topic_partition] = wanted.pop(topic_partition)
+                records -= sum([after - first for first, after, _ in delivery.acquired])
+                size, served = size - delivery.size, True
             elif partition in busy or partition.reading.asked is not None:
                 busy[partition] = None
                 self.turn_ends = self.turn_ends or now.mono + TURN_MS * MS
@@ -383,16 +425,19 @@ class ShareCall:
                 break
         return served
 
-    def _take(self, partition: SharePartition, found: Any) -> None:
+    def _take(self, partition: SharePartition, delivery: Any) -> None:
         result = self.result(partition.key[1:])
-        result.records = found.slices
+        result.records = delivery.slices
         result.acquired_records = tuple(
-            [_acquired(first_offset=at, last_offset=after - 1, delivery_count=n) for at, after, n in found.acquired]
+            [
+                _acquired(first_offset=first, last_offset=after - 1, delivery_count=count)
+                for first, after, count in delivery.acquired
+            ]
         )
-        self.broker.shares.delivered += sum([after - first for first, after, _ in found.acquired])
+        self.broker.shares.delivered += sum([after - first for first, after, _ in delivery.acquired])
         traffic = self.broker.topics_by_id[partition.key.topic_id].traffic
         traffic.fetches += 1
-        traffic.bytes_out += found.size
+        traffic.bytes_out += delivery.size
 
     def abandon(self, out: Out) -> None:
         """Stop waiting."""
@@ -404,7 +449,7 @@ class ShareCall:
         broker, call = self.broker, self.call
         broker.unpark(call)
         self.abandon(out)
-        self._give_up_store()
+        self._time_out_acknowledgements()
         response, topic, leader, endpoint = _FETCHED if call.api_key == SHARE_FETCH else _ACKNOWLEDGED
         topics: dict[TopicId, list[Any]] = {}
         refused = []
@@ -420,7 +465,9 @@ class ShareCall:
                 refused.append((broker.topics_by_id.get(topic_id), index, result))
         body = response(
             acquisition_lock_timeout_ms=broker.shares.settings_of(self.session.group).lock_ms,
-            responses=tuple([topic(topic_id=it, partitions=tuple(those)) for it, those in topics.items()]),
+            responses=tuple(
+                [topic(topic_id=topic_id, partitions=tuple(partitions)) for topic_id, partitions in topics.items()]
+            ),
             node_endpoints=name_leaders(broker, call.session, refused, leader, endpoint) if refused else (),
         )
         broker.reply(call, body, out)
@@ -442,8 +489,10 @@ _ACKNOWLEDGED: Final[tuple[Any, ...]] = (
 
 
 class LateRefusal:
-    """The refusal of a session for which there is no room.  It waits for MaxWaitMs, as in Kafka: clients ask again at
-    once."""
+    """The delayed error response to a request that exceeds the limits on share sessions.
+
+    As in Kafka it waits for MaxWaitMs, because clients retry at once.
+    """
 
     __slots__ = ("body", "broker", "call")
 
@@ -453,12 +502,12 @@ class LateRefusal:
         self.body = body
 
     def expire(self, now: Now, out: Out) -> None:
-        """Answer."""
+        """Send the response."""
         self.broker.unpark(self.call)
         self.broker.reply(self.call, self.body, out)
 
     def abandon(self, out: Out) -> None:
-        """The connection closed."""
+        """Do nothing: the connection has closed."""
 
 
 def _check_batches(batches: Sequence[Any], may_renew: bool) -> None:
@@ -489,9 +538,9 @@ def _named(broker: Broker, body: Any) -> dict[Place, list[Any]]:
     named: dict[Place, list[Any]] = {}
     count = 0
     for topic in body.topics:
-        for one in topic.partitions:
-            named.setdefault((topic.topic_id, one.partition_index), []).extend(one.acknowledgement_batches)
-            count += sum([1 + len(batch.acknowledge_types) for batch in one.acknowledgement_batches])
+        for partition in topic.partitions:
+            named.setdefault((topic.topic_id, partition.partition_index), []).extend(partition.acknowledgement_batches)
+            count += sum([1 + len(batch.acknowledge_types) for batch in partition.acknowledgement_batches])
     if count > ACKNOWLEDGED_MAX:
         raise Refused(ErrorCode.INVALID_REQUEST, f"A request has at most {ACKNOWLEDGED_MAX} acknowledgements.")
     return named
@@ -522,7 +571,7 @@ def _session_of(broker: Broker, call: Call, named: dict[Place, list[Any]], now: 
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ShareFetch (key 78) or ShareAcknowledge (key 79) request."""
+    """Handle a ShareFetch (key 78) or ShareAcknowledge (key 79) request."""
     body, is_fetch = call.body, call.api_key == SHARE_FETCH
     try:
         check_shares(broker)

@@ -1,7 +1,7 @@
-"""DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
+"""This module serves DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 
-Knows: the topics that a request names, and how lag is counted.  Does not know: how state is changed (`provision`).
-Invariant: only the coordinator of a group answers.  A client sees no topic that it may not describe.
+The changes themselves are made by `coordinator/shares/provision.py`.
+Invariant: only the coordinator of a group serves these requests. A client sees no topic that it may not describe.
 """
 
 from functools import partial
@@ -25,9 +25,10 @@ from odradek.core.wire.refusal import refusal
 from odradek.core.wire.share_state import ReadShareGroupStateSummaryRequestPartitionData
 
 LAG_SINCE: Final = 1
+"""The first version of DescribeShareGroupOffsets that reports lag."""
 
 PARTITIONS_MAX: Final = 20_000
-"""That a request may name for one group."""
+"""The most partitions that a request may name for one group."""
 
 NO_OFFSETS: Final = "There is no offset information to delete."
 
@@ -50,8 +51,11 @@ def _id_of(broker: Broker, name: str) -> TopicId:
 
 
 class ShareOffsetsView:
-    """One group of a DescribeShareGroupOffsets: first the share coordinators are asked, then the leaders.  `ends` has
-    for each partition the offset at which the log would end if there were no lag."""
+    """Collects the offsets of one group for a DescribeShareGroupOffsets response.
+
+    It first reads the start offsets from the share coordinators. Then it requests the end offsets from the partitions'
+    leaders, to compute the lag.
+    """
 
     __slots__ = ("awaited", "broker", "call", "ends", "entry", "shown", "ticket")
 
@@ -59,22 +63,29 @@ class ShareOffsetsView:
         self.broker = broker
         self.call = call
         self.ticket = ticket
+        """The part of the response that gets `entry` when it is complete."""
         self.entry = wire.DescribeShareGroupOffsetsResponseGroup(group_id=group_id)
         self.shown: dict[Place, Shown] = {}
+        """The response's entry for each partition that exists and that the client may describe."""
         self.ends: dict[tuple[str, int], tuple[Shown, int]] = {}
+        """For each partition, its entry and the offset at which the log would end if there were no lag."""
         self.awaited = 0
+        """The number of ListOffsets requests in flight."""
 
     def begin(self, topics: Any, now: Now, out: Out) -> int:
-        """Returns the work (see `ShardQuestions`)."""
+        """Send the requests to the share coordinators. Returns the amount of work done (see `ShardQuestions`)."""
         try:
             named = self._named(topics)
         except Refused as refused:
             self.entry.error_code, self.entry.error_message = refused.code, refused.message
             self.ticket.told(self.entry, out)
             return 1
-        self.entry.topics = tuple([self._topic(name, those, out) for name, those in named.items()])
-        asks = {place: ReadShareGroupStateSummaryRequestPartitionData(partition=place[1]) for place in self.shown}
-        self.broker.shares.persister.ask_all(self.entry.group_id, asks, self._summarized, now, out)
+        self.entry.topics = tuple([self._topic(name, indexes, out) for name, indexes in named.items()])
+        entries = {
+            topic_partition: ReadShareGroupStateSummaryRequestPartitionData(partition=topic_partition[1])
+            for topic_partition in self.shown
+        }
+        self.broker.shares.persister.ask_all(self.entry.group_id, entries, self._summarized, now, out)
         return 1 + sum(map(len, named.values()))
 
     def _named(self, topics: Any) -> dict[str, tuple[int, ...]]:
@@ -89,40 +100,44 @@ class ShareOffsetsView:
         group = shard.groups.get(group_id)
         stored = by_topic(group.initialized if isinstance(group, ShareGroup) else ())
         allows = partial(broker.authorizer.allows, self.call.session, Operation.DESCRIBE, ResourceType.TOPIC)
-        return {name: those for it, those in stored.items() if (name := shard.cluster.name_of(it)) and allows(name)}
+        return {
+            name: indexes
+            for topic_id, indexes in stored.items()
+            if (name := shard.cluster.name_of(topic_id)) and allows(name)
+        }
 
     def _topic(self, name: str, indexes: tuple[int, ...], out: Out) -> wire.DescribeShareGroupOffsetsResponseTopic:
         allowed = self.broker.authorizer.admits(self.call, Operation.DESCRIBE, ResourceType.TOPIC, name, out)
         code = ErrorCode.NONE if allowed else ErrorCode.TOPIC_AUTHORIZATION_FAILED
         partitions = [Shown(partition_index=index, start_offset=NO_OFFSET, error_code=code) for index in indexes]
-        for one in partitions if allowed else ():
-            if (place := _place(self.broker, name, one.partition_index)) is not None:
-                self.shown[place] = one
+        for partition in partitions if allowed else ():
+            if (topic_partition := _place(self.broker, name, partition.partition_index)) is not None:
+                self.shown[topic_partition] = partition
         topic_id = _id_of(self.broker, name) if allowed else NO_TOPIC_ID
         return wire.DescribeShareGroupOffsetsResponseTopic(
             topic_name=name, topic_id=topic_id, partitions=tuple(partitions)
         )
 
     def _summarized(self, results: dict[Place, Any], now: Now, out: Out) -> None:
-        led: dict[NodeId, dict[str, list[ListOffsetsPartition]]] = {}
+        by_leader: dict[NodeId, dict[str, list[ListOffsetsPartition]]] = {}
         for (topic_id, index), result in results.items():
-            one, topic = self.shown[topic_id, index], self.broker.metadata.image.topics_by_id.get(topic_id)
-            one.error_code, one.error_message = result.error_code, result.error_message
+            entry, topic = self.shown[topic_id, index], self.broker.metadata.image.topics_by_id.get(topic_id)
+            entry.error_code, entry.error_message = result.error_code, result.error_message
             if result.error_code:
                 continue
-            one.start_offset, one.leader_epoch = result.start_offset, max(0, result.leader_epoch)
-            if topic is not None and one.start_offset >= 0 and self.call.version >= LAG_SINCE:
-                self.ends[topic.name, index] = (one, one.start_offset + result.delivery_complete_count)
-                asked = ListOffsetsPartition(partition_index=index, timestamp=LATEST)
-                led.setdefault(topic.partitions[index].leader, {}).setdefault(topic.name, []).append(asked)
-        self.awaited = len(led) + 1
-        for node, topics in led.items():
-            listed = tuple([ListOffsetsTopic(name=name, partitions=tuple(those)) for name, those in topics.items()])
+            entry.start_offset, entry.leader_epoch = result.start_offset, max(0, result.leader_epoch)
+            if topic is not None and entry.start_offset >= 0 and self.call.version >= LAG_SINCE:
+                self.ends[topic.name, index] = (entry, entry.start_offset + result.delivery_complete_count)
+                lookup = ListOffsetsPartition(partition_index=index, timestamp=LATEST)
+                by_leader.setdefault(topic.partitions[index].leader, {}).setdefault(topic.name, []).append(lookup)
+        self.awaited = len(by_leader) + 1
+        for node, topics in by_leader.items():
+            listed = tuple([ListOffsetsTopic(name=name, partitions=tuple(lookups)) for name, lookups in topics.items()])
             self.broker.shares.peers.ask(node, ListOffsetsRequest(replica_id=-1, topics=listed), self, now, out)
         self.unanswered(None, now, out)
 
     def answered(self, body: ListOffsetsResponse, now: Now, out: Out) -> None:
-        """A leader has told the ends of its partitions."""
+        """Compute the lag from the end offsets that a leader has reported."""
         for topic in body.topics:
             for end in topic.partitions:
                 if not end.error_code and (known := self.ends.get((topic.name, end.partition_index))) is not None:
@@ -130,14 +145,14 @@ class ShareOffsetsView:
         self.unanswered(None, now, out)
 
     def unanswered(self, why: object, now: Now, out: Out) -> None:
-        """One leader less is awaited.  Without its answer the lag stays -1."""
+        """Count one ListOffsets request as completed, with or without a response. Without one, the lag stays -1."""
         self.awaited -= 1
         if not self.awaited:
             self.ticket.told(self.entry, out)
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeShareGroupOffsets request (key 90)."""
+    """Handle a DescribeShareGroupOffsets request (key 90)."""
     groups = {group.group_id: group.topics for group in call.body.groups}
     gathering = GatheredCall(broker, call, len(groups), _described)
     views = [ShareOffsetsView(broker, call, name, gathering.part(index)) for index, name in enumerate(groups)]
@@ -151,7 +166,7 @@ def _described(call: Call, parts: list[Any]) -> wire.DescribeShareGroupOffsetsRe
 
 
 def _change(broker: Broker, call: Call, then: Any, out: Out) -> Provision | None:
-    """The change of the request's group; None if the request is refused."""
+    """Prepare a change of the request's group, whose response `then` builds. None if the request is rejected."""
     try:
         _check(broker, call.body.group_id)
     except Refused as refused:
@@ -167,12 +182,13 @@ def _change(broker: Broker, call: Call, then: Any, out: Out) -> Provision | None
 
 
 def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AlterShareGroupOffsets request (key 91)."""
+    """Handle an AlterShareGroupOffsets request (key 91)."""
     starts = {
-        place: one.start_offset
+        place: partition.start_offset
         for topic in call.body.topics
-        for one in topic.partitions
-        if one.start_offset >= 0 and (place := _place(broker, topic.topic_name, one.partition_index)) is not None
+        for partition in topic.partitions
+        if partition.start_offset >= 0
+        and (place := _place(broker, topic.topic_name, partition.partition_index)) is not None
     }
     if (change := _change(broker, call, _altered, out)) is not None:
         change.reset(starts, now, out)
@@ -182,37 +198,43 @@ def _altered(call: Call, change: Provision) -> wire.AlterShareGroupOffsetsRespon
     topics = []
     for topic in call.body.topics:
         topic_id, partitions = _id_of(change.broker, topic.topic_name), []
-        for one in topic.partitions:
-            place, told = (topic_id, one.partition_index), wire.AlterShareGroupOffsetsResponsePartition()
-            told.partition_index = one.partition_index
-            if one.start_offset < 0:
-                told.error_code, told.error_message = ErrorCode.INVALID_REQUEST, "A start offset cannot be negative."
-            elif place not in change.starts:
-                told.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-            elif (failure := change.failures.get(place)) is not None:
-                told.error_code, told.error_message = failure.error_code, failure.error_message
-            partitions.append(told)
-        made = wire.AlterShareGroupOffsetsResponseTopic
-        topics.append(made(topic_name=topic.topic_name, topic_id=topic_id, partitions=tuple(partitions)))
+        for partition in topic.partitions:
+            topic_partition, result = (
+                (topic_id, partition.partition_index),
+                wire.AlterShareGroupOffsetsResponsePartition(),
+            )
+            result.partition_index = partition.partition_index
+            if partition.start_offset < 0:
+                result.error_code, result.error_message = (
+                    ErrorCode.INVALID_REQUEST,
+                    "A start offset cannot be negative.",
+                )
+            elif topic_partition not in change.starts:
+                result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            elif (failure := change.failures.get(topic_partition)) is not None:
+                result.error_code, result.error_message = failure.error_code, failure.error_message
+            partitions.append(result)
+        topic_class = wire.AlterShareGroupOffsetsResponseTopic
+        topics.append(topic_class(topic_name=topic.topic_name, topic_id=topic_id, partitions=tuple(partitions)))
     return wire.AlterShareGroupOffsetsResponse(responses=tuple(topics))
 
 
 def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DeleteShareGroupOffsets request (key 92)."""
+    """Handle a DeleteShareGroupOffsets request (key 92)."""
     if (change := _change(broker, call, _deleted, out)) is not None:
         change.delete([_id_of(broker, topic.topic_name) for topic in call.body.topics], now, out)
 
 
 def _deleted(call: Call, change: Provision) -> wire.DeleteShareGroupOffsetsResponse:
-    doomed, failures = dict(change.doomed), {topic_id: it for (topic_id, _), it in change.failures.items()}
+    to_delete, failures = dict(change.doomed), {topic_id: error for (topic_id, _), error in change.failures.items()}
     topics = []
     for topic in call.body.topics:
-        told = wire.DeleteShareGroupOffsetsResponseTopic(topic_name=topic.topic_name)
-        told.topic_id = _id_of(change.broker, topic.topic_name)
-        if told.topic_id not in doomed:
-            told.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-            told.error_message = None if told.topic_id == NO_TOPIC_ID else NO_OFFSETS
-        elif (failure := failures.get(told.topic_id)) is not None:
-            told.error_code, told.error_message = failure.error_code, failure.error_message
-        topics.append(told)
+        result = wire.DeleteShareGroupOffsetsResponseTopic(topic_name=topic.topic_name)
+        result.topic_id = _id_of(change.broker, topic.topic_name)
+        if result.topic_id not in to_delete:
+            result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            result.error_message = None if result.topic_id == NO_TOPIC_ID else NO_OFFSETS
+        elif (failure := failures.get(result.topic_id)) is not None:
+            result.error_code, result.error_message = failure.error_code, failure.error_message
+        topics.append(result)
     return wire.DeleteShareGroupOffsetsResponse(responses=tuple(topics))

@@ -1,6 +1,9 @@
-"""The five APIs of share coordinators: Initialize, Read, Write and DeleteShareGroupState, ReadShareGroupStateSummary.
+"""This module serves the five APIs of share coordinators.
 
-Knows: which shard a share partition belongs to, and the form of each response.  Does not know: the rules of state.
+They are InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
+ReadShareGroupStateSummary. Each partition of a request is routed to its shard, which applies the rules in
+`coordinator/shares/shard.py`.
+
 Invariant: every partition of a request has a result, in the order of the request.
 """
 
@@ -52,15 +55,15 @@ _NOTHING: Final = StoredShare(0, 0)
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a request of one of these APIs."""
+    """Handle a request of one of the five APIs."""
     body, api = call.body, _APIS[call.api_key]
-    asked = [(topic.topic_id, one) for topic in body.topics for one in topic.partitions]
-    if call.api_key == INITIALIZE and _is_given_up(broker, call, [one for _, one in asked]):
+    entries = [(topic.topic_id, one) for topic in body.topics for one in topic.partitions]
+    if call.api_key == INITIALIZE and _is_given_up(broker, call, [one for _, one in entries]):
         out.note("delayed reset of a share group dropped", conn=call.session.conn)
         call.session.close(out)
         return
-    gathering = GatheredCall(broker, call, len(asked), partial(_response, api))
-    for index, (topic_id, one) in enumerate(asked):
+    gathering = GatheredCall(broker, call, len(entries), partial(_response, api))
+    for index, (topic_id, one) in enumerate(entries):
         key = ShareKey(body.group_id, topic_id, one.partition)
         try:
             _check(broker, key)
@@ -74,15 +77,17 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         host.perform(step, now, out)
         if broker.shares.labels is not None and leader.log.end > offset:
             broker.shares.labels.append(StateWritten(leader, offset, key, one, host.shard.stored.get(key)))
-    if not asked:
+    if not entries:
         gathering.nothing_to_ask(out)
 
 
 def _is_given_up(broker: Broker, call: Call, entries: list[Any]) -> bool:
-    """Whether the same reset has come on a newer connection: this copy would undo the acknowledgements since.  The
-    state epoch cannot tell, because a leader moves the start back within its epoch.  A sender that still uses the
-    connection opens another, and asks again."""
-    epoch = next((one.state_epoch for one in entries if one.start_offset >= 0), None)
+    """Return whether this reset of offsets is a delayed copy of one that has arrived on a newer connection.
+
+    The copy would undo the acknowledgements made since then. The state epoch cannot reveal it, because a leader moves
+    the start offset back within its epoch. A sender that still uses the old connection opens another, and retries.
+    """
+    epoch = next((entry.state_epoch for entry in entries if entry.start_offset >= 0), None)
     if epoch is None or call.session.conn == INSIDE:
         return False
     sender = (INITIALIZE, blake2b(call.body.group_id.encode(), digest_size=16).digest(), epoch)
@@ -101,7 +106,7 @@ def _check(broker: Broker, key: ShareKey) -> None:
 def _response(api: StateApi, call: Call, parts: list[StateResult]) -> Any:
     results, topics = iter(parts), []
     for topic in call.body.topics:
-        partitions = [_entry(api, call.api_key, one.partition, next(results)) for one in topic.partitions]
+        partitions = [_entry(api, call.api_key, entry.partition, next(results)) for entry in topic.partitions]
         topics.append(api.topic(topic_id=topic.topic_id, partitions=tuple(partitions)))
     return APIS[call.api_key].response(results=tuple(topics))
 

@@ -1,8 +1,11 @@
-"""Writes a record to the group's dead-letter topic for each record that was rejected or delivered too often (KIP-1191).
+"""This module writes dead letters for records that were rejected or delivered too often (KIP-1191).
 
-Knows: the form of a dead letter, and which topics may take them.  Does not know: why a record is ARCHIVING.
+A dead letter is a record in the group's dead-letter topic. Its headers identify the original record, and it may carry a
+copy of the key and the value. While the original waits for its letter, it is in the state ARCHIVING.
+
 Invariant: a letter is written only after ARCHIVING is stored, and its record is archived only after the letter is
-committed: each has at least one letter.  Only a topic that cannot take letters at all makes an exception, as in Kafka.
+committed. So each such record has at least one letter. The only exception, as in Kafka, is a topic that cannot take
+letters at all.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ if TYPE_CHECKING:
 ENABLE: Final = "errors.deadletterqueue.group.enable"
 
 LETTERS_MAX: Final = 200
-"""In one batch."""
+"""The most dead letters in one batch."""
 
 READ_BYTES: Final = 256 * 1024
 RECORD_OVERHEAD: Final = 64
@@ -41,13 +44,13 @@ COMMIT_MS: Final = 5_000
 BY_CLIENT: Final = "Offset rejected by client."
 BY_LIMIT: Final = "Offset delivery count exceeded the threshold."
 
-HOPELESS: Final = (
+NOT_RETRIABLE: Final = (
     ErrorCode.INVALID_RECORD,
     ErrorCode.INVALID_TOPIC_EXCEPTION,
     ErrorCode.MESSAGE_TOO_LARGE,
     ErrorCode.RECORD_LIST_TOO_LARGE,
 )
-"""Errors with which a topic will never take these letters."""
+"""The errors of a produce request that are not retriable: the topic will never accept these letters."""
 
 Originals = dict[Offset, Record]
 
@@ -61,7 +64,7 @@ class DeadRecord(NamedTuple):
 
 
 class DeadLetters:
-    """The letters of one share partition, one batch at a time: `round`.  `stored` are the ranges that may follow."""
+    """The writer of the dead letters of one share partition. It has one batch in flight at a time."""
 
     __slots__ = ("is_reading", "partition", "reading", "round", "stored", "told")
 
@@ -69,19 +72,22 @@ class DeadLetters:
         self.partition = partition
         self.reading = ShareReading(partition.shares.broker, partition.leader.log, self)
         self.stored: list[StateRange] = []
+        """The ranges that the share coordinator has stored as ARCHIVING. Only these may get letters."""
         self.round: list[DeadRecord] = []
+        """The records whose letters are in the current batch."""
         self.told = ""
+        """The last reason of a failure that was logged, so that it is not logged again."""
         self.is_reading = False
         """Whether the round waits for a read or a download.  A download that it no longer needs may still end."""
 
     def want(self, stored: list[StateRange], now: Now, out: Out) -> None:
-        """These ranges are stored as ARCHIVING."""
+        """Write letters for these ranges, which are now stored as ARCHIVING."""
         self.stored = stored
         if not self.round:
             self.expire(now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Begin the next batch, or the last one again."""
+        """Begin the next batch, or retry the last one."""
         partition, log = self.partition, self.partition.leader.log
         partition.shares.broker.timers.cancel(self)
         self.is_reading = False
@@ -91,59 +97,59 @@ class DeadLetters:
         first, after = self.round[0].offset, min(self.round[-1].offset + 1, partition.leader.high)
         if not partition.settings.copies or first < log.earliest:
             if partition.settings.copies:
-                self.round = [one for one in self.round if one.offset < log.earliest]
+                self.round = [dead for dead in self.round if dead.offset < log.earliest]
             self._send({}, now, out)
             return
         try:
             if first >= after:
                 raise Refused(ErrorCode.OFFSET_NOT_AVAILABLE)
-            found = self.reading.find(first, after, partition.leader.high, READ_BYTES, True, out)
+            batches = self.reading.find(first, after, partition.leader.high, READ_BYTES, True, out)
         except Refused as refused:
             self._retry(refused.code.name, now, out)
             return
-        if found is None:
+        if batches is None:
             self.is_reading = True
             if self.reading.asked is None:
                 # A download is rejected without a later notice if too many are waiting.
                 partition.shares.broker.timers.set(self, now.mono + RETRY_MS * MS)
-        elif found.size:
+        elif batches.size:
             self.is_reading = True
-            self.reading.load(found, now.mono, out)
+            self.reading.load(batches, now.mono, out)
         else:
             self._send({}, now, out)
 
     def _next_round(self) -> list[DeadRecord]:
         flight, limit = self.partition.flight, self.partition.settings.delivery_limit
-        found: list[DeadRecord] = []
+        records: list[DeadRecord] = []
         for first, after, _, _ in self.stored:
             for span in () if flight is None else flight.within(first, after):
                 if span.state == ARCHIVING:
                     why = BY_CLIENT if span.member == REJECTED or span.count < limit else BY_LIMIT
-                    offsets = range(max(first, span.first), min(after, span.after))[: LETTERS_MAX - len(found)]
-                    found += [DeadRecord(offset, span.count, why) for offset in offsets]
-            if len(found) >= LETTERS_MAX:
+                    offsets = range(max(first, span.first), min(after, span.after))[: LETTERS_MAX - len(records)]
+                    records += [DeadRecord(offset, span.count, why) for offset in offsets]
+            if len(records) >= LETTERS_MAX:
                 break
-        return found
+        return records
 
-    def has_read(self, asked: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
-        """See `ReadOwner`."""
+    def has_read(self, read: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
+        """Search the batches that were read for the original records, or begin again (see `ReadOwner`)."""
         if not self.is_reading:
             return
-        if asked is None:
+        if read is None:
             self.expire(now, out)
             return
         self.is_reading = False
-        self.round = [one for one in self.round if one.offset < asked.next]
+        self.round = [dead for dead in self.round if dead.offset < read.next]
         broker = self.partition.shares.broker
         topic = broker.topics.get(self.partition.settings.dead_letters)
         if topic is None:
             self._send({}, now, out)  # It creates the topic or gives up, and writes no letter.
             return
-        search = partial(_originals, data, [one.offset for one in self.round], topic.config.max_message_bytes)
+        search = partial(_originals, data, [dead.offset for dead in self.round], topic.config.max_message_bytes)
         broker.turns.run(self, Computation(broker.turns, search, self._searched), now, out)
 
     def _searched(self, result: tuple[Originals, int], now: Now, out: Out) -> None:
-        """The records that were not searched wait for the next round."""
+        """Send the letters of the records that were searched for. The others wait for the next batch."""
         originals, searched = result
         del self.round[searched:]
         self._send(originals, now, out)
@@ -156,20 +162,20 @@ class DeadLetters:
         if (why := self._why_unusable(name)) is not None:
             self._finish(why, now, out)
             return
-        topic, known = broker.topics.get(name), broker.metadata.image.topics.get(name)
-        if topic is None or known is None:
+        topic, topic_image = broker.topics.get(name), broker.metadata.image.topics.get(name)
+        if topic is None or topic_image is None:
             shares.peers.create(name, {ENABLE: "true", "message.timestamp.type": "CreateTime"}, now, out)
             self._retry("", now, out)
             return
 
-        room = min(topic.config.max_message_bytes, topic.config.segment_bytes) - HEADER_BYTES
-        letters = self._letters(originals, room, now)
+        bytes_left = min(topic.config.max_message_bytes, topic.config.segment_bytes) - HEADER_BYTES
+        letters = self._letters(originals, bytes_left, now)
         del self.round[len(letters) :]
-        index = partition.key.partition % len(known.partitions)
+        index = partition.key.partition % len(topic_image.partitions)
         data = PartitionProduceData(index=index, records=memoryview(build(letters)))
         topics = (TopicProduceData(name=name, topic_id=topic.id, partition_data=(data,)),)
         request = ProduceRequest(acks=-1, timeout_ms=COMMIT_MS, topic_data=topics)
-        shares.peers.ask(known.partitions[index].leader, request, self, now, out)
+        shares.peers.ask(topic_image.partitions[index].leader, request, self, now, out)
 
     def _why_unusable(self, name: str) -> str | None:
         broker = self.partition.shares.broker
@@ -184,8 +190,8 @@ class DeadLetters:
         enabled = broker.metadata.image.settings(TOPIC_RESOURCE, name).get(ENABLE, "").strip().lower() == "true"
         return None if enabled else f"{name} needs {ENABLE}=true"
 
-    def _letters(self, originals: Originals, room: int, now: Now) -> list[Record]:
-        """As many letters as fit into one batch.  One that is too large by itself has no copy."""
+    def _letters(self, originals: Originals, bytes_left: int, now: Now) -> list[Record]:
+        """Build as many letters as fit into one batch. A letter that is too large by itself loses its copy."""
         key, letters = self.partition.key, list[Record]()
         for dead in self.round:
             fields = {
@@ -199,23 +205,23 @@ class DeadLetters:
             headers = tuple([(f"__dlq.errors.{name}".encode(), str(value).encode()) for name, value in fields.items()])
             original = originals.get(dead.offset)
             content = (None, None) if original is None else (original.key, original.value)
-            size = RECORD_OVERHEAD + sum([len(it or b"") for pair in (content, *headers) for it in pair])
-            if size > room and letters:
+            size = RECORD_OVERHEAD + sum([len(part or b"") for pair in (content, *headers) for part in pair])
+            if size > bytes_left and letters:
                 break
-            letters.append(Record(len(letters), now.wall, *((None, None) if size > room else content), headers))
-            room -= size
+            letters.append(Record(len(letters), now.wall, *((None, None) if size > bytes_left else content), headers))
+            bytes_left -= size
         return letters
 
     def answered(self, body: ProduceResponse, now: Now, out: Out) -> None:
-        """See `links.Asker`."""
+        """Handle the produce response: retry after a retriable error, otherwise archive the records."""
         code = ErrorCode(body.responses[0].partition_responses[0].error_code)
-        if code and code not in HOPELESS:
+        if code and code not in NOT_RETRIABLE:
             self._retry(code.name, now, out)
         else:
             self._finish(code.name if code else "", now, out)
 
     def unanswered(self, why: object, now: Now, out: Out) -> None:
-        """See `links.Asker`."""
+        """Retry later, because the produce request got no response."""
         self._retry("the leader of the topic does not answer", now, out)
 
     def _retry(self, why: str, now: Now, out: Out) -> None:

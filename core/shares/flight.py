@@ -1,8 +1,11 @@
-"""The records of one share partition that are in flight: their states, locks and delivery counts, by ranges.
+"""This module tracks the records in flight of one share partition: their states, locks and delivery counts.
 
-Knows: offsets.  Does not know: the log, sessions, what is stored.
-Invariant: the spans cover `start` to `end` without a gap, and the first is not finished.  Only an available record is
-acquired, and only its holder acknowledges it.  A finished record never changes again.
+Adjacent records that are alike share one span, so the cost depends on the number of ranges and not of records. An
+operation splits the spans at the ends of its range, changes those in between, and joins equal neighbours again. Only
+offsets are handled here; the log and the share coordinator are the business of `SharePartition`.
+
+Invariant: the spans cover `start` to `end` without a gap, and the first is not finished. Only an available record is
+acquired, and only the member that holds it acknowledges it. A finished record never changes again.
 """
 
 from bisect import bisect_right
@@ -31,7 +34,7 @@ REJECTED: Final = "rejected"
 """The `member` of an ARCHIVING span that did not reach the delivery limit."""
 
 SKIPPED_MAX: Final = 256
-"""One response is one range of the log.  It ends before so many records in a row that are not acquired."""
+"""A response is one range of the log. It ends before a run of more than this many records that are not acquired."""
 
 _NO_BATCH: Final = range(0)
 
@@ -42,7 +45,7 @@ AckRun = tuple[Offset, Offset, int]
 
 
 class FlightSpan:
-    """Records from `first` to before `after` that are alike.  `member` holds them until `due` if they are acquired."""
+    """A range of adjacent records that have the same state, delivery count and lock."""
 
     __slots__ = ("after", "batch", "count", "due", "first", "member", "state")
 
@@ -51,40 +54,49 @@ class FlightSpan:
     ) -> None:
         self.first = first
         self.after = after
+        """The offset after the last record."""
         self.state = state
         self.count = count
+        """The delivery count."""
         self.member = member
+        """The member that holds the lock, if the records are acquired. See also `REJECTED`."""
         self.due = due
+        """When the lock expires, if the records are acquired."""
         self.batch = _NO_BATCH
         """The offsets that were first delivered together with these, while they are unfinished.  A new leader knows
         only the stored ranges, and takes each for a batch."""
 
 
 class FlightPick(NamedTuple):
-    """The range whose available records are to be acquired next.  `loose`: it may grow to the end of its last batch."""
+    """The range, from `first` to before `after`, whose available records are to be acquired next."""
 
     first: Offset
     after: Offset
     loose: bool
+    """Whether the range may grow to the end of its last batch."""
 
 
 class Flight:
-    """Records from `end` on were never delivered.  `sizes`: the records of the spans, by state.  `labels` is set by the
-    checker that compares this with its specification: each action is appended."""
+    """The window of records in flight of one share partition, as a sorted list of spans."""
 
     __slots__ = ("end", "labels", "sizes", "spans", "start")
 
     def __init__(self, start: Offset, ranges: Iterable[StateRange] = ()) -> None:
-        self.start = self.end = start
+        self.start = start
+        """The share-partition start offset. All records before it are finished."""
+        self.end = start
+        """The offset after the last span. Records from here on were never delivered."""
         self.spans: list[FlightSpan] = []
         self.sizes = [0] * 5
+        """The number of records in the spans, indexed by state."""
         self.labels: list[tuple[Any, ...]] | None = None
+        """A trace of all actions. It is None unless a checker compares this class with its specification."""
         for first, after, state, count in ranges:
             self._extend(first, AVAILABLE, 0)
             self._extend(after, AVAILABLE if state == ACQUIRED else state, count)
             if state in (AVAILABLE, ACQUIRED) and count and self.spans:
                 self.spans[-1].batch = range(self.spans[-1].first, after)
-        self._tidy(0, len(self.spans))
+        self._coalesce(0, len(self.spans))
 
     @property
     def unfinished(self) -> int:
@@ -92,18 +104,22 @@ class Flight:
         return self.sizes[AVAILABLE] + self.sizes[ACQUIRED] + self.sizes[ARCHIVING]
 
     def stored(self) -> list[StateRange]:
-        """What must survive this leader.  A delivery counts there when it has ended."""
-        found = []
+        """Return the ranges to store at the share coordinator.
+
+        Locks are not stored: an acquired record is stored as available, and its delivery is counted only when it has
+        ended.
+        """
+        ranges = []
         for span in self.spans:
             state, count = (AVAILABLE, span.count - 1) if span.state == ACQUIRED else (span.state, span.count)
             if count or state != AVAILABLE:
-                found.append((span.first, span.after, state, count))
-        return found
+                ranges.append((span.first, span.after, state, count))
+        return ranges
 
     # Acquiring ---------------------------------------------------------------------------------------------------
 
-    def pick(self, most: int, fresh_max: int, end: Offset, limit: int) -> FlightPick | None:
-        """The lowest `most` available records below `end`, at most `fresh_max` of them beyond the spans.
+    def pick(self, max_records: int, fresh_max: int, end: Offset, limit: int) -> FlightPick | None:
+        """Select the lowest `max_records` available records below `end`, at most `fresh_max` of them beyond the spans.
 
         Records that have used half of their `limit` of deliveries come in ever smaller portions, and alone the last
         time: one record that kills its consumers must not take its neighbours with it.
@@ -116,13 +132,13 @@ class Flight:
             if span.first >= end or (first >= 0 and (portion or span.first - after > SKIPPED_MAX)):
                 return None if first < 0 else FlightPick(first, after, False)
             if portion:
-                return self._pick_portion(span, min(most, portion), end, limit)
+                return self._pick_portion(span, min(max_records, portion), end, limit)
             first = span.first if first < 0 else first
-            after = min(span.after, span.first + most, end)
-            most -= after - span.first
-            if not most:
+            after = min(span.after, span.first + max_records, end)
+            max_records -= after - span.first
+            if not max_records:
                 return FlightPick(first, after, not span.count)
-        fresh = min(most, fresh_max, end - self.end)
+        fresh = min(max_records, fresh_max, end - self.end)
         if fresh > 0 and (first < 0 or self.end - after <= SKIPPED_MAX):
             return FlightPick(self.end if first < 0 else first, self.end + fresh, True)
         return None if first < 0 else FlightPick(first, after, False)
@@ -143,19 +159,19 @@ class Flight:
     def acquire(self, first: Offset, after: Offset, member: str, due: Instant) -> list[tuple[Offset, Offset, int]]:
         """Lock the available records of a range.  Returns their ranges, each with its delivery count."""
         self._extend(after, AVAILABLE, 0)
-        low, high = self._split(first), self._split(after)
-        taken: list[tuple[Offset, Offset, int]] = []
+        low_index, high_index = self._split(first), self._split(after)
+        acquired: list[tuple[Offset, Offset, int]] = []
         batch = _NO_BATCH
-        for span in self.spans[low:high]:
+        for span in self.spans[low_index:high_index]:
             if span.state == AVAILABLE:
                 if not span.count:
                     span.batch = batch = batch or range(span.first, after)
                 span.count += 1
                 self._set(span, ACQUIRED, "Acquire", member, due)
-                joins = taken and taken[-1][1:] == (span.first, span.count)
-                taken.append((taken.pop()[0] if joins else span.first, span.after, span.count))
-        self._tidy(low, high)
-        return taken
+                joins = acquired and acquired[-1][1:] == (span.first, span.count)
+                acquired.append((acquired.pop()[0] if joins else span.first, span.after, span.count))
+        self._coalesce(low_index, high_index)
+        return acquired
 
     def skip(self, first: Offset, after: Offset) -> int:
         """Archive the available records of a range, because there is nothing to deliver.  Returns their number."""
@@ -163,18 +179,21 @@ class Flight:
         if first >= after:
             return 0
         self._extend(after, AVAILABLE, 0)
-        low, high = self._split(first), self._split(after)
-        for span in self.spans[low:high]:
+        low_index, high_index = self._split(first), self._split(after)
+        for span in self.spans[low_index:high_index]:
             if span.state == AVAILABLE:
                 self._set(span, ARCHIVED, "Skip")
-        self._tidy(low, high)
+        self._coalesce(low_index, high_index)
         return before - self.sizes[AVAILABLE]
 
     # Ending a delivery -------------------------------------------------------------------------------------------
 
     def check(self, member: str, batches: Sequence[Any]) -> list[AckRun]:
-        """The runs of equal types in acknowledgements that are in order.  Raises `Refused` unless the member holds
-        every record.  Kafka reports success for records before the start offset, whatever became of them."""
+        """Validate acknowledgement batches, which must ascend, and return them as runs of equal type.
+
+        Raises `Refused` unless the member holds every record. Kafka differs: it reports success for records before the
+        start offset, whatever became of them.
+        """
         runs = []
         for batch in batches:
             first, after, types = batch.first_offset, batch.last_offset + 1, batch.acknowledge_types
@@ -193,18 +212,18 @@ class Flight:
 
     def _holds(self, member: str, first: Offset, after: Offset) -> bool:
         spans = self.spans
-        at = bisect_right(spans, first, key=_first_of) - 1
-        while spans[at].state == ACQUIRED and spans[at].member == member:
-            if spans[at].after >= after:
+        index = bisect_right(spans, first, key=_first_of) - 1
+        while spans[index].state == ACQUIRED and spans[index].member == member:
+            if spans[index].after >= after:
                 return True
-            at += 1
+            index += 1
         return False
 
     def acknowledge(self, runs: list[AckRun], settings: ShareSettings, due: Instant) -> None:
         """Apply what `check` has returned.  Renewed locks last until `due`."""
         for first, after, kind in runs:
-            low, high = self._split(first), self._split(after)
-            for span in self.spans[low:high]:
+            low_index, high_index = self._split(first), self._split(after)
+            for span in self.spans[low_index:high_index]:
                 if kind == ACCEPT:
                     self._set(span, ACKNOWLEDGED, "Accept")
                 elif kind == RELEASE:
@@ -215,7 +234,7 @@ class Flight:
                     self._set(span, ARCHIVING, "Reject", REJECTED)
                 else:
                     self._set(span, ARCHIVED, "Reject")
-            self._tidy(low, high)
+            self._coalesce(low_index, high_index)
 
     def release(self, member: str | None, until: Instant, settings: ShareSettings) -> int:
         """End the locks of a member, and those that are due at `until`.  Returns the number of their records."""
@@ -224,7 +243,7 @@ class Flight:
             if span.state == ACQUIRED and (span.member == member or span.due <= until):
                 self._release(span, settings)
         if self.sizes[ACQUIRED] != before:
-            self._tidy(0, len(self.spans))
+            self._coalesce(0, len(self.spans))
         return before - self.sizes[ACQUIRED]
 
     def _release(self, span: FlightSpan, settings: ShareSettings) -> None:
@@ -232,30 +251,30 @@ class Flight:
         self._set(span, AVAILABLE if span.count < settings.delivery_limit else spent, "Release")
 
     def retire_spent(self, settings: ShareSettings) -> bool:
-        """Give up the available records that have reached a limit that was lowered.  Returns whether there were any."""
+        """Give up the available records that have reached a lowered delivery limit. Returns whether there were any."""
         spent = [span for span in self.spans if span.state == AVAILABLE and span.count >= settings.delivery_limit]
         for span in spent:
             self._set(span, ARCHIVING if settings.dead_letters else ARCHIVED, "Retire")
-        self._tidy(0, len(self.spans))
+        self._coalesce(0, len(self.spans))
         return bool(spent)
 
     def archive(self, first: Offset, after: Offset) -> None:
-        """The dead letters of these ARCHIVING records are written."""
-        low, high = self._split(first), self._split(after)
-        for span in self.spans[low:high]:
+        """Archive these ARCHIVING records, whose dead letters are written."""
+        low_index, high_index = self._split(first), self._split(after)
+        for span in self.spans[low_index:high_index]:
             self._set(span, ARCHIVED, "Archive")
-        self._tidy(low, high)
+        self._coalesce(low_index, high_index)
 
     def within(self, first: Offset, after: Offset) -> Iterator[FlightSpan]:
         """The spans that have a record of this range."""
-        at = max(0, bisect_right(self.spans, first, key=_first_of) - 1)
-        while at < len(self.spans) and self.spans[at].first < after:
-            yield self.spans[at]
-            at += 1
+        index = max(0, bisect_right(self.spans, first, key=_first_of) - 1)
+        while index < len(self.spans) and self.spans[index].first < after:
+            yield self.spans[index]
+            index += 1
 
     @property
     def first_due(self) -> Instant | None:
-        """When the next lock ends."""
+        """When the next lock expires; None if there are no locks."""
         return min([span.due for span in self.spans if span.state == ACQUIRED], default=None)
 
     # Spans -------------------------------------------------------------------------------------------------------
@@ -267,18 +286,18 @@ class Flight:
             self.end = after
 
     def _split(self, offset: Offset) -> int:
-        """The index of the span that begins at this offset, which is made if the offset is inside of one."""
+        """Return the index of the span that begins at this offset. A span that contains the offset is split."""
         spans = self.spans
         if offset >= self.end:
             return len(spans)
-        at = bisect_right(spans, offset, key=_first_of) - 1
-        span = spans[at]
+        index = bisect_right(spans, offset, key=_first_of) - 1
+        span = spans[index]
         if span.first == offset:
-            return at
-        spans.insert(at + 1, FlightSpan(offset, span.after, span.state, span.count, span.member, span.due))
-        spans[at + 1].batch = span.batch
+            return index
+        spans.insert(index + 1, FlightSpan(offset, span.after, span.state, span.count, span.member, span.due))
+        spans[index + 1].batch = span.batch
         span.after = offset
-        return at + 1
+        return index + 1
 
     def _set(self, span: FlightSpan, state: int, action: str, member: str = "", due: Instant = 0) -> None:
         if self.labels is not None:
@@ -289,18 +308,18 @@ class Flight:
         if state not in (AVAILABLE, ACQUIRED):
             span.batch = _NO_BATCH
 
-    def _tidy(self, low: int, high: int) -> None:
+    def _coalesce(self, low_index: int, high_index: int) -> None:
         """Join equal neighbours around these indexes, and move the start over what is finished."""
-        spans, low = self.spans, max(0, low - 1)
-        kept = spans[low : low + 1]
-        for span in spans[low + 1 : high + 1]:
+        spans, low_index = self.spans, max(0, low_index - 1)
+        kept = spans[low_index : low_index + 1]
+        for span in spans[low_index + 1 : high_index + 1]:
             last = kept[-1]
             alike = (last.state, last.count, last.member, last.due) == (span.state, span.count, span.member, span.due)
             if alike and last.batch == span.batch:
                 last.after = span.after
             else:
                 kept.append(span)
-        spans[low : high + 1] = kept
+        spans[low_index : high_index + 1] = kept
         done = 0
         while done < len(spans) and spans[done].state in FINISHED:
             self.sizes[spans[done].state] -= spans[done].after - spans[done].first

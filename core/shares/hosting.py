@@ -1,7 +1,7 @@
-"""Everything that one node has for share groups, beside the groups themselves.  It is made at the first need.
+"""This module holds the share partitions, share sessions and share coordinators of one node.
 
-Knows: its parts, and the share partitions by key.  Does not know: any rule.
-Invariant: a share partition that has not ended is in `partitions`.
+The members of share groups are elsewhere, at the group coordinator.
+Invariant: a share partition that has not ended is in `Shares.partitions`.
 """
 
 from __future__ import annotations
@@ -35,26 +35,23 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 SETTINGS_KEPT: Final = 1_000
+"""The cache of group settings is cleared when it has more entries than this."""
 
 
 class StateWritten(NamedTuple):
-    """For a checker: the record at `offset` of a share coordinator's log, the `entry` of the request that caused it,
-    and the state after it."""
+    """A record that a share coordinator has appended to its log, as reported to the checker of the specification."""
 
     leader: Leader
     offset: Offset
     key: ShareKey
     entry: Any
+    """The entry of the request that caused the record."""
     stored: StoredShare | None
+    """The state of the share partition after the record."""
 
 
 class Shares:
-    """`shards` are share coordinators, with a room of their own; `room` bounds the records in flight.
-
-    For metrics: `acknowledged` counts records by type of acknowledgement, `expired` those whose locks expired, and
-    `letters` dead letters by outcome.  `labels` is set by the checker that compares this with its specification: each
-    `StateWritten` is appended, and each share partition with its flight when it is loaded.
-    """
+    """The state that one node has for share groups (`broker.shares`). It is created when it is first needed."""
 
     __slots__ = (
         "_settings", "_settings_for", "acknowledged", "broker", "delivered", "expired", "labels", "letters",
@@ -66,16 +63,25 @@ class Shares:
     def __init__(self, broker: Broker) -> None:
         self.broker = broker
         self.room = Room(broker.limits.share_bytes_total)
+        """The memory budget for records in flight."""
         kind = ShardKind(SHARE_STATE_TOPIC, txn_shard_of, self._shard, CHECKPOINT_KEY)
         self.shards: ShardHosts[ShareShard] = ShardHosts(broker, kind, Random(0), Room(self.room.bytes_max))
+        """The share coordinators on this node. They have a memory budget of their own."""
         self.peers = SharePeers(broker)
         self.persister = SharePersister(self.peers)
         self.sessions = ShareSessions(self)
         self.partitions: dict[ShareKey, SharePartition] = {}
         self.acknowledged = [0] * 5
-        self.delivered = self.expired = 0
+        """A metric: acknowledged records, indexed by the type of acknowledgement."""
+        self.delivered = 0
+        """A metric: records that were acquired."""
+        self.expired = 0
+        """A metric: records whose locks expired."""
         self.letters: Counter[str] = Counter()
+        """A metric: dead letters, by outcome."""
         self.labels: list[Any] | None = None
+        """A trace, which is None unless a checker compares the node with its specification. It gets each
+        `StateWritten`, and each share partition with its flight when that is loaded."""
         self._settings: dict[Any, ShareSettings] = {}
         self._settings_for = broker.config
 
@@ -87,19 +93,19 @@ class Shares:
         return metadata.has_active_controller and topic_id not in metadata.image.topics_by_id
 
     def settings_of(self, group: str) -> ShareSettings:
-        """The same object for as long as nothing changes."""
+        """Return the settings of a group. While they do not change, the same object is returned."""
         broker, image = self.broker, self.broker.metadata.image
         if self._settings_for is not broker.config or len(self._settings) > SETTINGS_KEPT:
             self._settings_for, self._settings = broker.config, {}
-        texts = (image.features.get(SHARE_VERSION), *image.settings(GROUP_RESOURCE, group).items())
-        found = self._settings.get(texts)
-        if found is None:
-            found = self._settings[texts] = settings_of(ClusterView(image, lambda: broker.config), group)
-        return found
+        cache_key = (image.features.get(SHARE_VERSION), *image.settings(GROUP_RESOURCE, group).items())
+        settings = self._settings.get(cache_key)
+        if settings is None:
+            settings = self._settings[cache_key] = settings_of(ClusterView(image, lambda: broker.config), group)
+        return settings
 
-    def partition_of(self, group: str, place: Place) -> SharePartition:
-        """A share partition that this node leads; a new one is not loaded yet.  Raises `Refused`."""
-        key, leader = ShareKey(group, *place), self.broker.leader_by_key(("", *place))
+    def partition_of(self, group: str, topic_partition: Place) -> SharePartition:
+        """Return a share partition that this node leads, or create it without loading its state. Raises `Refused`."""
+        key, leader = ShareKey(group, *topic_partition), self.broker.leader_by_key(("", *topic_partition))
         partition = self.partitions.get(key)
         if partition is None:
             if len(self.partitions) >= self.broker.limits.share_partitions_max:
@@ -108,6 +114,6 @@ class Shares:
         return partition
 
     def forget(self, partition: SharePartition) -> None:
-        """A share partition has ended."""
+        """Remove a share partition that has ended."""
         del self.partitions[partition.key]
         self.sessions.partition_ended(partition)

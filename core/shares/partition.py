@@ -1,11 +1,14 @@
-"""One share partition at its leader: the records in flight, and their state at the share coordinator.
+"""A share partition is the delivery state of one partition for one share group, kept by its leader (KIP-932).
 
-Knows: what is stored, what must still be, the waiting calls.  Does not know: sessions, the form of requests.
-Invariant: no record is delivered before the start offset is stored.  The state in memory is never taken back: a write
-that fails is repeated, and a write that is fenced ends this object.
+The leader holds the records in flight in memory, and stores their state at the share coordinator. It has one state
+request in flight at a time: a write of the whole state if that has changed, otherwise a read.
 
-The share coordinator gets one question at a time: the whole state if that has changed, else a read.  Questions are
-numbered.  Success of number n proves that everything before it is stored, and that no other leader had begun by then.
+A deposed leader must not deliver records that its successor has finished, so state requests are numbered. The success
+of request n proves that all changes made before it are stored, and that no newer leader had begun by then.
+Acknowledgements and fetches wait until a request with a high enough number has succeeded.
+
+Invariant: no record is delivered before the start offset is stored. The state in memory is never rolled back: a write
+that fails is retried, and a write that is fenced ends this object.
 """
 
 from __future__ import annotations
@@ -33,14 +36,15 @@ if TYPE_CHECKING:
     from odradek.core.shares.hosting import Shares
 
 RETRY_MS: Final = 200
+"""The pause after a failed state request, or a failed lookup of the start offset."""
 
 DELETED_RECORDS_SKIPPED: Final = "deleted records of a share partition skipped"
 
 ACQUIRED_MAX: Final = 10_000
-"""Records of one partition in one response, however large their batch is."""
+"""The most records of one partition in one response, however large their batch is."""
 
-LOCKS_FREE: Final = 16
-"""So many records a partition may have in flight even if the node has no room."""
+LOCKS_GUARANTEED: Final = 16
+"""The number of records that a partition may have in flight even if the node's memory budget is used up."""
 
 PARTITION_BYTES, RECORD_BYTES = 5_000, 150
 """The memory of a share partition, and of a span.  Each unfinished record may become a span."""
@@ -50,40 +54,39 @@ class ShareWaiter(Protocol):
     """A request that waits for a share partition."""
 
     def offered(self, partition: SharePartition, now: Now, out: Out) -> None:
-        """This partition has records."""
+        """Notify the request that this partition has records to acquire."""
 
     def resume(self, partition: SharePartition, now: Now, out: Out) -> None:
-        """A question or a read of this partition has ended, or the partition itself."""
+        """Notify the request that a state request or a log read has completed, or that the partition has ended."""
 
 
 class ShareWish(NamedTuple):
-    """What a fetch still takes.  `exact`: never more than `records`.  `must`: a first batch of any size.  `since`: see
-    `log.checked`."""
+    """The budget that a fetch has left when it comes to one partition."""
 
     member: str
+    """The id of the member that acquires the records."""
     records: int
     bytes: int
     exact: bool
+    """Whether `records` is a strict limit. Otherwise the range may grow to the end of its last batch."""
     must: bool
+    """Whether the first batch is returned even if it exceeds `bytes` (Kafka's `minOneMessage`)."""
     since: Instant
+    """Bytes that were not written or checked since this time are checked first (see `log.checked`)."""
 
 
 class ShareDelivery(NamedTuple):
-    """Whole batches, and the acquired ranges among them with their delivery counts."""
+    """The records that one fetch has acquired from one partition."""
 
     slices: Chunks
+    """Whole batches. They may also contain records that were not acquired."""
     size: int
     acquired: list[tuple[Offset, Offset, int]]
+    """For each acquired range: its first offset, the offset after its last, and its delivery count."""
 
 
 class SharePartition:
-    """`flight` is None until the state is loaded, and `ready` when its start is stored.  `begun` questions were asked,
-    and number `proven` was the last to succeed; one with the number `needed` or a later one must.  `trouble` is why
-    the last one failed.  `failure` is set when this object has ended.
-
-    `waiting` want records, in the order of their turns.  `expecting` wait for a question or a read.  `users` counts
-    sessions.  The offsets below `sieved` were searched for those without records.
-    """
+    """One partition as one share group consumes it: its records in flight, and the requests that wait for it."""
 
     __slots__ = (
         "asking", "begun", "dirty", "expecting", "failure", "flight", "kept_start", "key", "leader", "letters",
@@ -98,17 +101,46 @@ class SharePartition:
         self.settings = shares.settings_of(key.group)
         self.reading = reading.ShareReading(shares.broker, leader.log, self)
         self.flight: Flight | None = None
+        """The records in flight. None until the state is loaded, and after this object has ended."""
         self.letters: DeadLetters | None = None
-        self.state_epoch = self.begun = self.proven = self.needed = self.users = self.weight = 0
-        self.ready = self.dirty = self.asking = self.stirred = False
-        self.kept_start = self.sieved = NO_OFFSET
+        """The writer of dead letters, created when the first one is needed."""
+        self.state_epoch = 0
+        self.begun = 0
+        """The number of the last state request that was sent."""
+        self.proven = 0
+        """The number of the last state request that succeeded."""
+        self.needed = 0
+        """Waiting fetches need a state request with this number, or a later one, to succeed."""
+        self.users = 0
+        """The number of share sessions that use this partition."""
+        self.weight = 0
+        """The bytes that are charged to the node's memory budget for this partition."""
+        self.ready = False
+        """Whether the state is loaded and its start offset is stored, so that records may be delivered."""
+        self.dirty = False
+        """Whether `flight` has changes that the next write must store."""
+        self.asking = False
+        """Whether a state request, or the lookup of the start offset, is in flight."""
+        self.stirred = False
+        """Whether `poke` has scheduled a wake-up that has not run yet."""
+        self.kept_start = NO_OFFSET
+        """The start offset that the share coordinator is known to have stored."""
+        self.sieved = NO_OFFSET
+        """The log was scanned up to this offset for offsets that have no record to deliver."""
         self.sent: tuple[Offset, list[StateRange]] = (NO_OFFSET, [])
+        """The start offset and the ranges of the last write."""
         self.resting_until: Instant = 0
+        """After a failure, no state request is sent before this time."""
         self.wake_at: Instant | None = None
+        """The time for which the timer of this partition is set."""
         self.trouble: ErrorCode | None = None
+        """The error of the last state request, until a read or a write succeeds."""
         self.failure: ErrorCode | None = None
+        """The error with which this object has ended; None while it is in use."""
         self.waiting: dict[ShareWaiter, None] = {}
+        """The fetches that wait for records, in the order in which they are served."""
         self.expecting: dict[ShareWaiter, None] = {}
+        """The requests that wait for a state request or a log read to complete."""
         image = shares.broker.metadata.image
         self.needs_epoch_check = leader.epoch > 0 and level.reached(image, level.SHARE_STATE_EPOCHS)
         """The stored state may be that of an earlier leader, and is not compared with this leader's log yet."""
@@ -123,8 +155,8 @@ class SharePartition:
         """Records before this offset may be delivered."""
         return self.leader.log.stable(self.leader.high) if self.settings.read_committed else self.leader.high
 
-    def pick(self, most: int, now: Now, out: Out) -> FlightPick | None:
-        """The records that a fetch would get now."""
+    def pick(self, max_records: int, now: Now, out: Out) -> FlightPick | None:
+        """Return the range that a fetch of `max_records` would acquire now, or None if there is none."""
         flight = self.flight
         if flight is None or not self.ready:
             return None
@@ -132,10 +164,10 @@ class SharePartition:
             self._skip_deleted(flight, now, out)
         if not flight.sizes[AVAILABLE] and flight.end >= self.leader.high:
             return None
-        room, locks = self.shares.room, self.settings.locks_max
+        budget, locks = self.shares.room, self.settings.locks_max
         fresh = locks - max(flight.unfinished, len(flight.spans) // 2)
-        fresh = min(fresh, max((room.bytes_max - room.used) // RECORD_BYTES, LOCKS_FREE - flight.unfinished))
-        return flight.pick(min(most, ACQUIRED_MAX), fresh, self.end, self.settings.delivery_limit)
+        fresh = min(fresh, max((budget.bytes_max - budget.used) // RECORD_BYTES, LOCKS_GUARANTEED - flight.unfinished))
+        return flight.pick(min(max_records, ACQUIRED_MAX), fresh, self.end, self.settings.delivery_limit)
 
     def _skip_deleted(self, flight: Flight, now: Now, out: Out) -> None:
         """Give up the available records below the log start: retention or DeleteRecords was faster than the group."""
@@ -149,52 +181,55 @@ class SharePartition:
     def _log_fields(self) -> dict[str, Any]:
         return {"group": self.key.group[:255], "topic": self.leader.name, "partition": self.key.partition}
 
-    def deliver(self, wish: ShareWish, now: Now, out: Out) -> ShareDelivery | None:
-        """Acquire records.  None if there are none, or if `reading` must end first.  Raises `Refused`."""
+    def deliver(self, budget: ShareWish, now: Now, out: Out) -> ShareDelivery | None:
+        """Acquire records for a fetch. Raises `Refused`.
+
+        Returns None if there are no records, or if a read of the log (`reading`) must complete first.
+        """
         flight, log, end = self.flight, self.leader.log, self.end
-        pick = self.pick(wish.records, now, out)
+        pick = self.pick(budget.records, now, out)
         if flight is None or pick is None or self.reading.asked is not None:
             return None
         first, after, loose = pick
-        most = wish.bytes
-        sieves = not reading.is_plain(log, first, after)
-        if sieves and first < self.sieved:
+        max_bytes = budget.bytes
+        needs_scan = not reading.is_plain(log, first, after)
+        if needs_scan and first < self.sieved:
             after, end = min(after, self.sieved), min(end, self.sieved)
-        elif sieves:
-            most = min(most, self.shares.broker.limits.recovery_read_bytes)
-        found = self.reading.find(first, after, end, most, wish.must, out)
-        if found is None:
+        elif needs_scan:
+            max_bytes = min(max_bytes, self.shares.broker.limits.recovery_read_bytes)
+        batches = self.reading.find(first, after, end, max_bytes, budget.must, out)
+        if batches is None:
             return None
-        if not found.size:
+        if not batches.size:
             segment = log.segment_of(first)
             if first >= log.start and (segment is None or segment.base >= end) and flight.skip(first, end):
                 self.changed(now, out)
             return None
-        if sieves and first >= self.sieved:
-            self.reading.load(found, wish.since, out)
+        if needs_scan and first >= self.sieved:
+            self.reading.load(batches, budget.since, out)
             return None
-        if not self.reading.is_intact(found, end, wish.since, out):
+        if not self.reading.is_intact(batches, end, budget.since, out):
             return None
 
-        grows = loose and not wish.exact and self.shares.room.has(RECORD_BYTES * (found.next - first))
-        after = min(found.next, max(after, first + ACQUIRED_MAX) if grows else after)
+        grows = loose and not budget.exact and self.shares.room.has(RECORD_BYTES * (batches.next - first))
+        after = min(batches.next, max(after, first + ACQUIRED_MAX) if grows else after)
         due = now.mono + self.settings.lock_ms * MS
-        acquired = flight.acquire(first, after, wish.member, due)
+        acquired = flight.acquire(first, after, budget.member, due)
         self._wake_by(due)
         self._weigh()
-        return ShareDelivery(found.slices, found.size, acquired)
+        return ShareDelivery(batches.slices, batches.size, acquired)
 
-    def has_read(self, asked: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
-        """See `ReadOwner`."""
-        if asked is not None and self.flight is not None and self.failure is None and asked.next <= self.end:
-            void = reading.void_ranges(self.leader.log, asked, data, self.settings.read_committed)
-            self.sieved = asked.next
-            if sum([self.flight.skip(first, after) for first, after in void]):
+    def has_read(self, read: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
+        """Archive the offsets that a completed read shows to have no records, and resume the waiting requests."""
+        if read is not None and self.flight is not None and self.failure is None and read.next <= self.end:
+            empty_ranges = reading.void_ranges(self.leader.log, read, data, self.settings.read_committed)
+            self.sieved = read.next
+            if sum([self.flight.skip(first, after) for first, after in empty_ranges]):
                 self.changed(now, out)
         self._resume(now, out)
 
     def refresh(self, now: Now, out: Out) -> None:
-        """Take the group's settings as they are now."""
+        """Apply the current settings of the group."""
         settings = self.shares.settings_of(self.key.group)
         if settings is not self.settings:
             self.settings, self.sieved = settings, NO_OFFSET
@@ -204,7 +239,10 @@ class SharePartition:
     # Ending deliveries -------------------------------------------------------------------------------------------
 
     def acknowledge(self, member: str, batches: Sequence[Any], now: Now, out: Out) -> int:
-        """Apply all batches, or raise `Refused`.  Returns the number of the question that stores them; 0 for none."""
+        """Apply all acknowledgement batches, or none of them and raise `Refused`.
+
+        Returns the number of the state request that will store them, or 0 if they only renew locks.
+        """
         if self.flight is None:
             raise Refused(ErrorCode.INVALID_RECORD_STATE, "The member holds no records: the leader may have changed.")
         runs = self.flight.check(member, batches)
@@ -225,12 +263,12 @@ class SharePartition:
         return number
 
     def release(self, member: str, now: Now, out: Out) -> None:
-        """The member's session has ended.  Its deliveries count (KAFKA-19972)."""
+        """Release the locks of a member whose session has ended. Those deliveries are counted (KAFKA-19972)."""
         if self.failure is None and self.flight is not None and self.flight.release(member, -1, self.settings):
             self.changed(now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Locks may have ended, or the pause after a failed question."""
+        """Handle the timer: release expired locks, and retry a failed state request if its pause is over."""
         self.wake_at = None
         if self.flight is not None:
             self.refresh(now, out)
@@ -249,20 +287,20 @@ class SharePartition:
     # The share coordinator ---------------------------------------------------------------------------------------
 
     def changed(self, now: Now, out: Out) -> None:
-        """The flight has changed in a way that must be stored."""
+        """Schedule a write because `flight` has changed, and wake the waiting fetches."""
         self.dirty = True
         self._weigh()
         self.settle(now, out)
         self.poke(self.leader.partition, out)
 
     def need(self, number: int, now: Now, out: Out) -> None:
-        """Have a question with this number, or a later one, asked."""
+        """Make sure that a state request with this number, or a later one, is sent."""
         if number > self.needed:
             self.needed = number
             self.settle(now, out)
 
     def settle(self, now: Now, out: Out) -> None:
-        """Ask the next question, if there is one.  End if no session uses this object and nothing depends on it."""
+        """Send the next state request if one is due. End this object if it is unused and nothing depends on it."""
         flight, key, epoch = self.flight, self.key, self.leader.epoch
         if self.asking or self.failure is not None:
             return
@@ -300,11 +338,14 @@ class SharePartition:
         self.dirty |= bool(result.error_code)
         if self._succeeded(result, now, out):
             self.kept_start = self.sent[0]
-            self._proved(self.sent[1], now, out)
+            self._confirm_request(self.sent[1], now, out)
 
     def _compare_with_log(self, summary: Any, now: Now, out: Out) -> None:
-        """A leader finishes only records of its own epoch and earlier ones.  If the state goes beyond the end of that
-        epoch in this log, an unclean election or a power cut has lost those records, and others have their offsets."""
+        """Detect stored state that describes records which this log has lost.
+
+        A leader finishes only records of its own epoch and earlier ones. If the state goes beyond the end of that epoch
+        in this log, an unclean election or a power cut has lost those records, and new records have their offsets.
+        """
         if not self._succeeded(summary, now, out):
             return
         self.needs_epoch_check = False
@@ -323,7 +364,7 @@ class SharePartition:
         ranges = list(states.merged(states.ranges_in(result.state_batches), start))
         if flight is not None:
             if result.state_epoch == self.state_epoch and self.kept_start <= start <= flight.start:
-                self._proved(ranges, now, out)
+                self._confirm_request(ranges, now, out)
             else:
                 self.stop(ErrorCode.FENCED_STATE_EPOCH, now, out)
             return
@@ -336,7 +377,7 @@ class SharePartition:
             self._rewind(min(start, valid_end), now, out)
         else:
             self._take(Flight(start, ranges), now, out)
-            self._proved(ranges, now, out)
+            self._confirm_request(ranges, now, out)
 
     def _take(self, flight: Flight, now: Now, out: Out) -> None:
         self.flight = flight
@@ -355,7 +396,7 @@ class SharePartition:
             StartLookup(self).begin(None if age_ms is None else max(0, now.wall - age_ms), now, out)
 
     def started(self, start: Offset | None, now: Now, out: Out) -> None:
-        """`share.auto.offset.reset` has given this offset; None if it cannot be found now."""
+        """Begin at the offset that `share.auto.offset.reset` selects. With None the lookup failed, and is retried."""
         self.asking = False
         if start is None:
             self.resting_until = now.mono + RETRY_MS * MS
@@ -366,7 +407,10 @@ class SharePartition:
         self.settle(now, out)
 
     def _rewind(self, start: Offset, now: Now, out: Out) -> None:
-        """The log has lost its end, or the start was set beyond it.  New records at those offsets must be delivered."""
+        """Move the stored start offset back, so that new records at those offsets are delivered.
+
+        This is needed if the log has lost its end, or if the start offset was set beyond the end.
+        """
         out.note("the state of a share partition is beyond its log", level="warning", start=start, **self._log_fields())
         entry = wire.InitializeShareGroupStateRequestPartitionData(
             partition=self.key.partition, state_epoch=self.state_epoch, start_offset=start
@@ -378,6 +422,7 @@ class SharePartition:
             self.settle(now, out)
 
     def _succeeded(self, result: Any, now: Now, out: Out) -> bool:
+        """Return whether to go on after a state request. Fencing ends this object; other errors begin a pause."""
         self.asking, code = False, ErrorCode(result.error_code)
         if self.failure is not None or not code:
             return self.failure is None
@@ -396,24 +441,25 @@ class SharePartition:
             self._resume(now, out)
         return False
 
-    def _proved(self, stored: list[StateRange], now: Now, out: Out) -> None:
+    def _confirm_request(self, stored: list[StateRange], now: Now, out: Out) -> None:
+        """Record that the last state request succeeded, and resume the requests that waited for it."""
         self.proven, self.ready, self.trouble = self.begun, True, None
         if self.flight is not None and self.flight.sizes[ARCHIVING]:
             self.letters = self.letters or self.shares.letters_of(self)
-            self.letters.want([one for one in stored if one[2] == ARCHIVING], now, out)
+            self.letters.want([state_range for state_range in stored if state_range[2] == ARCHIVING], now, out)
         self._resume(now, out)
         self.settle(now, out)
 
     # Waking ------------------------------------------------------------------------------------------------------
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
-        """There may be more to deliver, or the leader has failed (see `ReadListener`)."""
+        """Schedule a wake-up: there may be more to deliver, or the leader has failed (see `ReadListener`)."""
         if not self.stirred and (self.waiting or self.leader.failure is not None):
             self.stirred = True
             self.shares.broker.hand_back(self, None, out)  # One log has a share partition for each group.
 
     def answered(self, body: None, now: Now, out: Out) -> None:
-        """Continue after `poke`: serve the fetches that have waited longest."""
+        """Run the wake-up that `poke` scheduled: serve the fetches that have waited longest."""
         self.stirred = False
         if self.leader.failure is not None:
             self.stop(self.leader.failure, now, out)
@@ -432,7 +478,7 @@ class SharePartition:
         self.poke(self.leader.partition, out)
 
     def stop(self, code: ErrorCode, now: Now, out: Out) -> None:
-        """End, and forget all locks.  FENCED_STATE_EPOCH: the next fetch may load the state again."""
+        """End this object, and drop all locks. After FENCED_STATE_EPOCH the next fetch may load the state again."""
         if self.failure is not None:
             return
         self.failure, self.ready = code, False
@@ -445,6 +491,7 @@ class SharePartition:
         self._resume(now, out)
 
     def _weigh(self) -> None:
+        """Update the charge of this partition against the node's memory budget."""
         flight = self.flight
         weight = 0
         if flight is not None and self.failure is None:

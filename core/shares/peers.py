@@ -1,7 +1,6 @@
-"""Sends the requests that share groups need to brokers, this node included, and has their topics created.
+"""This module sends the requests that share groups need to any broker, this one included, and creates topics.
 
-Knows: whether a node is this one.  Does not know: what a request means.
-Invariant: every request ends exactly once, and never inside `ask`.
+Invariant: every request completes exactly once, and never before `ask` has returned.
 """
 
 from __future__ import annotations
@@ -24,19 +23,21 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 ANSWER_MS: Final = 8_000
+"""The timeout of a request to another broker."""
 
 CREATE_AGAIN_MS: Final = 2_000
 """The least time between two attempts to create one topic."""
 
 
 class SharePeers:
-    """`_creating` has the topics that were asked for lately, with the time."""
+    """The client through which share groups reach brokers and the controller."""
 
     __slots__ = ("_creating", "broker")
 
     def __init__(self, broker: Broker) -> None:
         self.broker = broker
         self._creating: dict[str, Instant] = {}
+        """The topics whose creation was requested recently, each with the time of the request."""
 
     def ask(self, node: NodeId, body: Any, asker: Asker, now: Now, out: Out) -> None:
         """Send a request to a broker.  Each API has its own lane, so that none waits behind another."""
@@ -49,8 +50,12 @@ class SharePeers:
             Neighbour(broker, node, f"shares-{key}").ask(body, ANSWER_MS, asker, now, out)
 
     def create(self, name: str, settings: Mapping[str, str], now: Now, out: Out) -> None:
-        """Ask the controller for a topic, unless that was done a moment ago."""
-        self._creating = {it: at for it, at in self._creating.items() if now.mono - at < CREATE_AGAIN_MS * MS}
+        """Send CreateTopics to the controller, unless that was done for this topic within CREATE_AGAIN_MS."""
+        self._creating = {
+            topic_name: requested_at
+            for topic_name, requested_at in self._creating.items()
+            if now.mono - requested_at < CREATE_AGAIN_MS * MS
+        }
         if name in self._creating:
             return
         self._creating[name] = now.mono
@@ -60,11 +65,11 @@ class SharePeers:
         self.broker.controllers.ask(request, 2 * CREATE_MS, self, now, out)
 
     def answered(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
-        """The controller has decided about a topic."""
+        """Log the errors of a CreateTopics response."""
         for result in body.topics:
             if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS, ErrorCode.NOT_CONTROLLER):
                 why = result.error_message or ErrorCode(result.error_code).name
                 out.note("a topic that share groups need was not created", level="warning", topic=result.name, why=why)
 
     def unanswered(self, why: object, now: Now, out: Out) -> None:
-        """There is no active controller now: the next need asks again."""
+        """Ignore that there is no active controller: the request is sent again when the topic is next needed."""

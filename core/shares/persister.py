@@ -1,9 +1,10 @@
-"""Brings questions about the state of share partitions to their share coordinators, on this node or another.
+"""The persister sends requests about the state of share partitions to their share coordinators, on any node.
 
-Knows: which node coordinates a share partition, and which errors pass.  Does not know: what a question means.
-Invariant: every question ends once, with the result of its coordinator or with an error, and never inside `ask`.
+Callers submit one entry for each partition. The entries of one step that have the same API, group and node go into one
+request. An entry that fails with a retriable error is sent again.
 
-The questions of one step that have the same API, group and node go into one request.
+Invariant: every entry completes once, with the result of its coordinator or with an error, and never before `ask` has
+returned.
 """
 
 from __future__ import annotations
@@ -29,14 +30,16 @@ if TYPE_CHECKING:
     from odradek.core.shares.peers import SharePeers
 
 PATIENCE_MS: Final = 5_000
-"""How long a question is repeated after errors that pass."""
+"""How long an entry is retried after retriable errors."""
 
 RETRY_MS: Final = 50
 
-ASKED_PER_STEP: Final = 100
+ENTRIES_PER_STEP: Final = 100
+"""The most entries that are sent in one step."""
 RESULT_WORK: Final = 40
+"""The units of work (see `work.py`) that handling one result costs."""
 
-PASSING: Final = (
+RETRIABLE: Final = (
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.NOT_COORDINATOR,
@@ -57,15 +60,15 @@ _REQUESTS: Final[dict[type, tuple[Any, Any]]] = {
         wire.ReadStateSummaryData,
     ),
 }
-"""By the class of the entry for a partition, those of its request and of its topic."""
+"""Maps the class of a partition's entry to the classes of its request and of its topic."""
 
 _UNAVAILABLE: Final = StateResult(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
 Then = Callable[[Any, Now, Out], None]
 
 
-class StateQuestion:
-    """One entry of a request, which is repeated until `until`."""
+class PendingStateEntry:
+    """The entry for one share partition in a request to a share coordinator."""
 
     __slots__ = ("entry", "key", "then", "until")
 
@@ -73,32 +76,39 @@ class StateQuestion:
         self.key = key
         self.entry = entry
         self.then = then
+        """The callback that gets the result."""
         self.until = until
+        """The entry is retried until this time."""
 
 
 class SharePersister:
-    """Each question belongs to a share partition, a group or a call, whose bounds also bound the queues."""
+    """The client of the share coordinators, which batches entries into requests and retries them.
+
+    The queues need no bound of their own: each entry belongs to a share partition, a group or a call, and those are
+    bounded.
+    """
 
     __slots__ = ("_failed", "_peers", "_queue")
 
     def __init__(self, peers: SharePeers) -> None:
         self._peers = peers
-        self._queue: deque[StateQuestion] = deque()
-        self._failed: list[StateQuestion] = []
+        self._queue: deque[PendingStateEntry] = deque()
+        self._failed: list[PendingStateEntry] = []
+        """The entries that wait for their retry."""
 
     def ask(self, key: ShareKey, entry: Any, then: Then, now: Now, out: Out) -> None:
-        """`then` gets the entry of the response, or another object with its `error_code` and `error_message`."""
+        """Queue an entry. `then` gets the response's entry, or an object with `error_code` and `error_message`."""
         if not self._queue:
             out.tell(Returned(self, None))
-        self._queue.append(StateQuestion(key, entry, then, now.mono + PATIENCE_MS * MS))
+        self._queue.append(PendingStateEntry(key, entry, then, now.mono + PATIENCE_MS * MS))
 
     def ask_all(self, group: str, entries: dict[Place, Any], then: Then, now: Now, out: Out) -> None:
-        """`then` gets the results of all partitions, by partition; at once if there are none."""
+        """Queue entries of one group. `then` gets all results by partition; at once if there are no entries."""
         results: dict[Place, Any] = {}
 
-        def taker(place: Place) -> Then:
+        def taker(partition: Place) -> Then:
             def take(result: Any, now: Now, out: Out) -> None:
-                results[place] = result
+                results[partition] = result
                 if len(results) == len(entries):
                     then(results, now, out)
 
@@ -110,62 +120,68 @@ class SharePersister:
             then(results, now, out)
 
     def answered(self, body: None, now: Now, out: Out) -> None:
-        """Send the next questions (see `facts.Returned`)."""
+        """Send the next entries of the queue. This runs after `ask` has returned (see `facts.Returned`)."""
         broker = self._peers.broker
         topic = broker.metadata.image.topics.get(SHARE_STATE_TOPIC)
         if topic is None:
             self._peers.create(SHARE_STATE_TOPIC, {}, now, out)
-        requests: dict[tuple[NodeId, type, str], list[StateQuestion]] = {}
-        for _ in range(min(len(self._queue), ASKED_PER_STEP)):
-            one = self._queue.popleft()
-            node = topic.partitions[txn_shard_of(one.key.text, len(topic.partitions))].leader if topic else NO_LEADER
-            requests.setdefault((node, type(one.entry), one.key.group), []).append(one)
+        requests: dict[tuple[NodeId, type, str], list[PendingStateEntry]] = {}
+        for _ in range(min(len(self._queue), ENTRIES_PER_STEP)):
+            pending = self._queue.popleft()
+            node = (
+                topic.partitions[txn_shard_of(pending.key.text, len(topic.partitions))].leader if topic else NO_LEADER
+            )
+            requests.setdefault((node, type(pending.entry), pending.key.group), []).append(pending)
         if self._queue:
             broker.timers.set(self, now.mono + MS)
-        for (node, kind, group), questions in requests.items():
+        for (node, kind, group), batch in requests.items():
             request, data = _REQUESTS[kind]
             entries: dict[TopicId, list[Any]] = {}
-            for one in questions:
-                entries.setdefault(one.key.topic_id, []).append(one.entry)
-            topics = tuple([data(topic_id=it, partitions=tuple(those)) for it, those in entries.items()])
-            self._peers.ask(node, request(group_id=group, topics=topics), SentQuestions(self, questions), now, out)
+            for pending in batch:
+                entries.setdefault(pending.key.topic_id, []).append(pending.entry)
+            topics = tuple(
+                [data(topic_id=topic_id, partitions=tuple(partitions)) for topic_id, partitions in entries.items()]
+            )
+            self._peers.ask(node, request(group_id=group, topics=topics), SentStateRequest(self, batch), now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Repeat the questions that failed, and go on with a long queue."""
+        """Retry the entries that failed, and go on with a long queue."""
         self._queue += self._failed
         self._failed = []
         self.answered(None, now, out)
 
-    def take(self, questions: list[StateQuestion], results: dict[Place, Any], now: Now, out: Out) -> None:
-        """Take the results of one request, in a turn: one commit may answer any number of requests."""
+    def take(self, batch: list[PendingStateEntry], results: dict[Place, Any], now: Now, out: Out) -> None:
+        """Deliver the results of one request as a task, because one commit may complete any number of requests."""
 
         def end(now: Now, out: Out) -> None:
-            for question in questions:
-                self._ended(question, results.get(question.key[1:], _UNAVAILABLE), now, out)
+            for pending in batch:
+                self._ended(pending, results.get(pending.key[1:], _UNAVAILABLE), now, out)
 
         turns = self._peers.broker.turns
-        turns.run(self, Chore(turns, RESULT_WORK * len(questions), end), now, out)
+        turns.run(self, Chore(turns, RESULT_WORK * len(batch), end), now, out)
 
-    def _ended(self, question: StateQuestion, result: Any, now: Now, out: Out) -> None:
-        if result.error_code not in PASSING or now.mono >= question.until:
-            question.then(result, now, out)
+    def _ended(self, pending: PendingStateEntry, result: Any, now: Now, out: Out) -> None:
+        if result.error_code not in RETRIABLE or now.mono >= pending.until:
+            pending.then(result, now, out)
             return
-        self._failed.append(question)
+        self._failed.append(pending)
         if self not in self._peers.broker.timers:
             self._peers.broker.timers.set(self, now.mono + RETRY_MS * MS)
 
 
-class SentQuestions:
-    """One request in flight (see `links.Asker`)."""
+class SentStateRequest:
+    """One request in flight, which passes its response to the persister (see `links.Asker`)."""
 
     __slots__ = ("persister", "questions")
 
-    def __init__(self, persister: SharePersister, questions: list[StateQuestion]) -> None:
+    def __init__(self, persister: SharePersister, questions: list[PendingStateEntry]) -> None:
         self.persister = persister
         self.questions = questions
 
     def answered(self, body: Any, now: Now, out: Out) -> None:
-        results = {(bytes(topic.topic_id), one.partition): one for topic in body.results for one in topic.partitions}
+        results = {
+            (bytes(topic.topic_id), result.partition): result for topic in body.results for result in topic.partitions
+        }
         self.persister.take(self.questions, results, now, out)
 
     def unanswered(self, why: object, now: Now, out: Out) -> None:

@@ -1,9 +1,8 @@
-"""Finds the bytes of records that are to be acquired, and the offsets among them that have nothing to deliver.
+"""This module finds the batches that a share fetch acquires, and the offsets in them that have nothing to deliver.
 
-Knows: batches, markers and aborted transactions.  Does not know: members, locks.
+A log that has no transactions and was never compacted is not scanned: its slices are sent as they are.
+
 Invariant: with `read_committed`, no record of an aborted transaction is in a slice's range unless it is archived.
-
-A log without transactions that was never compacted is not looked at: its slices are sent as they are.
 """
 
 from __future__ import annotations
@@ -24,18 +23,18 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 CHECKED_BYTES_MIN: Final = 256 * 1024
-"""So much is checked at once, because the next fetches want what follows."""
+"""A check reads ahead by this many bytes, because the next fetches will need what follows."""
 
 
 class ReadOwner(Protocol):
-    """Waits for a `ShareReading`."""
+    """An object that waits for the reads of a `ShareReading`."""
 
     def has_read(self, asked: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
-        """A read has ended.  With `asked`, the bytes are those batches, and intact."""
+        """Handle the end of a read. Unless `asked` is None, `data` holds the intact batches that it describes."""
 
 
 class ShareReading:
-    """At most one read of a log at a time; `asked` is the one in flight."""
+    """A reader of one log that has at most one read in flight."""
 
     __slots__ = ("_broker", "_log", "_owner", "_wants_bytes", "asked")
 
@@ -44,16 +43,25 @@ class ShareReading:
         self._log = log
         self._owner = owner
         self._wants_bytes = False
+        """Whether the owner needs the bytes of the read in flight, and not only its completion."""
         self.asked: Probe | Unchecked | None = None
+        """The read in flight, if there is one."""
 
-    def find(self, first: Offset, after: Offset, end: Offset, max_bytes: int, must: bool, out: Out) -> Slice | None:
-        """The batches of a range, as far as they fit and are in one segment; the first in any case if `must`.  `end`
-        is a boundary of batches.  None: a read has begun, ask again after it.  Raises `Refused`."""
+    def find(
+        self, first: Offset, after: Offset, end: Offset, max_bytes: int, at_least_one: bool, out: Out
+    ) -> Slice | None:
+        """Return the batches of a range, as far as they fit into `max_bytes` and are in one segment.
+
+        With `at_least_one`, the first batch is returned whatever its size. `end` must be a boundary between batches.
+        None means that a read has begun: call again when it has completed. Raises `Refused`.
+        """
         if first < self._log.start and self._log.remote is not None:
-            return self._find_uploaded(self._log.remote, first, after, max_bytes, must)
+            return self._find_uploaded(self._log.remote, first, after, max_bytes, at_least_one)
         last = self._log.read(after - 1, 0, end, True)
         found = (
-            last if isinstance(last, Probe) else self._log.read(first, max_bytes, last.next if last.size else end, must)
+            last
+            if isinstance(last, Probe)
+            else self._log.read(first, max_bytes, last.next if last.size else end, at_least_one)
         )
         if isinstance(found, Slice):
             return found
@@ -61,10 +69,10 @@ class ShareReading:
         return None
 
     def _find_uploaded(
-        self, remote: RemoteRecords, first: Offset, after: Offset, most: int, must: bool
+        self, remote: RemoteRecords, first: Offset, after: Offset, max_bytes: int, at_least_one: bool
     ) -> Slice | None:
         try:
-            return remote.covering(self._log, first, after, most, must)
+            return remote.covering(self._log, first, after, max_bytes, at_least_one)
         except Awaited as awaited:
             if awaited.download.broken:
                 raise Refused(ErrorCode.KAFKA_STORAGE_ERROR, awaited.download.failure) from None
@@ -72,13 +80,13 @@ class ShareReading:
             return None
 
     def arrived(self, now: Now, out: Out) -> None:
-        """See `ObjectWaiter`."""
+        """Notify the owner that a download from tiered storage has ended (see `ObjectWaiter`)."""
         if self.asked is None:
             self._owner.has_read(None, b"", now, out)
 
-    def is_intact(self, found: Slice, end: Offset, since: Instant, out: Out) -> bool:
-        """Whether a slice was written or checked since then.  If not, a read has begun."""
-        needed = checked.read(self._log, found.first, found.size, found.next, True, since)
+    def is_intact(self, batches: Slice, end: Offset, since: Instant, out: Out) -> bool:
+        """Return whether a slice was written or checked after `since`. If not, begin a read that checks it."""
+        needed = checked.read(self._log, batches.first, batches.size, batches.next, True, since)
         if isinstance(needed, Slice):
             return True
         if isinstance(needed, Unchecked) and needed.size < CHECKED_BYTES_MIN:
@@ -87,31 +95,31 @@ class ShareReading:
         self._read(needed, False, out)
         return False
 
-    def load(self, found: Slice, since: Instant, out: Out) -> None:
+    def load(self, batches: Slice, since: Instant, out: Out) -> None:
         """Read a slice for the owner."""
-        asked = Unchecked(*found.slices[0], self._log.generation, found.first, found.next, found.size, since)
-        self._read(asked, True, out)
+        read = Unchecked(*batches.slices[0], self._log.generation, batches.first, batches.next, batches.size, since)
+        self._read(read, True, out)
 
-    def _read(self, asked: Probe | Unchecked, wants_bytes: bool, out: Out) -> None:
+    def _read(self, read: Probe | Unchecked, wants_bytes: bool, out: Out) -> None:
         assert self.asked is None
-        self.asked, self._wants_bytes = asked, wants_bytes
-        out.do(Read(asked.file, asked.at, asked.size, self._broker.expect_read(self)))
+        self.asked, self._wants_bytes = read, wants_bytes
+        out.do(Read(read.file, read.at, read.size, self._broker.expect_read(self)))
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """See `FileReader`."""
-        log, asked, self.asked = self._log, self.asked, None
-        assert asked is not None
-        log.learn(asked, data, now, out)
-        if self._wants_bytes and isinstance(asked, Unchecked) and not (log.quarantined or checked.is_stale(log, asked)):
-            self._owner.has_read(asked, data, now, out)
+        """Pass the bytes of a completed read to the log, and notify the owner (see `FileReader`)."""
+        log, read, self.asked = self._log, self.asked, None
+        assert read is not None
+        log.learn(read, data, now, out)
+        if self._wants_bytes and isinstance(read, Unchecked) and not (log.quarantined or checked.is_stale(log, read)):
+            self._owner.has_read(read, data, now, out)
         else:
             self._owner.has_read(None, b"", now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """See `FileReader`."""
-        asked, self.asked = self.asked, None
-        assert asked is not None
-        self._log.unreadable(asked, why, now, out)
+        """Report a failed read to the log, and notify the owner (see `FileReader`)."""
+        read, self.asked = self.asked, None
+        assert read is not None
+        self._log.unreadable(read, why, now, out)
         self._owner.has_read(None, b"", now, out)
 
 
@@ -122,20 +130,20 @@ def is_plain(log: Log, first: Offset, after: Offset) -> bool:
     return first >= log.start and log.cleaned is UNCLEANED and not txns.ended and not txns.aborted(first, after)
 
 
-def void_ranges(log: Log, asked: Unchecked, data: bytes, read_committed: bool) -> list[tuple[Offset, Offset]]:
-    """The ranges of these bytes without records for consumers: gaps, markers, empty batches, and aborted ones."""
+def void_ranges(log: Log, read: Unchecked, data: bytes, read_committed: bool) -> list[tuple[Offset, Offset]]:
+    """Return the ranges of `data` without records for consumers: gaps, markers, empty and aborted batches."""
     aborted: dict[int, list[tuple[Offset, Offset]]] = {}
-    for one in log.aborted(asked.file, asked.offset, asked.next) if read_committed else ():
-        aborted.setdefault(one.producer_id, []).append((one.first, one.marker))
-    for those in aborted.values():
-        those.sort(reverse=True)
-    found, void_from = [], asked.offset
+    for txn in log.aborted(read.file, read.offset, read.next) if read_committed else ():
+        aborted.setdefault(txn.producer_id, []).append((txn.first, txn.marker))
+    for txns in aborted.values():
+        txns.sort(reverse=True)
+    ranges, void_from = [], read.offset
     for _, header in scan(data):
         ahead = aborted.get(header.producer_id, [])
         while ahead and ahead[-1][1] <= header.base_offset:
             ahead.pop()
-        undone = header.is_transactional and ahead and ahead[-1][0] <= header.base_offset
-        if header.count and not header.is_control and not undone:
-            found.append((void_from, header.base_offset))
+        is_aborted = header.is_transactional and ahead and ahead[-1][0] <= header.base_offset
+        if header.count and not header.is_control and not is_aborted:
+            ranges.append((void_from, header.base_offset))
             void_from = header.next_offset
-    return [(first, after) for first, after in (*found, (void_from, asked.next)) if first < after]
+    return [(first, after) for first, after in (*ranges, (void_from, read.next)) if first < after]

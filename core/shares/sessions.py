@@ -1,7 +1,7 @@
-"""Share sessions: the partitions that one member fetches from this node, and the order of its requests.
+"""A share session holds the partitions that one member fetches from this node, and orders the member's requests.
 
-Knows: epochs, and the connection of each session.  Does not know: records.
-Invariant: a session ends with its connection, and its locks with it.  Sessions and their partitions are bounded.
+Invariant: a session ends when its connection closes, and its locks are released with it. The numbers of sessions and of
+their partitions are bounded.
 """
 
 from __future__ import annotations
@@ -20,17 +20,16 @@ if TYPE_CHECKING:
     from odradek.core.shares.hosting import Shares
 
 OPENING, CLOSING = 0, -1
-"""Epochs in requests."""
+"""The session epochs with which a request opens and closes a session."""
 
 EPOCH_MAX: Final = 2**31 - 1
 
 RELEASE_WORK: Final = 20
+"""The units of work (see `work.py`) that releasing one partition of a session costs."""
 
 
 class ShareSession:
-    """`epoch` is that of the next request.  `wanted` are fetched, in this order.  `used` are the share partitions in
-    which the member may hold records, each with the number of the first question that was asked after it began to use
-    it: the group's offsets may have been reset just before."""
+    """The session of one member of a share group at this node (KIP-932)."""
 
     __slots__ = ("conn", "epoch", "group", "is_open", "member", "used", "wanted")
 
@@ -39,13 +38,20 @@ class ShareSession:
         self.member = member
         self.conn = conn
         self.epoch = 1
+        """The session epoch that the next request must have."""
         self.is_open = True
         self.wanted: dict[Place, None] = {}
+        """The partitions that are fetched, in the order in which they are served."""
         self.used: dict[Place, tuple[SharePartition, int]] = {}
+        """The share partitions in which the member may hold records.
+
+        Each comes with the number of its first state request after the session began to use it. A fetch waits for that
+        request, because the group's offsets may have been reset just before.
+        """
 
 
 class ShareSessions:
-    """The sessions of one node.  `entries` counts their `wanted` and `used` together."""
+    """The share sessions of one node, by member and by connection."""
 
     __slots__ = ("_members", "_shares", "by_conn", "by_member", "entries", "evicted")
 
@@ -55,10 +61,13 @@ class ShareSessions:
         self.by_conn: dict[ConnId, dict[ShareSession, None]] = {}
         self._members: dict[SharePartition, dict[str, None]] = {}
         """The members whose sessions have each share partition in `used`."""
-        self.entries = self.evicted = 0
+        self.entries = 0
+        """The entries of `wanted` and `used` in all sessions together."""
+        self.evicted = 0
+        """A metric: the sessions that ended because their connection closed."""
 
     def open(self, group: str, member: str, conn: ConnId) -> ShareSession:
-        """Begin a session.  It replaces one of the same member, which keeps its locks.  Raises `Refused`."""
+        """Begin a session. It replaces an older session of the member, which keeps its locks. Raises `Refused`."""
         old = self.by_member.get((group, member))
         if old is None and len(self.by_member) >= self._shares.broker.config.group_share_max_share_sessions:
             why = "The broker has as many share sessions as group.share.max.share.sessions allows."
@@ -67,13 +76,16 @@ class ShareSessions:
         session = ShareSession(group, member, conn)
         if old is not None:
             self._remove(old)
-            session.used, old.used = {at: (it, it.begun + 1) for at, (it, _) in old.used.items()}, {}
+            session.used, old.used = (
+                {key: (partition, partition.begun + 1) for key, (partition, _) in old.used.items()},
+                {},
+            )
         self.by_member[group, member] = session
         self.by_conn.setdefault(conn, {})[session] = None
         return session
 
     def continued(self, group: str, member: str, epoch: int) -> ShareSession:
-        """The session of a request with another epoch than 0.  Raises `Refused`."""
+        """Return the session of a request whose epoch is not 0, and advance its epoch. Raises `Refused`."""
         session = self.by_member.get((group, member))
         if session is None:
             raise Refused(ErrorCode.SHARE_SESSION_NOT_FOUND)
@@ -86,23 +98,27 @@ class ShareSessions:
         """Change the partitions that are fetched.  Raises `Refused` if there are too many: end the session then."""
         wanted, before, limits = session.wanted, len(session.wanted), self._shares.broker.limits
         wanted |= dict.fromkeys(added)
-        for place in forgotten:
-            wanted.pop(place, None)
+        for topic_partition in forgotten:
+            wanted.pop(topic_partition, None)
         self.entries += len(wanted) - before
         if len(wanted) > before and (len(wanted) > limits.fetch_partitions_max or self.entries > limits.share_entries):
             raise Refused(ErrorCode.SHARE_SESSION_LIMIT_REACHED, "The share sessions have too many partitions.")
 
-    def use(self, session: ShareSession, place: Place) -> tuple[SharePartition, int]:
+    def use(self, session: ShareSession, topic_partition: Place) -> tuple[SharePartition, int]:
         """The entry of `used` for a partition, which is made if it is missing.  Raises `Refused`."""
-        entry = session.used.get(place)
-        if entry is None and place not in session.wanted and self.entries >= self._shares.broker.limits.share_entries:
+        entry = session.used.get(topic_partition)
+        if (
+            entry is None
+            and topic_partition not in session.wanted
+            and self.entries >= self._shares.broker.limits.share_entries
+        ):
             raise Refused(ErrorCode.INVALID_RECORD_STATE, "The member holds no records of this partition.")
         if entry is None:
-            partition = self._shares.partition_of(session.group, place)
+            partition = self._shares.partition_of(session.group, topic_partition)
             partition.users += 1
             self.entries += 1
             self._members.setdefault(partition, {})[session.member] = None
-            entry = session.used[place] = (partition, partition.begun + 1)
+            entry = session.used[topic_partition] = (partition, partition.begun + 1)
         return entry
 
     def partition_ended(self, partition: SharePartition) -> None:
@@ -113,29 +129,32 @@ class ShareSessions:
                 self.entries -= 1
 
     def close(self, session: ShareSession, now: Now, out: Out) -> Task | None:
-        """End a session, and release what its member holds.  Returns as `_end` does."""
+        """End a session, and release its member's locks. Returns the task that does so, if it is not done yet."""
         return self._end([session], now, out) if session.is_open else None
 
     def disconnected(self, conn: ConnId, now: Now, out: Out) -> None:
-        """A connection closed."""
+        """End the sessions of a connection that has closed."""
         if sessions := list(self.by_conn.get(conn, ())):
             self.evicted += len(sessions)
             self._end(sessions, now, out)
 
     def _end(self, sessions: list[ShareSession], now: Now, out: Out) -> Task | None:
-        """The partitions are let go in turns.  Returns the task if it is not done; the caller may advance it too."""
-        left: list[tuple[str, SharePartition]] = []
+        """End sessions, and release their partitions in a task.
+
+        Returns the task if it is not done yet. The caller may advance it too.
+        """
+        to_release: list[tuple[str, SharePartition]] = []
         for session in sessions:
             self._remove(session)
-            left += [(session.member, partition) for partition, _ in session.used.values()]
+            to_release += [(session.member, partition) for partition, _ in session.used.values()]
             session.used = {}
         turns = self._shares.broker.turns
-        sweep = Sweep(turns, left, self._let_go)
+        sweep = Sweep(turns, to_release, self._let_go)
         return None if turns.run(sweep, sweep, now, out) else sweep
 
-    def _let_go(self, left: tuple[str, SharePartition], now: Now, out: Out) -> int:
-        """A member that uses the partition in a new session by now keeps its locks."""
-        member, partition = left
+    def _let_go(self, entry: tuple[str, SharePartition], now: Now, out: Out) -> int:
+        """Release one partition of an ended session. If the member's new session uses it, the locks stay."""
+        member, partition = entry
         successor = self.by_member.get((partition.key.group, member))
         self.entries -= 1
         partition.users -= 1

@@ -1,7 +1,4 @@
-"""The settings that are in force for the partitions of one share group.
-
-Knows: the group's own values, and the broker's.  Does not know: what they do.
-"""
+"""This module resolves the settings of a share group from the group's own values and the broker's defaults."""
 
 from typing import NamedTuple
 
@@ -12,23 +9,29 @@ from odradek.core.quorum.image import GROUP_RESOURCE
 
 
 class ShareSettings(NamedTuple):
-    """`reset` is `share.auto.offset.reset`.  `dead_letters` is a topic, or empty; `copies`: its records have
-    the keys and values of the originals."""
+    """The settings that are in force for the partitions of one share group."""
 
     lock_ms: int = 30_000
+    """`share.record.lock.duration.ms`."""
     delivery_limit: int = 5
+    """`share.delivery.count.limit`."""
     locks_max: int = 2_000
+    """`share.partition.max.record.locks`."""
     reset: str = "latest"
+    """`share.auto.offset.reset`."""
     read_committed: bool = False
     renews: bool = True
+    """Whether members may renew their locks."""
     dead_letters: str = ""
+    """The name of the dead-letter topic; empty if there is none."""
     copies: bool = False
+    """Whether dead letters carry the keys and values of the original records."""
 
 
 def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
-    """Dead letters need level 2 of `share.version` (KIP-1191)."""
+    """Return the current settings of a group. Dead letters need level 2 of `share.version` (KIP-1191)."""
     stored = cluster.image.settings(GROUP_RESOURCE, group)
-    texts = {name: stored.get(name, row.default or "").strip() for name, row in names.SHARE_TEXTS.items()}
+    texts = {name: stored.get(name, definition.default or "").strip() for name, definition in names.SHARE_TEXTS.items()}
     return ShareSettings(
         lock_ms=cluster.setting(group, "share.record.lock.duration.ms"),
         delivery_limit=cluster.setting(group, "share.delivery.count.limit"),

@@ -1,7 +1,4 @@
-"""Finds where a share group begins in a partition: at its end, or at the first record of a time.
-
-Knows: how to ask this node with ListOffsets.  Does not know: the state of the group.
-"""
+"""This module finds where a share group begins in a partition: at its end, or at the first record of a given time."""
 
 from __future__ import annotations
 
@@ -18,34 +15,35 @@ LATEST: Final = -1
 
 
 class StartLookup:
-    """Ends in `SharePartition.started`.  `end` counts if no record is as new as the time."""
+    """A ListOffsets request to this node itself, whose result is passed to `SharePartition.started`."""
 
     __slots__ = ("end", "partition")
 
     def __init__(self, partition: SharePartition) -> None:
         self.partition = partition
         self.end: Offset = partition.end
+        """The end of the partition when the lookup began. It is the result if no record is new enough."""
 
     def begin(self, time: WallMs | None, now: Now, out: Out) -> None:
-        """Look for the first record of this time or later; for the end with None."""
+        """Look up the first record with this timestamp or a later one. With None, look up the end."""
         leader, shares = self.partition.leader, self.partition.shares
-        asked = ListOffsetsPartition(
+        entry = ListOffsetsPartition(
             partition_index=leader.partition.partition, timestamp=LATEST if time is None else time
         )
         request = ListOffsetsRequest(
             replica_id=-1,
             isolation_level=int(self.partition.settings.read_committed),
-            topics=(ListOffsetsTopic(name=leader.name, partitions=(asked,)),),
+            topics=(ListOffsetsTopic(name=leader.name, partitions=(entry,)),),
         )
         shares.peers.ask(leader.member.id, request, self, now, out)
 
     def answered(self, body: ListOffsetsResponse, now: Now, out: Out) -> None:
-        """See `links.Asker`."""
+        """Pass the offset in the response to the share partition, or None after an error."""
         result = body.topics[0].partitions[0]
         self.partition.started(
             None if result.error_code else self.end if result.offset < 0 else result.offset, now, out
         )
 
     def unanswered(self, why: object, now: Now, out: Out) -> None:
-        """See `links.Asker`."""
+        """Report to the share partition that the lookup failed."""
         self.partition.started(None, now, out)
