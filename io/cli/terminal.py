@@ -21,6 +21,7 @@ from typing import NoReturn
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.properties import BadProperties, read_properties
+from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.signals import endings
 from odradek.io.base.system_support import UNIX
 from odradek.io.base.words import command_first, suggestion, unrecognized
@@ -51,7 +52,7 @@ class _DefaultBrokers(str):
 
 class Parser(argparse.ArgumentParser):
     """Errors are one line, help keeps the line breaks of its examples, options cannot be abbreviated and may be
-    anywhere."""
+    anywhere.  An option that takes one value and is given different ones gets a warning."""
 
     def __init__(self, prog: str, summary: str, examples: str) -> None:
         super().__init__(
@@ -61,6 +62,7 @@ class Parser(argparse.ArgumentParser):
             formatter_class=argparse.RawDescriptionHelpFormatter,
             allow_abbrev=False,
         )
+        warn_of_repeats(self)
 
     def parse_args(self, args: Sequence[str], namespace: None = None) -> argparse.Namespace:  # type: ignore[override]
         """Options may also be between positional arguments, as in `produce TOPIC -K: FILE`."""

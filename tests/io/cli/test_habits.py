@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from odradek.io.base.words import command_first
 from odradek.io.cli import profile_files
 from odradek.io.cli.commands import COMMANDS
 from odradek.io.cli.terminal import Parser, reaching, security
@@ -120,3 +121,24 @@ def test_only_a_terminal_gets_the_table_of_topics(odradek, at_broker, monkeypatc
 
     assert rows[0] == ["TOPIC", "PARTITIONS", "REPLICAS", "SIZE"]
     assert ["sized", "2", "1", "3.1", "kB"] in rows
+
+
+@pytest.mark.parametrize(
+    ("line", "repeated"),
+    [
+        ("-b a:1 consume t", None),
+        ("-b a:1 consume t -b a:1", None),
+        ("consume -X sasl.username=u t -X sasl.password=p -b a:1 --timeout 5", None),
+        ("consume --timeout 5 t --timeout 6 -b a:1", "--timeout"),
+        ("-b other:1 consume t --brokers a:1", "--brokers"),
+    ],
+)
+def test_an_option_with_two_different_values_gets_one_warning(capsys, line, repeated):
+    parser = Parser("", "", "")
+    parser.add_argument("topic")
+    reaching(parser)
+
+    assert parser.parse_args(command_first(line.split())[1:]).brokers == "a:1"
+
+    warning = f"odradek: warning: {repeated} is given more than once: only its last value is used\n"
+    assert tuple(capsys.readouterr()) == ("", warning if repeated else "")
