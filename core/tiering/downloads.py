@@ -20,7 +20,7 @@ from odradek.core.machine import Out
 from odradek.core.replica.throttle import Throttle
 from odradek.core.tiering.calls import Completion, StoreCalls
 from odradek.core.tiering.formats import DamagedObject
-from odradek.core.types import MS, Buffer, Now
+from odradek.core.types import MS, Buffer, Instant, Now
 
 if TYPE_CHECKING:
     from odradek.core.broker import Broker
@@ -64,12 +64,44 @@ class ChunkDownload:
             waiter.arrived(now, out)
 
 
+class RejectedWaiters:
+    """Those who wait for a download that was rejected because too many others wait.  Such a download never begins or
+    ends, so this timer wakes them after `RETRY_MS`, and they request their ranges again."""
+
+    __slots__ = ("_broker", "_retry_at", "_waiters")
+
+    def __init__(self, broker: Broker) -> None:
+        self._broker = broker
+        self._waiters: dict[ObjectWaiter, None] = {}
+        self._retry_at: Instant | None = None
+        """When the waiters are woken; None until the first wake-up after a rejection, which supplies the time."""
+
+    def reject(self, download: ChunkDownload) -> None:
+        """Let the download fail.  All rejected downloads share their waiters, so nothing is kept for each range."""
+        download.failure = "too many downloads wait"
+        download.waiters = self._waiters
+        if self._retry_at is None:
+            self._broker.timers.set(self, 0)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Begin the pause, or end it."""
+        if self._retry_at is None:
+            self._retry_at = now.mono + RETRY_MS * MS
+            self._broker.timers.set(self, self._retry_at)
+            return
+        self._retry_at = None
+        waiters, self._waiters = self._waiters, {}
+        for waiter in waiters:
+            waiter.arrived(now, out)
+
+
 class Downloads:
     """At most `most` ranges are in flight, or in memory.  A lost object is logged and investigated, unless the
     downloads are `for_inspection`: an inspection reports its results itself."""
 
     __slots__ = (
-        "_broker", "_calls", "_for_inspection", "_most", "_queue", "_quiet_until", "known", "running", "throttle",
+        "_broker", "_calls", "_for_inspection", "_most", "_queue", "_quiet_until", "_rejected", "known", "running",
+        "throttle",
     )  # fmt: skip
 
     def __init__(self, broker: Broker, calls: StoreCalls, most: int, for_inspection: bool = False) -> None:
@@ -79,6 +111,7 @@ class Downloads:
         self._most = most
         self._queue: dict[ChunkDownload, None] = {}
         self._quiet_until = 0
+        self._rejected = RejectedWaiters(broker)
         self.known: dict[Range, ChunkDownload] = {}
         self.running = 0
         self.throttle = Throttle()
@@ -94,7 +127,7 @@ class Downloads:
         if download is None:
             download = ChunkDownload(self, key, take)
             if len(self.known) >= self._broker.limits.tier_downloads_waiting:
-                download.failure = "too many downloads wait"
+                self._rejected.reject(download)
                 return download
             self.known[key] = download
             self._queue[download] = None

@@ -6,6 +6,7 @@ from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
 from odradek.core.log.tier import CACHE
+from odradek.core.tiering.downloads import RETRY_MS
 from tests.support.talk import (
     batch,
     fetching,
@@ -108,3 +109,19 @@ def test_the_cache_leaves_most_of_a_small_disk_to_the_logs_and_all_of_a_full_one
     lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) and effect.file.endswith(".log") else None
     assert produce(client, "t", batch(b"x")).error_code == ErrorCode.KAFKA_STORAGE_ERROR
     assert not any(file.startswith(CACHE) for file in lab.files)
+
+
+def test_a_fetch_whose_download_is_rejected_over_the_limit_is_woken_to_try_again():
+    lab, client = filled()
+    downloads = lab.node.broker.tiering.cache.downloads
+    crowd = dict.fromkeys(("another object", at, 1) for at in range(lab.node.broker.limits.tier_downloads_waiting))
+    downloads.known.update(crowd)
+    client.send(fetching("t", (0, 0), wait_ms=20_000), 12)
+    lab.sleep(3 * RETRY_MS)
+    assert not client.answers()
+
+    downloads.known.clear()
+    lab.sleep(2 * RETRY_MS)
+
+    assert client.answers()
+    assert told(client.take().responses[0].partitions[0])[0].offset == 0
