@@ -31,6 +31,7 @@ from odradek.core.metadata.loading import Loading, StoredMetadata
 from odradek.core.metadata.snapshots import SnapshotRemoved, Snapshots, SnapshotStored, encode, encoding, snapshot_in
 from odradek.core.metadata.tail import Tail
 from odradek.core.metadata.waiting import DecisionQueue, DecisionWaiter, ProposedDecision, WrittenDecision
+from odradek.core.quorum import features
 from odradek.core.quorum import records as r
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.image import Image, TopicImage
@@ -69,6 +70,8 @@ FACTS: Final = (
 
 SMALL_IMAGE: Final = 1_000
 """Partitions, ACLs and quotas of an image whose snapshot is encoded at once."""
+
+LEVEL_RAISED: Final = "a feature level was raised: releases that do not support it can no longer run in this cluster"
 
 LANE: Final = "quorum"
 """The connections for the quorum's requests.  They are separate, because a leader holds a fetch until it has news."""
@@ -337,7 +340,10 @@ class MetadataLog:
         """Apply and publish what is committed, then notify the requests that wait for it."""
         assert self.raft is not None
         for stretch in self.tail.take(fact.high):
+            had_levels = bool(self.image.features)
             for record in stretch.records:
+                if had_levels and isinstance(record, r.FeatureLevelRecord):
+                    self._report_level(record, out)
                 topic = self.image.apply(record)
                 if isinstance(record, r.PartitionChangeRecord) and record.leader_recovery_state == r.RECOVERING:
                     self._report_unclean(record, topic, out)
@@ -351,6 +357,13 @@ class MetadataLog:
         due = self.log.size - self.snapshot_at > room
         if due and not self.snapshots.storing and self not in self._broker.turns.lanes:
             self._snapshot(now, out)
+
+    def _report_level(self, record: r.FeatureLevelRecord, out: Out) -> None:
+        """Log a committed record that raises a feature level, before it is applied.  Only the active controller does,
+        so that a restart does not repeat the line."""
+        before = features.levels(self.image).get(record.name, 0)
+        if self.controller is not None and record.feature_level > before:
+            out.note(LEVEL_RAISED, level="warning", feature=record.name, before=before, after=record.feature_level)
 
     def _report_unclean(self, record: r.PartitionChangeRecord, topic: TopicImage | None, out: Out) -> None:
         """A leader was elected that was not in sync.  Only the controller that decided it reports it, so it is reported
@@ -441,13 +454,16 @@ class MetadataLog:
         self._controller_known(now, out)
 
     def _restate_levels(self, now: Now, out: Out) -> None:
-        """Write the feature levels to the log.  If other nodes may join the quorum, its first voters have the levels
-        from the snapshot that their disks were formatted with; a node that joins reads only the log."""
+        """Write the feature levels to the log.  Up to release 0.3.0, the first voters of a quorum that may change got
+        the levels in the snapshot that their disks were formatted with; a node that joins reads only the log.  If that
+        snapshot has no levels and the cluster is new, they are chosen now, so that it needs no broker to have them."""
         assert self.raft is not None
         assert self.controller is not None
         if self._broker.config.alone or not self.raft.history.level:
             return
         records = self.controller.restate_levels().records
+        if not records and self.snapshots.latest is not None:
+            records = self.controller.bootstrap().records
         try:
             self.propose(records, None, now, out)
         except Refused as refused:
@@ -457,7 +473,11 @@ class MetadataLog:
         draft = self.expected()
         rng = Random(self._rng.getrandbits(64))
         labels: list[DecisionAction] | None = None if self.written is None else []
-        self.controller = Controller(draft, self._broker.config, self._broker.limits, rng, labels)
+        self.controller = Controller(draft, self._broker.config, self._broker.limits, rng, labels, self._voter_ids)
+
+    def _voter_ids(self) -> tuple[NodeId, ...]:
+        assert self.raft is not None
+        return self.raft.voters.ids
 
     def _leading_ended(self, fact: ports.LeadingEnded, now: Now, out: Out) -> None:
         """This node no longer leads the quorum.  Decisions that are not committed may be lost."""

@@ -65,9 +65,9 @@ class ProducerIdBlock(NamedTuple):
 
 class Controller:
     """`image` is read, never written; `config` has the settings that this node was started with.  If `labels` is a
-    list, it gets the actions of the last decision."""
+    list, it gets the actions of the last decision.  `voters` returns the node ids of the quorum's current voters."""
 
-    __slots__ = ("_config", "_layers", "_limits", "_rng", "_static", "image", "labels")
+    __slots__ = ("_config", "_layers", "_limits", "_rng", "_static", "_voters", "image", "labels")
 
     def __init__(
         self,
@@ -76,7 +76,9 @@ class Controller:
         limits: Limits,
         rng: Random,
         labels: list[DecisionAction] | None = None,
+        voters: Callable[[], Sequence[NodeId]] = tuple,
     ) -> None:
+        self._voters = voters
         self.image = image
         self.labels = labels
         self._static = config
@@ -164,10 +166,11 @@ class Controller:
         )
         return Decision((made,), ProducerIdBlock(first, PRODUCER_ID_BLOCK))
 
-    def bootstrap(self, newcomer: BrokerRegistrationRequest) -> Decision[None]:
-        """The first records of a new cluster: its feature levels, which its first broker supports.  None if the cluster
-        has levels."""
-        return Decision(features.bootstrap(self.image, self._limits, feature_ranges(newcomer.features)), None)
+    def bootstrap(self, newcomer: BrokerRegistrationRequest | None = None) -> Decision[None]:
+        """The first records of a new cluster: its feature levels, which `newcomer`, its first broker, supports.  None
+        if the cluster has levels."""
+        ranges = None if newcomer is None else feature_ranges(newcomer.features)
+        return Decision(features.bootstrap(self.image, self._limits, ranges), None)
 
     def restate_levels(self) -> Decision[None]:
         """The feature levels of the cluster again: a new controller writes them at the beginning of its term."""
@@ -274,7 +277,8 @@ class Controller:
     ) -> Decision[UpdateFeaturesResponse]:
         """UpdateFeatures v0-2.  Raises INVALID_UPDATE_VERSION, INVALID_REQUEST; then nothing is updated.  `fixed` has
         the levels of the features that the quorum itself manages."""
-        return features.update(self._view(), request, fixed)
+        other_voters = [voter for voter in self._voters() if voter != self._static.node_id]
+        return features.update(self._view(), request, fixed, other_voters)
 
     def unregister_broker(self, node_id: NodeId) -> Decision[None]:
         """UnregisterBroker v0: remove the registration of a broker.  Raises BROKER_ID_NOT_REGISTERED,

@@ -6,7 +6,7 @@ Invariant: the cluster has no level that one of its nodes does not support.
 A level is raised only when every node supports it, and is never lowered: data that was written with it stays.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from odradek.core.config.setting import shown
@@ -61,6 +61,9 @@ UNNAMED: Final[Mapping[str, int]] = {level.FEATURE: level.FIRST}
 level.  Features that are not listed here have level 0 then."""
 
 UPGRADE = 1
+
+EVERY_LEVEL: Final = 32_767
+"""The highest level in the registration that stands for an unregistered controller (see `unregister`)."""
 
 Ranges = tuple[tuple[str, int, int], ...]
 """The features that a node supports: name, lowest and highest level."""
@@ -165,22 +168,28 @@ def unregister(view: View, node_id: NodeId, is_voter: bool) -> Decision[None]:
         raise Refused(ErrorCode.CONTROLLER_ID_NOT_REGISTERED, f"Controller ID {node_id} is not currently registered.")
     if level.reached(view.image, level.UNREGISTER_CONTROLLER):
         return Decision((r.UnregisterControllerRecord(controller_id=node_id),), None)
-    every = tuple(r.BrokerFeature(name=name, max_supported_version=32_767) for name, _, _ in supported(view.limits))
+    every = tuple(
+        r.BrokerFeature(name=name, max_supported_version=EVERY_LEVEL) for name, _, _ in supported(view.limits)
+    )
     return Decision((r.RegisterControllerRecord(controller_id=node_id, features=every),), None)
 
 
-def update(view: View, request: UpdateFeaturesRequest, fixed: Mapping[str, int]) -> Decision[UpdateFeaturesResponse]:
+def update(
+    view: View, request: UpdateFeaturesRequest, fixed: Mapping[str, int], other_voters: Sequence[NodeId]
+) -> Decision[UpdateFeaturesResponse]:
     """Decide UpdateFeatures v0-2: all updates, or none (KIP-1022).  Raises INVALID_UPDATE_VERSION, INVALID_REQUEST.
 
     `kafka-features` names all features that it knows, at the levels of a release.  A feature that already has its level
     is accepted, and so is level 0, which means "not used", of an unknown feature.  `fixed` has levels that are not
-    decided here.
+    decided here.  `other_voters` are the voters of the quorum without this node.
     """
     asked: dict[str, int] = {}
     for one in request.feature_updates:
         if one.feature in asked:
             raise Refused(ErrorCode.INVALID_REQUEST, f"Feature {shown(one.feature)} is in the request more than once.")
         why = _why_not(view, one, fixed) or _why_too_early(view.image, one, request)
+        if why is None and one.feature not in fixed:
+            why = _why_voter_unknown(view.image, one, other_voters)
         if why is not None:
             raise Refused(
                 ErrorCode.INVALID_UPDATE_VERSION,
@@ -196,6 +205,22 @@ def update(view: View, request: UpdateFeaturesRequest, fixed: Mapping[str, int])
     return Decision(
         () if request.validate_only else records, UpdateFeaturesResponse(error_message=None, results=results)
     )
+
+
+def _why_voter_unknown(image: Image, wanted: FeatureUpdateKey, voters: Sequence[NodeId]) -> str | None:
+    """Why a level must wait for a voter that is not registered; None if it need not.  Such a voter may run a release
+    that cannot read the level, and the quorum would lose its vote."""
+    if wanted.max_version_level <= levels(image).get(wanted.feature, UNNAMED.get(wanted.feature, 0)):
+        return None
+    for voter in voters:
+        controller = image.controllers.get(voter)
+        is_controller = controller is not None and _range(controller.features, level.FEATURE)[1] != EVERY_LEVEL
+        if not is_controller and voter not in image.brokers:
+            return (
+                f"Voter {voter} is not registered, so its release is unknown: start it with the new release, or remove "
+                "it from the voters."
+            )
+    return None
 
 
 def _why_too_early(image: Image, wanted: FeatureUpdateKey, request: UpdateFeaturesRequest) -> str | None:

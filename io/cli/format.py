@@ -6,6 +6,9 @@ Invariant: a formatted directory is never changed.
 
 If the voters may change (KIP-853), the first voters are in a snapshot that ends where the log begins; it is the same on
 every node.  If they never change, the settings name them, and the directory has only its ids.
+
+The snapshot has no feature levels, because this command cannot know whether the cluster is new: the disk may replace
+that of a voter in a cluster with lower levels.  The first active controller of a new cluster writes them to the log.
 """
 
 import argparse
@@ -17,11 +20,9 @@ from random import Random
 from odradek.core.config.address import parse_address
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.configs import BrokerConfig
-from odradek.core.limits import Limits
 from odradek.core.metadata.snapshots import encode, file_of
 from odradek.core.quorum import features
 from odradek.core.quorum.identity import Identity, id_bytes, new_identity
-from odradek.core.quorum.image import Image
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet, voter_set
 from odradek.core.security.sasl.records import UserScramCredentialRecord
@@ -169,10 +170,9 @@ def _format(claim: DataDir, identity: Identity, voters: VoterSet | None, chosen:
             raise Failed(f"{claim.path} belongs to the cluster {old.cluster_id}, not to {chosen.cluster_id}")
         print(f"{claim.path} is already formatted.")
         return
-    levels = features.bootstrap(Image(identity.cluster_id), Limits())
     snapshot = None
     if voters is not None:
-        snapshot = file_of(BEGINNING), encode(BEGINNING, voters, DYNAMIC_VOTERS, levels)
+        snapshot = file_of(BEGINNING), encode(BEGINNING, voters, DYNAMIC_VOTERS, ())
     claim.format(identity, snapshot)
     version = features.FEATURES["metadata.version"][1]
     kind = "metadata" if voters is None else "dynamic metadata"

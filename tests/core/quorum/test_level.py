@@ -3,11 +3,17 @@
 import pytest
 
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.limits import Limits
+from odradek.core.metadata.metadata_log import LEVEL_RAISED
+from odradek.core.metadata.snapshots import encode, file_of
 from odradek.core.quorum import level
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.records import FeatureLevelRecord
+from odradek.core.raft.ports import SnapshotId
+from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
+from odradek.core.types import NodeId
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest, UpdateFeaturesResponse
-from tests.support.town import Town
+from tests.support.town import CONTROLLERS, Town
 
 
 def raised(town: Town, by: int) -> ErrorCode:
@@ -98,3 +104,69 @@ def test_a_node_does_not_start_on_metadata_of_a_newer_level(monkeypatch: pytest.
     monkeypatch.setattr(level, "NEWEST", level.NEWEST - 1)
     lab = town.up(1)
     assert "the cluster has level 4 of odradek.version, and this release supports 1 to 3: start" in str(lab.halted)
+
+
+@pytest.mark.parametrize("role", ["broker,controller", "controller"])
+def test_a_level_waits_for_a_voter_that_never_registered_and_is_logged_once(role: str) -> None:
+    town = Town(3, roles={3: role}, older=(1, 2, 3))
+    town.kill(3)
+    assert town.run(30_000, lambda: town.ready)
+    town.older.clear()
+    for node in (1, 2):
+        town.kill(node)
+        town.up(node)
+    assert town.run(60_000, lambda: town.ready)
+
+    key = FeatureUpdateKey(feature=level.FEATURE, max_version_level=level.NEWEST)
+    response = town.ask(1, UpdateFeaturesRequest(feature_updates=(key,)))
+    assert response.error_code == ErrorCode.INVALID_UPDATE_VERSION
+    assert "Voter 3 is not registered, so its release is unknown: start it" in response.error_message
+    assert not any(lab.noted(LEVEL_RAISED) for lab in town.labs.values())
+
+    town.up(3)
+    assert town.run(30_000, lambda: town.ready)
+    town.run(2_000)
+    assert raised(town, by=1) is ErrorCode.NONE
+    (note,) = [note for lab in town.labs.values() for note in lab.notes if note.text == LEVEL_RAISED]
+    assert dict(note.fields) == {"level": "warning", "feature": level.FEATURE, "before": 1, "after": level.NEWEST}
+
+
+def start_on_formatted_disk(town: Town, node: int) -> None:
+    """Replace a node's disk by one as `odradek format --initial-controllers` leaves it, with all nodes as voters."""
+    voters = [
+        Voter(
+            ReplicaKey(NodeId(voter), b"directory of %3d" % voter),
+            (Endpoint("CONTROLLER", "127.0.0.1", CONTROLLERS + voter),),
+        )
+        for voter in town.roles
+    ]
+    beginning = SnapshotId(0, 0)
+    town.kill(node)
+    town.files[node] = {file_of(beginning): bytearray(encode(beginning, voter_set(*voters), 1, ()))}
+    town.up(node)
+
+
+def test_formatted_controllers_have_the_newest_level_before_a_broker_registers() -> None:
+    town = Town(3, roles=dict.fromkeys((1, 2, 3), "controller"), dynamic=True)
+    for node in (1, 2, 3):
+        start_on_formatted_disk(town, node)
+
+    assert town.run(30_000, lambda: levels(town) == {level.NEWEST})
+    assert not any(lab.noted(LEVEL_RAISED) for lab in town.labs.values())
+
+
+@pytest.mark.parametrize("old_level", [level.FIRST, level.NEWEST - 1])
+def test_a_voter_that_is_formatted_again_leads_with_the_levels_of_its_cluster(old_level: int) -> None:
+    town = Town(3, dynamic=True, limits=Limits(level_max=old_level))
+    for node in (1, 2, 3):
+        start_on_formatted_disk(town, node)
+    assert town.run(30_000, lambda: town.ready)
+    before = dict(town.labs[1].node.broker.metadata.image.features)
+
+    town.limits = None
+    for node in (1, 2, 3):
+        start_on_formatted_disk(town, node)
+        assert town.run(60_000, lambda: town.ready and town.controller)
+
+    assert levels(town) == {old_level}
+    assert all(lab.node.broker.metadata.image.features == before for lab in town.labs.values())

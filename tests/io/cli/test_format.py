@@ -6,7 +6,6 @@ import pytest
 
 from odradek.core.metadata.snapshots import decode
 from odradek.core.quorum.identity import id_text
-from odradek.core.quorum.records import FeatureLevelRecord
 from odradek.core.raft.voters import Endpoint
 from odradek.io.broker.datadir import DataDir
 
@@ -76,7 +75,7 @@ def test_the_first_voters_of_a_quorum_that_may_change_are_in_a_snapshot(format_n
     assert content.voters.endpoints_of(2) == (Endpoint("CONTROLLER", "::1", 9094),)
     assert id_text(format_node.identity().directory_id) == IDS[0]
     assert content.level == 1
-    assert {type(record) for record in content.records} == {FeatureLevelRecord}
+    assert not content.records
 
 
 def test_a_controller_can_begin_as_the_whole_quorum(format_node):
