@@ -1,15 +1,39 @@
-"""The page on discarded data names log lines that exist."""
+"""The page on discarded data names log lines that exist, with their levels."""
 
+import ast
 import re
+from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 
 
-def test_each_log_line_of_the_table_is_in_the_source():
-    rows = [line for line in (ROOT / "docs/operating/discarding.md").read_text().splitlines() if line.startswith("| ")]
-    texts = [text for row in rows for text in re.findall("`([^`]+)`", row.split("|")[-2])]
-    source = "".join(path.read_text() for folder in ("core", "io") for path in (ROOT / folder).rglob("*.py"))
+def notes_in(source: str) -> Iterator[tuple[str, str | None]]:
+    """The text and the level of each call of `note` in a module.  The level is None if the code computes it."""
+    constants = dict(re.findall(r'^([A-Z_]+): Final = "(.+)"$', source, re.MULTILINE))
+    for call in ast.walk(ast.parse(source)):
+        if isinstance(call, ast.Call) and getattr(call.func, "attr", "") == "note" and call.args:
+            level = next((keyword.value for keyword in call.keywords if keyword.arg == "level"), ast.Constant("info"))
+            first = call.args[0]
+            if isinstance(first, ast.Constant):
+                texts = [first.value]
+            elif isinstance(first, ast.Name) and first.id in constants:
+                texts = [constants[first.id]]
+            else:
+                texts = list(constants.values())  # A variable that holds one of the module's texts.
+            for text in texts:
+                yield text, level.value if isinstance(level, ast.Constant) else None
 
-    assert len(texts) > 10
-    assert [text for text in texts if f'"{text}' not in source] == []
+
+def test_each_log_line_of_the_tables_is_in_the_source_with_its_level():
+    rows = [line for line in (ROOT / "docs/operating/discarding.md").read_text().splitlines() if line.startswith("| ")]
+    documented = [line for row in rows for line in re.findall(r"`([^`]+)`(?: \((\w+))?", row.split("|")[-2])]
+    sources = [path.read_text() for path in (ROOT / "core").rglob("*.py")]
+    wanted = [source for source in sources if any(f'"{beginning}' in source for beginning, _ in documented)]
+    notes = [note for source in wanted for note in notes_in(source)]
+
+    assert len(documented) > 25
+    for beginning, level in documented:
+        levels = {found for text, found in notes if text.startswith(beginning)}
+        assert level, f"the page gives no level for {beginning!r}"
+        assert level in levels or None in levels, beginning
