@@ -1,6 +1,7 @@
-"""The record that ends a restatement: it tells a replay where to begin.
+"""A checkpoint is the record that tells a loading shard where its replay can begin.
 
-Knows: the bytes of that record.  Does not know: when it is written, or how it is found.
+It is written at the end of a restatement, in which the shard appends all of its live records again (see `history`).
+
 Invariant: a reader that does not know checkpoints sees the tombstone of a key that cannot exist, and ignores it.  So
 lag monitors and earlier releases read the topic as before, and compaction keeps only the newest checkpoint.
 """
@@ -19,11 +20,12 @@ _VALUE: Final = Struct(">qq")
 
 
 class ShardCheckpoint(NamedTuple):
-    """The records from `start` to the checkpoint give the whole state.  `work`: the size of the restatement among them
-    (see `out.work_of`)."""
+    """The content of a checkpoint record."""
 
     start: Offset
+    """The records from this offset to the checkpoint give the whole state of the shard."""
     work: int
+    """The size of the restatement among those records, in the units of `out.work_of`."""
 
 
 def checkpoint_batch(key: bytes, checkpoint: ShardCheckpoint, now: WallMs) -> bytearray:
@@ -39,5 +41,5 @@ def checkpoint_in(batch: memoryview, header: Header, key: bytes) -> ShardCheckpo
     value = dict(record.headers).get(HEADER_NAME) or b""
     if record.key != key or len(value) < _VALUE.size:
         return None
-    found = ShardCheckpoint(*_VALUE.unpack_from(value))
-    return found if 0 <= found.start <= record.offset else None
+    checkpoint = ShardCheckpoint(*_VALUE.unpack_from(value))
+    return checkpoint if 0 <= checkpoint.start <= record.offset else None

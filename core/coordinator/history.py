@@ -1,8 +1,12 @@
-"""Keeps the replay of a shard in proportion to its state: appends every live record again, then a checkpoint.
+"""This module keeps the time to load a shard in proportion to the shard's state, not to the length of its log.
 
-Knows: how much a replay would read, and how far a restatement is.  Does not know: which records are live.
-Invariant: a checkpoint follows only a complete restatement.  The log start stays where compaction bounds the log; where
-it does not, the start stays far behind the end, and never passes the start of a committed checkpoint.
+Compaction leaves the active segment and recent tombstones, which can take long to replay.  So when the log has grown
+enough, the host *restates* the shard: it appends every live record again, in slices between the records of clients, and
+then a checkpoint.  The next load replays only from the offset at which that restatement began.  The shard itself
+decides which records are live.
+
+Invariant: a checkpoint follows only a complete restatement.  Where compaction bounds the log, the log start offset does
+not move.  Elsewhere it stays far behind the log end, and never passes the start of a committed checkpoint.
 """
 
 from __future__ import annotations
@@ -33,19 +37,21 @@ AHEAD_MAX: Final = 10_000
 
 
 class HistorySpan:
-    """The log from `start` on: the work of the restatement in it, its bytes, and its tombstones."""
+    """The size of the part of a shard's log that begins at the offset `start`."""
 
     __slots__ = ("restated", "size", "start", "tombstones")
 
     def __init__(self, start: Offset, restated: int = 0, size: int = 0, tombstones: int = 0) -> None:
         self.start = start
         self.restated = restated
+        """The size of the restatement in the span, in the units of `out.work_of`."""
         self.size = size
+        """The bytes of all batches in the span."""
         self.tombstones = tombstones
 
 
 class ShardHistory:
-    """`since` begins with the last restatement; `restating`: it is not complete yet."""
+    """Decides when one shard is restated, writes the restatement, and deletes segments that are no longer needed."""
 
     __slots__ = ("_broker", "_first", "_key", "_leader", "_trim_to", "restating", "since")
 
@@ -57,7 +63,9 @@ class ShardHistory:
         self._trim_to: tuple[Offset, Offset] | None = None
         """The start of the last checkpoint and the offset after it, until it is committed."""
         self.since = since
+        """The part of the log since the last restatement began."""
         self.restating = False
+        """Whether a restatement has begun and is not complete yet."""
 
     def appended(self, records: tuple[Record, ...], size: int) -> None:
         """The shard appended a batch of `size` bytes."""
@@ -83,22 +91,22 @@ class ShardHistory:
         leader, since, log = self._leader, self.since, self._leader.log
         if log.end - leader.high > AHEAD_MAX:
             return False
-        left = budget.left
-        live, whole = shard.restate(self._first, budget)
+        budget_before = budget.left
+        live, complete = shard.restate(self._first, budget)
         self._first = False
-        before = log.size
+        size_before = log.size
         try:
             for batch in _batches(live, min(BATCH_BYTES, log.config.segment_bytes // 2)):
                 leader.write(batch, now, out)
-            since.size += log.size - before
-            since.restated += work_of(len(live), log.size - before)
-            if whole:
+            since.size += log.size - size_before
+            since.restated += work_of(len(live), log.size - size_before)
+            if complete:
                 self._finish(now, out)
         except Refused as refused:
             out.note("shard log not restated", log=log.name, code=refused.code.name)
             self.restating = False
             self.since = HistorySpan(log.end)
-        return self.restating and budget.left < left
+        return self.restating and budget.left < budget_before
 
     def _finish(self, now: Now, out: Out) -> None:
         log, since = self._leader.log, self.since
@@ -108,36 +116,36 @@ class ShardHistory:
         self._trim_to = (since.start, log.end)
         out.note("shard log restated", level="debug", log=log.name, start=since.start, records=log.end - since.start)
 
-    def committed(self, high: Offset, now: Now, out: Out) -> None:
+    def committed(self, high_watermark: Offset, now: Now, out: Out) -> None:
         """The high watermark moved: delete old segments if compaction must not, or does not, bound the log."""
-        if self._trim_to is None or high < self._trim_to[1]:
+        if self._trim_to is None or high_watermark < self._trim_to[1]:
             return
         log = self._leader.log
-        bound, self._trim_to = min(self._trim_to[0], log.stable(high)), None
+        bound, self._trim_to = min(self._trim_to[0], log.stable(high_watermark)), None
         if not level.reached(self._broker.metadata.image, level.SHARD_HISTORY):
-            kept = SEGMENT_BYTES
+            min_kept_bytes = SEGMENT_BYTES
         elif not self._broker.cleans:
-            kept = max(SEGMENT_BYTES, log.config.segment_bytes)
+            min_kept_bytes = max(SEGMENT_BYTES, log.config.segment_bytes)
         else:
             return
-        start, left = log.start, log.size
+        start, remaining_bytes = log.start, log.size
         for segment in log.segments[:-1]:
-            left -= segment.size
-            if segment.next > bound or left < kept:
+            remaining_bytes -= segment.size
+            if segment.next > bound or remaining_bytes < min_kept_bytes:
                 break
             start = segment.next
         if start > log.start and not log.closed:
-            log.advance_start(start, high, now, out)
+            log.advance_start(start, high_watermark, now, out)
 
 
 def _batches(pairs: list[Record], bytes_max: int) -> list[list[Record]]:
     batches: list[list[Record]] = []
     size = 0
     for pair in pairs:
-        more = len(pair[0]) + len(pair[1] or b"") + 32
-        if not batches or size + more > bytes_max:
+        record_bytes = len(pair[0]) + len(pair[1] or b"") + 32
+        if not batches or size + record_bytes > bytes_max:
             batches.append([])
             size = 0
         batches[-1].append(pair)
-        size += more
+        size += record_bytes
     return batches

@@ -1,11 +1,17 @@
-"""The host of one shard: a machine whose state is a partition of an internal topic.  Groups and transactions share it.
+"""A host connects one shard to its partition.  A shard is a state machine that stores its state in one partition of an
+internal topic, such as `__consumer_offsets`.  The group and transaction coordinators use the same host.
 
-Knows: when a shard is loaded, woken and restated, when its records are committed, and whether this node is still the
-coordinator.  Does not know: the rules of any shard, the content of requests.
-Invariant: a reply is sent, and a next step taken, only after every record that the shard appended before it is
-committed.  A reply that reports the current state (`Reply.current`) is sent only if no other coordinator had
-acknowledged anything when the request arrived.  A shard serves requests only after its log was replayed (KAFKA-5600).
-Every reply that waits has a deadline.
+The shard decides, and applies its records to its state at once.  The host appends those records, and holds each
+response back until the high watermark has passed them.  It also loads the shard from the log, runs its timers and
+restates it (see `history`).  It knows neither the rules of a shard nor the content of requests.
+
+Invariants:
+
+* A response is sent, and a next step taken, only after every record that the shard appended before it is committed.
+* A response that reports the current state (`Reply.current`) is sent only if no other coordinator had acknowledged
+  anything when the request arrived.
+* A shard serves requests only after its log was replayed (KAFKA-5600).
+* Every response that waits has a deadline.
 """
 
 from __future__ import annotations
@@ -30,11 +36,11 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 READ_WAIT_MS = 1_000
-"""How long a read waits for the commit of the records before it.  Then it is answered from the committed state."""
+"""How long a read waits for the commit of the records before it.  Then it is served from the committed state."""
 
 RELOAD_MS = 500
-"""A shard may write as soon as it is loaded.  If a full disk undoes that within this time, the next load waits as
-long."""
+"""A shard may write as soon as it is loaded.  If a full disk undoes that write within this time, the next load is
+delayed by this time, so that loads do not repeat without a pause."""
 
 
 class HostedShard(Protocol):
@@ -60,17 +66,20 @@ class HostedShard(Protocol):
         """The records before these `ShardOut.steps` are committed, however long that took."""
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
-        """The log refused a batch: undo it.  Batches come back newest first, in the step that handed them out."""
+        """The log rejected a batch: undo it.  Batches come back newest first, in the step that produced them."""
 
     def failed(self, body: Any, code: ErrorCode) -> Any:
-        """The answer in place of `body`, whose records were not committed because of `code`."""
+        """The error response that replaces `body`, whose records were not committed because of `code`."""
 
     def restate(self, first: bool, budget: Budget) -> tuple[list[Record], bool]:
-        """The next live records to append again, and whether that is all since the `first` call.  Other changes happen
-        between two calls.  If it spends nothing, it waits for its next step."""
+        """Return the next live records to append again, and whether the restatement is complete with them.
+
+        `first` is true in the call that begins a restatement.  The state may change between two calls.  If a call
+        spends none of the budget, the restatement pauses until the shard's next step.
+        """
 
     def resign(self, now: Now, out: ShardOut) -> list[dict[Any, Any]]:
-        """Answer the requests that wait in the shard.  It is not used again.  Returns its large tables, which the host
+        """Fail the requests that wait in the shard, which is not used again.  Returns its large tables, which the host
         frees in slices."""
 
 
@@ -78,36 +87,42 @@ S = TypeVar("S", bound=HostedShard)
 
 
 class ShardKind(NamedTuple, Generic[S]):
-    """A kind of coordinator: its topic, the partition of a key, and a new empty shard.  `checkpoint_key` is
-    a valid key of the topic that no state can have (see `checkpoint`)."""
+    """Describes one kind of coordinator, such as that of groups or that of transactions."""
 
     topic: str
+    """The internal topic that stores the state."""
     shard_of: Callable[[str, int], int]
+    """Maps a key (a group id, say) and the number of partitions to the partition that owns the key."""
     make: Callable[[Leader, Random], S]
+    """Creates an empty shard for a partition."""
     checkpoint_key: bytes
+    """A valid record key of the topic that no real state can have (see `checkpoint`)."""
 
 
 class ShardAsker(Hashable, Protocol):
-    """The caller behind a ticket: it receives the answer of the shard."""
+    """The receiver of a shard's response.  Every `Ticket` implements this protocol."""
 
     def told(self, body: Any, out: Out) -> None:
-        """Take the answer; everything it depends on is committed."""
+        """Receive the response.  All records that it depends on are committed."""
 
 
 class HeldAnswer(NamedTuple):
-    """An answer that waits until everything below `upto` is committed, at most until `due`.  `current` and
-    `otherwise`: see `out.Reply`."""
+    """A response that waits for records to be committed."""
 
     upto: Offset
+    """The response is released when the high watermark reaches this offset."""
     ticket: Ticket
     body: Any
     due: Instant
+    """When the wait times out."""
     current: bool = False
+    """Whether leadership must be confirmed before the response is sent (see `out.Reply.current`)."""
     otherwise: Callable[[], Any] | None = None
+    """Builds the response to a read from the committed state, after a timeout (see `out.Reply.otherwise`)."""
 
 
 class StateAnswer:
-    """An answer that waits for the proof that this node was still the coordinator when the answer was made."""
+    """A response that waits for confirmation that this node was still the coordinator when it built the response."""
 
     __slots__ = ("asker", "body", "shard")
 
@@ -117,7 +132,7 @@ class StateAnswer:
         self.body = body
 
     def reached(self, index: int, out: Out) -> None:
-        """This node was still the coordinator (see `replica.leader.Waiter`): send the answer."""
+        """This node was still the coordinator (see `replica.leader.Waiter`): send the response."""
         self.asker.told(self.body, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
@@ -126,7 +141,7 @@ class StateAnswer:
 
 
 class ShardHost(Generic[S]):
-    """One shard, its partition, and the answers that wait for it."""
+    """Hosts one shard on the leader of its partition, and holds the responses that wait for a commit."""
 
     __slots__ = (
         "_broker",
@@ -152,6 +167,7 @@ class ShardHost(Generic[S]):
         self.kind = kind
         self.leader = leader
         self.held: deque[HeldAnswer] = deque()
+        """The responses that wait for the high watermark, oldest first."""
         self.steps: deque[tuple[Offset, list[Any]]] = deque()
         """Next steps of the shard, each with the offset below which the log must be committed."""
         self.shard = self._fresh_shard()
@@ -159,11 +175,11 @@ class ShardHost(Generic[S]):
         self.loading = False
         self.loaded_at: Instant = 0
         self.reload_at: Instant | None = None
-        """When a load begins that waits (see `RELOAD_MS`)."""
+        """When a delayed load begins (see `RELOAD_MS`)."""
         self.busy = False
         """Whether the host is a job of the node's pacer."""
         self.overdue_at: Instant | None = None
-        """When to look for answers that waited for too long: not later than the earliest `due` in `held`."""
+        """When to look for responses that have timed out: not later than the earliest `due` in `held`."""
 
     @property
     def name(self) -> str:
@@ -180,14 +196,14 @@ class ShardHost(Generic[S]):
     # Work in slices ----------------------------------------------------------------------------------------------
 
     def load(self, now: Now, out: Out) -> None:
-        """Rebuild the shard from its log; it answers COORDINATOR_LOAD_IN_PROGRESS meanwhile."""
+        """Rebuild the shard from its log.  Requests get COORDINATOR_LOAD_IN_PROGRESS meanwhile."""
         self._resign(now, out)
         self.shard = self._fresh_shard()
         self._loader = ShardLoader(self._broker, self)
         self.resume(now, out)
 
     def _resign(self, now: Now, out: Out) -> None:
-        """Stop serving: requests that wait in the shard are answered with NOT_COORDINATOR."""
+        """Stop serving: requests that wait in the shard get NOT_COORDINATOR."""
         self.loading, self.busy = True, False
         self.reload_at = None
         self.steps.clear()
@@ -206,7 +222,7 @@ class ShardHost(Generic[S]):
         self.arm()
 
     def resume(self, now: Now, out: Out) -> None:
-        """There may be work: to load, to wake or to restate the shard."""
+        """Schedule the host with the pacer, because there may be work: to load, to wake or to restate the shard."""
         if not self.busy:
             self.busy = True
             self._broker.pacer.run(self, now, out)
@@ -246,8 +262,8 @@ class ShardHost(Generic[S]):
     # What the shard decided --------------------------------------------------------------------------------------
 
     def perform(self, step: ShardOut, now: Now, out: Out) -> None:
-        """Carry out what the shard decided in one step.  If the log refuses a batch, all later batches of the step are
-        refused too."""
+        """Carry out what the shard decided in one step.  If the log rejects a batch, all later batches of the step fail
+        too."""
         out.effects.extend(step.notes)
         out.facts.extend(step.facts)
         refused: ErrorCode | None = None
@@ -304,7 +320,7 @@ class ShardHost(Generic[S]):
             self.perform(step, now, out)
 
     def arm(self) -> None:
-        """Set this host's timer to the earliest deadline of the shard and of its held answers."""
+        """Set this host's timer to the earliest deadline of the shard and of its held responses."""
         deadline = self.reload_at if self.loading or self.busy else self.shard.deadline
         overdue = self.overdue_at
         if overdue is not None and (deadline is None or overdue < deadline):
@@ -315,7 +331,7 @@ class ShardHost(Generic[S]):
             self._broker.timers.set(self, deadline)
 
     def expire(self, now: Now, out: Out) -> None:
-        """A timer of the shard is due, or held answers may have waited for too long."""
+        """Handle the host's timer: a timer of the shard is due, or held responses may have timed out."""
         if self.overdue_at is not None and self.overdue_at <= now.mono:
             self._give_up(now, out)
         if self.reload_at is not None and self.reload_at <= now.mono:
@@ -325,7 +341,7 @@ class ShardHost(Generic[S]):
         self.arm()
 
     def _give_up(self, now: Now, out: Out) -> None:
-        """Answer the requests whose records were not committed in time."""
+        """Respond to the requests whose records were not committed in time."""
         overdue = [held for held in self.held if held.due <= now.mono]
         if overdue:
             kept = [held for held in self.held if held.due > now.mono]
@@ -334,9 +350,9 @@ class ShardHost(Generic[S]):
             out.note("shard records not committed in time", shard=self.name, answers=len(overdue))
         self.overdue_at = min([held.due for held in self.held], default=None)
         for held in overdue:
-            self._answer_late(held, now, out)
+            self._respond_after_timeout(held, now, out)
 
-    def _answer_late(self, held: HeldAnswer, now: Now, out: Out) -> None:
+    def _respond_after_timeout(self, held: HeldAnswer, now: Now, out: Out) -> None:
         """A read gets the committed state, and any other request an error.  Its records stay in the log and may still
         be committed; the client retries, or reads them."""
         if held.otherwise is None:
@@ -346,7 +362,7 @@ class ShardHost(Generic[S]):
             self._release(held._replace(body=held.otherwise()), now, out)
 
     def _append(self, act: ShardAppend, now: Now, out: Out) -> ErrorCode | None:
-        """Append one batch; returns the error code when the log refuses it."""
+        """Append one batch; returns the error code if the log rejects it."""
         leader, log = self.leader, self.leader.log
         if leader.short and log.end - max(leader.high, leader.begun_at) >= self._broker.limits.shard_uncommitted_max:
             return ErrorCode.NOT_ENOUGH_REPLICAS
@@ -364,17 +380,17 @@ class ShardHost(Generic[S]):
         if held.upto <= self.leader.high:
             self._release(held, now, out)
         elif held.due <= now.mono:
-            self._answer_late(held, now, out)
+            self._respond_after_timeout(held, now, out)
         else:
             self.held.append(held)
             if self.overdue_at is None or held.due < self.overdue_at:
                 self.overdue_at = held.due
 
     def _release(self, held: HeldAnswer, now: Now, out: Out) -> None:
-        """Everything the answer waited for is committed: send it, after a proof of leadership if it needs one."""
+        """Send a response whose records are committed.  If it reports the current state, confirm leadership first."""
         if held.current and self.leader.followers is not None:
-            answer = StateAnswer(self.shard, held.ticket, held.body)  # type: ignore[arg-type]
-            self._broker.replicas.leadership.confirm(self.leader, answer, 0, now, out, held.otherwise is not None)
+            waiter = StateAnswer(self.shard, held.ticket, held.body)  # type: ignore[arg-type]
+            self._broker.replicas.leadership.confirm(self.leader, waiter, 0, now, out, held.otherwise is not None)
         else:
             self._tell(held.ticket, held.body, out)
 
@@ -382,18 +398,18 @@ class ShardHost(Generic[S]):
         asker: ShardAsker = ticket  # type: ignore[assignment]
         asker.told(body, out)
 
-    def committed(self, high: Offset, now: Now, out: Out) -> None:
-        """The high watermark moved: send the answers that waited for it."""
-        while self.held and self.held[0].upto <= high:
+    def committed(self, high_watermark: Offset, now: Now, out: Out) -> None:
+        """The high watermark moved: send the responses that waited for it."""
+        while self.held and self.held[0].upto <= high_watermark:
             self._release(self.held.popleft(), now, out)
         if self.steps:
             self._go_on(now, out)
-        self.history.committed(high, now, out)
+        self.history.committed(high_watermark, now, out)
         if self.history.restating:
             self.resume(now, out)
 
     def undone(self, to: Offset, now: Now, out: Out) -> None:
-        """Appends from offset `to` on were undone (the disk is full): their requests are answered with
+        """Appends from offset `to` on were undone because the disk is full.  Their requests get
         COORDINATOR_NOT_AVAILABLE, and the shard is loaded again from the log."""
         lost = [held for held in self.held if held.upto > to]
         kept = [held._replace(otherwise=None) for held in self.held if held.upto <= to]
@@ -410,7 +426,7 @@ class ShardHost(Generic[S]):
         self.arm()
 
     def close(self, code: ErrorCode, now: Now, out: Out) -> None:
-        """This node no longer leads the partition, or the partition was deleted: answer every waiting request with
+        """This node no longer leads the partition, or the partition was deleted: fail every waiting request with
         `code`."""
         self._resign(now, out)
         for held in list(self.held):

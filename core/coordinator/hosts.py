@@ -1,6 +1,7 @@
-"""The shards of one kind on this node: one for each partition of their internal topic that the node leads.
+"""This module keeps the shards of one kind of coordinator on this node, and finds the shard that owns a key.
 
-Knows: which partition a key belongs to.  Does not know: what a shard does, or how it is hosted (`host`).
+There is one shard for each partition of the coordinator's internal topic that the node leads.
+
 Invariant: a shard belongs to one leader epoch of its partition.
 """
 
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class ShardHosts(Generic[S]):
-    """`hosts` are by partition number.  `room` bounds the memory of all their shards."""
+    """One coordinator of this node: the hosts of all its shards."""
 
     __slots__ = ("_broker", "_rng", "hosts", "kind", "room")
 
@@ -30,7 +31,9 @@ class ShardHosts(Generic[S]):
         self._rng = rng
         self.kind = kind
         self.room = room
+        """The memory budget that all these shards share."""
         self.hosts: dict[int, ShardHost[S]] = {}
+        """The host of each shard, by partition number."""
 
     def led(self, leader: Leader, now: Now, out: Out) -> None:
         """This node now leads a partition of the topic, or leads it in a new epoch: load its shard."""

@@ -1,8 +1,7 @@
-"""Loads one shard in slices: finds the last checkpoint of its log, then replays the log from there.
+"""A loader rebuilds one shard in slices: it finds the last checkpoint in the log, then replays the log from there.
 
-Knows: which part of the log is read next.  Does not know: what the records mean, or when its next slice is due.
 Invariant: the shard gets every record from the start of the last checkpoint on, once and in order; without a
-checkpoint, every record of the log.  At most one read waits in memory.
+checkpoint, every record of the log.  The data of at most one read waits in memory.
 """
 
 from __future__ import annotations
@@ -28,9 +27,10 @@ READ_BYTES: Final = 64 * 1024
 
 
 class ShardLoader:
-    """The search goes back from the end of the log, in spans of offsets that double.  It only looks at batch headers.
+    """Loads one shard from its log.
 
-    `done`: the shard has all records.  `checkpoint`, `size` and `tombstones` then describe what was replayed.
+    The search for the checkpoint goes backwards from the end of the log, in spans of offsets that double in length.  It
+    only looks at batch headers.
     """
 
     __slots__ = (
@@ -46,13 +46,15 @@ class ShardLoader:
         self._reading = False
         self._batches: deque[tuple[memoryview, Header, Offset]] = deque()
         self._open: tuple[Header, Iterator[Record], Offset] | None = None
-        """The batch of which the shard has got a part."""
+        """The batch that the shard has received in part: its header, its remaining records, and the first offset
+        wanted."""
         self._span = broker.limits.shard_history_min // 4 + 1
         self._searched: Offset | None = None
-        """Where the span begins that is searched now; None when the search is over."""
+        """The first offset of the span that is being searched; None when the search is over."""
         self.checkpoint = ShardCheckpoint(log.start, 0)
         self.size = self.tombstones = 0
         self.done = False
+        """Whether the shard has all records.  `checkpoint`, `size` and `tombstones` then describe what was replayed."""
         if work_of(log.end - log.start, log.size) >= broker.limits.shard_history_min:
             self._search_before(log.end, self._replay)
 
@@ -109,11 +111,11 @@ class ShardLoader:
     # The log (see `replay.Sink`) ---------------------------------------------------------------------------------
 
     def replayed(self, batch: memoryview, header: Header, first: Offset, now: Now) -> None:
-        """The next batch."""
+        """Take the next batch: check it for a checkpoint during the search, and queue it for the shard afterwards."""
         if self._searched is None:
             self._batches.append((batch, header, first))
-        elif (found := checkpoint_in(batch, header, self._host.kind.checkpoint_key)) is not None:
-            self.checkpoint = found._replace(work=max(1, found.work))
+        elif (checkpoint := checkpoint_in(batch, header, self._host.kind.checkpoint_key)) is not None:
+            self.checkpoint = checkpoint._replace(work=max(1, checkpoint.work))
 
     def _paused(self, now: Now, out: Out) -> None:
         self._reading = False

@@ -1,7 +1,8 @@
-"""What one step of a shard asks of its node.
+"""This module defines the output of one step of a shard: responses to send and batches to append.
 
-Knows: replies, and batches to append, in the order in which they were decided.  Does not know: connections, logs.
-Invariant: the order of `acts` matters: a reply with `after_commit` waits for every `ShardAppend` before it, of this
+A shard touches neither connections nor logs.  It records its decisions in a `ShardOut`, and its host carries them out.
+
+Invariant: the order of `acts` matters.  A reply with `after_commit` waits for every `ShardAppend` before it, of this
 step and of all earlier steps of the same shard.
 """
 
@@ -12,7 +13,7 @@ from odradek.core.effects import Note
 from odradek.core.types import WallMs
 
 Ticket = Hashable
-"""The node's identifier of a request that waits for its answer."""
+"""Identifies a request that waits for its response.  The shard only hands it back."""
 
 Record = tuple[bytes, bytes | None]
 """Key and value; a value of None is a tombstone."""
@@ -21,55 +22,55 @@ BYTES_PER_WORK: Final = 512
 
 
 class Reply(NamedTuple):
-    """Answer `ticket`; with `after_commit`, only when everything that this shard has appended so far is committed.
-
-    `current`: the client relies on this being the current state, so a coordinator that may have been
-    replaced must not send it.  If a record of the same step is committed first, that is sufficient proof.
-    `tentative`: the answer fails if an earlier batch of its step is refused.
-    `otherwise`: the request only reads; this makes its answer from the committed state, if the commit takes too long.
-    Any other answer fails then.
-    """
+    """An instruction to send the response `body` to the request `ticket`."""
 
     ticket: Ticket
     body: Any
     after_commit: bool
+    """Send the response only when everything that this shard has appended so far is committed."""
     current: bool = False
+    """The client relies on the response being the current state, so a coordinator that may have been replaced must not
+    send it.  The commit of a record of the same step is sufficient proof of leadership."""
     tentative: bool = False
+    """The response becomes an error if the log rejects an earlier batch of the same step."""
     otherwise: Callable[[], Any] | None = None
+    """Set for a request that only reads: builds the response from the committed state if the commit takes too long. Any
+    other request fails in that case."""
 
 
 class ShardAppend(NamedTuple):
-    """Append `records` as one batch with the timestamp `timestamp`; send `replies` when the batch is committed.
-
-    The shard's state already contains the records.  `undo` has the values that they replaced; only the shard uses it.
-    `producer`: id and epoch, if the batch belongs to a transaction.
-    """
+    """An instruction to append `records` as one batch.  The shard's state already contains the records."""
 
     records: tuple[Record, ...]
     timestamp: WallMs
     replies: tuple[tuple[Ticket, Any], ...]
+    """The responses to send when the batch is committed."""
     undo: tuple[tuple[Any, Any], ...]
+    """The values that the records replaced.  Only the shard reads them, if the log rejects the batch."""
     producer: tuple[int, int] | None = None
+    """The producer id and epoch, if the batch belongs to a transaction."""
 
 
 class ShardOut:
-    """Collects what one step decided (`acts`, in order), its notes, and its facts for the node.  `steps` are values
-    that the shard gets back when everything that it has appended so far is committed."""
+    """Collects the output of one step of a shard."""
 
     __slots__ = ("acts", "facts", "notes", "steps")
 
     def __init__(self) -> None:
         self.acts: list[Reply | ShardAppend] = []
+        """The responses and appends, in the order in which the shard decided them."""
         self.facts: list[Any] = []
+        """Facts for the other machines of the node."""
         self.steps: list[Any] = []
+        """Continuations: the shard gets these values back when everything that it has appended so far is committed."""
         self.notes: list[Note] = []
 
     def reply(self, ticket: Ticket, body: Any, after_commit: bool = False, current: bool = False) -> None:
-        """Answer a request."""
+        """Send a response (see `Reply`)."""
         self.acts.append(Reply(ticket, body, after_commit, current))
 
     def show(self, ticket: Ticket, body: Any, otherwise: Callable[[], Any], current: bool = True) -> None:
-        """Answer a request that only reads (see `Reply.otherwise`)."""
+        """Send the response to a request that only reads (see `Reply.otherwise`)."""
         self.acts.append(Reply(ticket, body, True, current, False, otherwise))
 
     def append(

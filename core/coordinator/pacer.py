@@ -1,8 +1,7 @@
-"""Runs the long work of all shards of a node in slices, so that requests are served in between.
+"""The pacer runs the long work of all shards of a node in slices, so that requests are served in between.
 
-Knows: which jobs have work left.  Does not know: what the work is.
-Invariant: all jobs together get one budget at one instant.  A driver reads its clock once for a round of events, so
-completions of the disk that follow at once share the budget too.  Jobs take turns.
+Invariant: all jobs together get one budget for each value of the clock.  A driver reads its clock once for a round of
+events, so disk completions that follow at once share that budget too.  Jobs run round-robin.
 """
 
 from typing import Any, Final, Protocol
@@ -23,7 +22,7 @@ class PacedJob(Protocol):
 
 
 class Pacer:
-    """`jobs` are in the order of their turns.  `spent` counts all work so far."""
+    """A round-robin scheduler of jobs that share one work budget."""
 
     __slots__ = ("_at", "_budget", "_per_step", "_running", "_timers", "jobs", "spent")
 
@@ -34,7 +33,9 @@ class Pacer:
         self._at: Instant = 0
         self._running = False
         self.jobs: dict[PacedJob, None] = {}
+        """The jobs that have work left, in the order in which they run next."""
         self.spent = 0
+        """The units of work done since the node started."""
 
     def run(self, job: PacedJob, now: Now, out: Out) -> None:
         """Let a job work until it has nothing left to do.  It begins in this step if no other job waits."""
@@ -74,7 +75,7 @@ class DiscardedTables:
         self._tables = tables
 
     def work(self, budget: Budget, now: Now, out: Out) -> bool:
-        """See `PacedJob`.  A value that is a table itself counts with its entries."""
+        """Free a slice of the entries (see `PacedJob`).  A value that is itself a table counts with all its entries."""
         tables, freed = self._tables, 0
         while tables and freed < budget.left * FREED_PER_WORK:
             if tables[-1]:

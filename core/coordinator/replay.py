@@ -1,8 +1,9 @@
-"""Reads a log from its start, to rebuild the state that its records describe.
+"""A replay reads a log batch by batch, so that a state machine can rebuild the state that the records describe.
 
-Knows: the next offset to read.  Does not know: what the records mean.  Requests are not served meanwhile (see `host`).
-Invariant: every batch below the log's end, as it was when the replay began, is handed over once and in order, before
-`finished`.
+A shard serves no requests during its replay (see `host`).
+
+Invariant: every batch below the log end offset, as it was when the replay began, is passed to the sink once and in
+order, before `finished` is called.
 """
 
 from __future__ import annotations
@@ -39,9 +40,9 @@ class Sink(Protocol):
 
 
 class Replay:
-    """One pass over one log, `read_bytes` at a time.  It begins at `next`, and ends with the read that reaches `until`.
+    """One pass over one log.
 
-    With `paused`, it calls that after each read, and waits for the next `go_on`.
+    If a callback `paused` is given, the replay calls it after each read, and then waits for the next call of `go_on`.
     """
 
     __slots__ = ("_broker", "_log", "_paused", "_probe", "_sink", "_stopped", "_upto", "next", "read_bytes", "until")
@@ -55,8 +56,11 @@ class Replay:
         self._stopped = False
         self._paused = paused
         self.next: Offset = log.start
+        """The next offset to read."""
         self.until: Offset = log.end
+        """The replay ends with the read that reaches this offset."""
         self.read_bytes = broker.limits.recovery_read_bytes
+        """How many bytes are read at a time."""
 
     def go_on(self, now: Now, out: Out) -> None:
         """Read the next part of the log, or finish."""
@@ -68,18 +72,18 @@ class Replay:
             self._broker.timers.set(self, now.mono + WRITE_POLL_MS * MS)
             return
         try:
-            found = self._log.read(self.next, self.read_bytes, max(self._upto, self.until), True)
+            result = self._log.read(self.next, self.read_bytes, max(self._upto, self.until), True)
         except Refused as refused:
             self._sink.broke(str(refused), now, out)
             return
-        if isinstance(found, Probe):
-            self._probe = found
-            out.do(Read(found.file, found.at, found.size, self._broker.expect_read(self)))
-        elif not found.slices:
+        if isinstance(result, Probe):
+            self._probe = result
+            out.do(Read(result.file, result.at, result.size, self._broker.expect_read(self)))
+        elif not result.slices:
             self._sink.broke(f"the log has no readable records from offset {self.next} on", now, out)
         else:
             self._probe = None
-            slice_ = found.slices[0]
+            slice_ = result.slices[0]
             out.do(Read(slice_.file, slice_.at, slice_.size, self._broker.expect_read(self)))
 
     def expire(self, now: Now, out: Out) -> None:
@@ -116,13 +120,13 @@ class Replay:
     def _hand_over(self, data: bytes, now: Now) -> None:
         view = memoryview(data)
         before = self.next
-        for at, header in scan(data):
+        for position, header in scan(data):
             if not header.base_offset <= self.next < header.next_offset:
                 # The batch is whole, but it was not written here: a disk may write a batch in the place of another.
                 raise Refused(
                     ErrorCode.CORRUPT_MESSAGE, f"found the batch of offset {header.base_offset}, not of {self.next}"
                 )
-            batch = view[at : at + header.size]
+            batch = view[position : position + header.size]
             if not check_crc(batch):
                 raise Refused(ErrorCode.CORRUPT_MESSAGE, f"wrong CRC in the batch at offset {header.base_offset}")
             self._sink.replayed(batch, header, self.next, now)

@@ -1,8 +1,7 @@
-"""The responses of the membership APIs, and the error response that replaces a response whose records were not
-committed.
+"""This module builds the responses of the group membership APIs, and the error response that replaces a response whose
+records were not committed.
 
-Knows: messages and error codes.  Does not know: shards, timers, the log.
-Invariant: a response is never changed after it was made; `failed` makes a new one.
+Invariant: a response is never changed after it was built; `failed` builds a new one.
 """
 
 from typing import Any, Final
@@ -49,7 +48,8 @@ def sync_error(code: ErrorCode) -> SyncGroupResponse:
 def joined(
     group: Group, member: GroupMember, with_members: bool, skip_assignment: bool = False, leader: str | None = None
 ) -> JoinGroupResponse:
-    """The current generation, as the response to this member.  `leader` replaces the id of the real leader."""
+    """The JoinGroup response that gives a member the current generation.  `leader` replaces the id of the real
+    leader."""
     members: tuple[JoinGroupResponseMember, ...] = ()
     if with_members:
         members = tuple([_seen_by_leader(group, other) for other in group.members.values()])
@@ -71,14 +71,14 @@ def _seen_by_leader(group: Group, member: GroupMember) -> JoinGroupResponseMembe
 
 
 def synced(group: Group, member: GroupMember) -> SyncGroupResponse:
-    """The member's assignment."""
+    """The SyncGroup response that gives a member its assignment."""
     return SyncGroupResponse(
         protocol_type=group.protocol_type, protocol_name=group.protocol, assignment=member.assignment
     )
 
 
 def coordinator_error(code: ErrorCode) -> ErrorCode:
-    """The error code that a client gets when its coordinator's log answered `code`, as in Kafka."""
+    """The error code that a client gets when the append to its coordinator's log failed with `code`, as in Kafka."""
     if code in UNAVAILABLE:
         return ErrorCode.COORDINATOR_NOT_AVAILABLE
     if code in MOVED:
@@ -89,7 +89,8 @@ def coordinator_error(code: ErrorCode) -> ErrorCode:
 
 
 def commit_error(code: ErrorCode) -> ErrorCode:
-    """The same for OffsetCommit, where the client can send a smaller batch."""
+    """Like `coordinator_error`, for OffsetCommit: a batch that is too large has its own code, because the client can
+    send a smaller one."""
     return ErrorCode.INVALID_COMMIT_OFFSET_SIZE if code in TOO_LARGE else coordinator_error(code)
 
 
@@ -102,13 +103,13 @@ def failed(body: Any, code: ErrorCode) -> Any:
     assert code != ErrorCode.NONE
     if isinstance(body, OffsetCommitResponse):
         return _commit_failed(body, commit_error(code))
-    told = coordinator_error(code)
+    client_code = coordinator_error(code)
     if isinstance(body, JoinGroupResponse):
-        return JoinGroupResponse(error_code=told, protocol_name=body.protocol_name, member_id=body.member_id)
+        return JoinGroupResponse(error_code=client_code, protocol_name=body.protocol_name, member_id=body.member_id)
     assert hasattr(body, "error_code"), f"no shard hands out a {type(body).__name__}"
     if hasattr(body, "group_id"):
-        return type(body)(group_id=body.group_id, error_code=told)
-    return type(body)(error_code=told)
+        return type(body)(group_id=body.group_id, error_code=client_code)
+    return type(body)(error_code=client_code)
 
 
 def _commit_failed(body: OffsetCommitResponse, code: ErrorCode) -> OffsetCommitResponse:
@@ -121,10 +122,12 @@ def _commit_failed(body: OffsetCommitResponse, code: ErrorCode) -> OffsetCommitR
                     partitions=tuple(
                         [
                             OffsetCommitResponsePartition(
-                                partition_index=part.partition_index,
-                                error_code=code if part.error_code in (ErrorCode.NONE, *FINAL) else part.error_code,
+                                partition_index=partition.partition_index,
+                                error_code=code
+                                if partition.error_code in (ErrorCode.NONE, *FINAL)
+                                else partition.error_code,
                             )
-                            for part in topic.partitions
+                            for partition in topic.partitions
                         ]
                     ),
                 )

@@ -1,7 +1,6 @@
-"""The classic protocol, as a shard sees it (`kinds.GroupRules`).
+"""This module implements `kinds.GroupRules` for classic groups: it routes each request and timer to its rule.
 
-Knows: which rule serves which request and timer.  Does not know: other types of group.
-Invariant: a group that leaves the table has no parked request.
+Invariant: a group that leaves the shard's table has no parked request.
 """
 
 from typing import Any
@@ -20,13 +19,16 @@ from odradek.core.wire.membership import HeartbeatRequest, SyncGroupRequest
 
 
 def blank(t: Turn, group_id: str) -> Group:
-    """A group without members."""
+    """Create a group without members."""
     return Group(group_id, t.now.wall, t.limits.group_history, t.ledger.room)
 
 
 def loaded(t: Turn, group: Group) -> None:
-    """Take over the stored generation.  Members begin new sessions; a group with too many rebalances, and so does one
-    without a leader, whose generation was converted from another type."""
+    """Restore the group from its stored generation, and begin a new session for every member.
+
+    The group rebalances if it has too many members.  It also rebalances if it has no leader, which means that its
+    generation was converted from another type of group.
+    """
     stored = t.ledger.metadata.get(group.id)
     if stored is None:
         return
@@ -39,38 +41,39 @@ def loaded(t: Turn, group: Group) -> None:
         rebalance.prepare(t, group, "group became classic")
 
 
-def ask_classic(t: Turn, group: Group, ask: Any, version: int, ticket: Ticket) -> None:
-    """Answer a request of a member.  Raises `Refused`."""
-    if isinstance(ask, HeartbeatRequest):
-        t.out.reply(ticket, syncing.heartbeat(t, group, ask))
-    elif isinstance(ask, joining.Join):
-        joining.join(t, group, ask)
-    elif isinstance(ask, SyncGroupRequest):
-        syncing.sync(t, group, ask, PendingAnswer(ticket, version))
+def ask_classic(t: Turn, group: Group, request: Any, version: int, ticket: Ticket) -> None:
+    """Handle a Heartbeat, JoinGroup, SyncGroup or LeaveGroup request.  Raises `Refused`."""
+    if isinstance(request, HeartbeatRequest):
+        t.out.reply(ticket, syncing.heartbeat(t, group, request))
+    elif isinstance(request, joining.Join):
+        joining.join(t, group, request)
+    elif isinstance(request, SyncGroupRequest):
+        syncing.sync(t, group, request, PendingAnswer(ticket, version))
     else:
-        t.out.reply(ticket, syncing.leave(t, group, ask, version))
+        t.out.reply(ticket, syncing.leave(t, group, request, version))
 
 
-def wake(t: Turn, group: Group, due: Timer, budget: Budget) -> None:
+def wake(t: Turn, group: Group, timer: Timer, budget: Budget) -> None:
     """A timer of the group is due."""
-    if due.kind == SESSION:
-        rebalance.session_ended(t, group, due.member)
-    elif due.kind == PENDING:
-        rebalance.pending_ended(t, group, due.member)
-    elif due.kind == REJOIN:
+    if timer.kind == SESSION:
+        rebalance.session_ended(t, group, timer.member)
+    elif timer.kind == PENDING:
+        rebalance.pending_ended(t, group, timer.member)
+    elif timer.kind == REJOIN:
         rebalance.rejoin_ended(t, group)
     else:
         rebalance.sync_ended(t, group)
 
 
 def refused(t: Turn, group: Group, undo: Undo) -> None:
-    """A group whose generation was not stored rebalances."""
+    """The log rejected a batch: if the batch held the generation of a stable group, begin a rebalance."""
     if group.state is GroupState.STABLE and any(name == GroupKey(group.id) for name, _ in undo):
         rebalance.prepare(t, group, "generation could not be stored")
 
 
 def retire(t: Turn, group: Group, resigning: bool) -> None:
-    """Parked requests are repeated by their clients: at another coordinator, or in the group that replaces this one."""
+    """Fail the parked requests of a group that leaves the table.  Their clients retry: at another coordinator if this
+    one is `resigning`, otherwise in the group that replaces this one."""
     code = ErrorCode.NOT_COORDINATOR if resigning else ErrorCode.REBALANCE_IN_PROGRESS
     for member in group.members.values():
         if member.join is not None or member.sync is not None:

@@ -1,7 +1,7 @@
-"""What the rules of groups may read of the cluster: topics, racks, settings and rights.
+"""This module gives the rules of groups a read-only view of the committed metadata: topics, racks, settings and ACLs.
 
-Knows: the committed metadata.  Does not know: groups.
-Invariant: nothing here changes the metadata.  While `version` stays, so do all topics, their sizes and their racks.
+Invariant: nothing here changes the metadata.  While `ClusterView.version` is unchanged, so are all topics, their
+partition counts and their racks.
 """
 
 from collections.abc import Callable, Iterable
@@ -21,26 +21,30 @@ _HASH_RANGE: Final = 1 << 64
 
 
 class TopicShape(NamedTuple):
-    """One topic.  `racks` has an entry for each partition, or none if no broker has a rack.  `digest` differs if
-    anything else here does."""
+    """What an assignor needs to know about one topic."""
 
     name: str
     id: TopicId
     partitions: int
     racks: tuple[Racks, ...] = ()
+    """The racks of each partition; empty if no broker has a rack."""
     digest: int = 0
+    """A hash of all other fields."""
 
 
 class Viewer(NamedTuple):
-    """The identity with which a member sees topics: the fields of its session that the authorizer reads."""
+    """The identity with which a member is authorized to see topics: the fields of its session that the authorizer
+    reads."""
 
     principal: str
     peer: tuple[str, int]
 
 
 class ClusterView:
-    """Shared by all shards of a node.  `config()` returns the broker's settings in force.  Without arguments: an empty
-    cluster with the default settings."""
+    """The view of the cluster that all shards of a node share.
+
+    Created without arguments, it shows an empty cluster with the default settings.
+    """
 
     __slots__ = ("_authorizer", "_shaped_at", "_shapes", "config", "image")
 
@@ -52,6 +56,7 @@ class ClusterView:
     ) -> None:
         self.image = Image("") if image is None else image
         self.config = config
+        """Returns the broker's current settings."""
         self._authorizer = authorizer if authorizer is not None and authorizer.enabled else None
         self._shapes: dict[str, TopicShape] = {}
         self._shaped_at = -1
@@ -67,7 +72,7 @@ class ClusterView:
         return None if topic is None else topic.name
 
     def topic(self, name: str) -> TopicShape | None:
-        """One topic; None if it does not exist."""
+        """The shape of a topic; None if the topic does not exist."""
         if self._shaped_at != self.version:
             self._shaped_at, self._shapes = self.version, {}
         shape = self._shapes.get(name)
@@ -95,8 +100,8 @@ class ClusterView:
         return TopicShape(name, topic.topic_id, len(topic.partitions), tuple(racks), int.from_bytes(digest, "big"))
 
     def digest(self, names: Iterable[str]) -> int:
-        """An int64 that is equal on all nodes that see these topics alike; 0 if none exists.  No name may occur
-        twice."""
+        """An int64 hash of these topics, equal on all nodes that have the same metadata for them; 0 if none of them
+        exists.  No name may occur twice."""
         total = sum([shape.digest for shape in map(self.topic, names) if shape is not None]) % _HASH_RANGE
         return total - _HASH_RANGE if 2 * total >= _HASH_RANGE else total
 
@@ -121,7 +126,7 @@ class ClusterView:
 
     @property
     def has_rights(self) -> bool:
-        """Whether some clients may not see all topics."""
+        """Whether an authorizer is enabled, so that some clients may not see all topics."""
         return self._authorizer is not None
 
     @property
@@ -130,7 +135,7 @@ class ClusterView:
         return self.image.access.changes if self.has_rights else 0
 
     def may_describe(self, viewer: Viewer, topic: str) -> bool:
-        """Whether a client may know of a topic."""
+        """Whether a client has the right to describe a topic."""
         session: Any = viewer
         authorizer = self._authorizer
         return authorizer is None or authorizer.allows(session, Operation.DESCRIBE, ResourceType.TOPIC, topic)

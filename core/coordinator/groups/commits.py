@@ -1,10 +1,9 @@
-"""The rules of OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete.
+"""This module holds the rules of OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete.
 
-Knows: which commits are accepted, what is committed, what may be deleted.  Does not know: topics; their names were
-resolved before.
+The caller has already resolved the topics.  A consumer without group management commits to a group without members,
+with generation -1.
+
 Invariant: a commit by a member of a past generation, or by a fenced member, is rejected.
-
-A consumer without group management commits to a group without members, with generation -1.
 """
 
 from odradek.core.coordinator.groups.group import Group, empty_weight
@@ -42,7 +41,7 @@ from odradek.core.wire.commits import (
 from odradek.core.wire.schema import INT64_MAX, maker
 
 GROUPS_SINCE = 8
-"""From this version on OffsetFetch asks for several groups (KIP-709)."""
+"""From this version on, an OffsetFetch request can name several groups (KIP-709)."""
 
 GROUP_ERROR_SINCE = 2
 
@@ -52,16 +51,18 @@ _offset = maker(OffsetFetchResponsePartitions)
 
 
 class Growth:
-    """What one commit adds to a group.  `fresh`: partitions that had no committed offset.  `bytes`: memory; it begins
-    with the size of the group itself (`first`) if this commit creates the group.  `replaces`: its offsets take the
-    place of the committed ones at once, which those of a transaction do not."""
+    """What one commit request adds to a group, counted while its partitions are checked against the limits."""
 
     __slots__ = ("bytes", "fresh", "replaces")
 
     def __init__(self, first: int, replaces: bool) -> None:
         self.replaces = replaces
+        """Whether the new offsets replace the committed ones at once.  The offsets of a transaction do not."""
         self.bytes = first
+        """The additional memory.  It begins with the size of the group itself (`first`) if this commit creates the
+        group."""
         self.fresh: dict[TopicAndPartition, None] = {}
+        """The partitions that had no committed offset before."""
 
 
 def check_commit(t: Turn, group: Group, request: OffsetCommitRequest) -> None:
@@ -82,7 +83,8 @@ def check_commit(t: Turn, group: Group, request: OffsetCommitRequest) -> None:
 
 
 def check_txn_commit(group: Group, request: OffsetCommitRequest) -> None:
-    """Reject the offsets of a producer whose consumer has lost its partitions (KIP-447).  Old clients name none."""
+    """Reject the offsets of a producer whose consumer has lost its partitions (KIP-447).  Old clients name no
+    consumer."""
     generation = request.generation_id_or_member_epoch
     named = request.member_id or request.group_instance_id is not None
     if generation < 0 and (group.state is GroupState.EMPTY or not named):
@@ -133,10 +135,10 @@ def _commit_one(
     metadata = part.committed_metadata or ""
     if len(metadata.encode()) > t.config.offset_metadata_max_bytes:
         return ErrorCode.OFFSET_METADATA_TOO_LARGE
-    held = t.ledger.offsets_of(request.group_id)
-    where = (topic, part.partition_index)
-    is_fresh = where not in held and where not in growth.fresh
-    if is_fresh and len(held) + len(growth.fresh) >= t.limits.offsets_per_group:
+    committed = t.ledger.offsets_of(request.group_id)
+    topic_partition = (topic, part.partition_index)
+    is_fresh = topic_partition not in committed and topic_partition not in growth.fresh
+    if is_fresh and len(committed) + len(growth.fresh) >= t.limits.offsets_per_group:
         return ErrorCode.POLICY_VIOLATION
     expires = NO_TIMESTAMP
     if request.retention_time_ms >= 0:
@@ -148,18 +150,18 @@ def _commit_one(
         commit_timestamp=t.now.wall,
         expire_timestamp=expires,
     )
-    key = OffsetKey(request.group_id, *where)
-    more = weight_of(key, value) - weight_of(key, held.get(where) if growth.replaces else None)
-    if more > 0:
+    key = OffsetKey(request.group_id, *topic_partition)
+    extra_bytes = weight_of(key, value) - weight_of(key, committed.get(topic_partition) if growth.replaces else None)
+    if extra_bytes > 0:
         # A partition that is named twice counts twice here: the sum may be too high, never too low.
         used = t.ledger.weights.get(request.group_id, 0) - t.ledger.row_weights.get(request.group_id, 0)
-        if used + growth.bytes + more > t.limits.group_bytes_max:
+        if used + growth.bytes + extra_bytes > t.limits.group_bytes_max:
             return ErrorCode.OFFSET_METADATA_TOO_LARGE
-        if not t.ledger.room.has(growth.bytes + more):
+        if not t.ledger.room.has(growth.bytes + extra_bytes):
             return ErrorCode.INVALID_COMMIT_OFFSET_SIZE
-        growth.bytes += more
+        growth.bytes += extra_bytes
     if is_fresh:
-        growth.fresh[where] = None
+        growth.fresh[topic_partition] = None
     changes.append(offset_change(key, value))
     return ErrorCode.NONE
 
@@ -194,23 +196,30 @@ def fetch(offsets: GroupOffsets, request: OffsetFetchRequestGroup, stable: bool 
     A partition without a committed offset, and every partition of an unknown group, has offset -1 and no error.  With
     `stable`, a partition for which an open transaction has an offset gets UNSTABLE_OFFSET_COMMIT (KIP-447).
     """
-    held = offsets.held
+    committed = offsets.held
     unstable = offsets.pending if stable else {}
     topics = []
     if request.topics is None:
-        found: dict[str, list[int]] = {}
-        for topic, partition in sorted({*held, *unstable}):
-            found.setdefault(topic, []).append(partition)
-        for topic, partitions in found.items():
-            parts = tuple([_fetched(held.get((topic, partition)), partition) for partition in partitions])
+        partitions_by_topic: dict[str, list[int]] = {}
+        for topic, partition in sorted({*committed, *unstable}):
+            partitions_by_topic.setdefault(topic, []).append(partition)
+        for topic, partitions in partitions_by_topic.items():
+            parts = tuple([_fetched(committed.get((topic, partition)), partition) for partition in partitions])
             topics.append(_topic_offsets(name=topic, partitions=parts))
     else:
-        for asked in request.topics:
-            parts = tuple([_fetched(held.get((asked.name, index)), index) for index in asked.partition_indexes])
-            topics.append(_topic_offsets(name=asked.name, topic_id=asked.topic_id, partitions=parts))
-    for told in topics if unstable else ():
-        for part in told.partitions:
-            if (told.name, part.partition_index) in unstable:
+        for requested_topic in request.topics:
+            parts = tuple(
+                [
+                    _fetched(committed.get((requested_topic.name, index)), index)
+                    for index in requested_topic.partition_indexes
+                ]
+            )
+            topics.append(
+                _topic_offsets(name=requested_topic.name, topic_id=requested_topic.topic_id, partitions=parts)
+            )
+    for topic_response in topics if unstable else ():
+        for part in topic_response.partitions:
+            if (topic_response.name, part.partition_index) in unstable:
                 part.committed_offset, part.committed_leader_epoch, part.metadata = NO_OFFSET, NO_EPOCH, ""
                 part.error_code = ErrorCode.UNSTABLE_OFFSET_COMMIT
     return _group_offsets(group_id=request.group_id, topics=tuple(topics))
@@ -236,14 +245,17 @@ def asked_groups(request: OffsetFetchRequest, version: int) -> tuple[OffsetFetch
     topics = request.topics
     if topics is None:
         return (OffsetFetchRequestGroup(group_id=request.group_id, topics=None),)
-    asked = [OffsetFetchRequestTopics(name=topic.name, partition_indexes=topic.partition_indexes) for topic in topics]
-    return (OffsetFetchRequestGroup(group_id=request.group_id, topics=tuple(asked)),)
+    requested_topics = [
+        OffsetFetchRequestTopics(name=topic.name, partition_indexes=topic.partition_indexes) for topic in topics
+    ]
+    return (OffsetFetchRequestGroup(group_id=request.group_id, topics=tuple(requested_topics)),)
 
 
 def fetch_response(
     request: OffsetFetchRequest, version: int, groups: tuple[OffsetFetchResponseGroup, ...]
 ) -> OffsetFetchResponse:
-    """The response in the form of the request's version, made of one answer for each of `asked_groups`.
+    """Build the OffsetFetch response in the form of the request's version.  `groups` has one result for each group of
+    `asked_groups`.
 
     Version 1 has no field for the error of a group: every partition carries the error.
     """
@@ -253,9 +265,9 @@ def fetch_response(
     code = groups[0].error_code
     topics = [_flat(topic.name, topic.partitions) for topic in groups[0].topics]
     if code != ErrorCode.NONE and version < GROUP_ERROR_SINCE:
-        for asked in request.topics or ():
-            parts = tuple([_failed_part(index, code) for index in asked.partition_indexes])
-            topics.append(OffsetFetchResponseTopic(name=asked.name, partitions=parts))
+        for requested_topic in request.topics or ():
+            parts = tuple([_failed_part(index, code) for index in requested_topic.partition_indexes])
+            topics.append(OffsetFetchResponseTopic(name=requested_topic.name, partitions=parts))
     return OffsetFetchResponse(topics=tuple(topics), error_code=code)
 
 
@@ -296,17 +308,17 @@ def delete(t: Turn, group: AnyGroup, request: OffsetDeleteRequest, ticket: Ticke
 
     topics_read = group.topics()
     subscribed = None if topics_read is None else frozenset(topics_read)
-    held, pending = t.ledger.group_offsets(group.id)
+    committed, pending = t.ledger.group_offsets(group.id)
     changes: list[LedgerChange] = []
     topics = []
     for topic in request.topics:
-        wanted = topic.name in subscribed if subscribed is not None else not group.is_empty
-        code = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC if wanted else ErrorCode.NONE
+        is_subscribed = topic.name in subscribed if subscribed is not None else not group.is_empty
+        code = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC if is_subscribed else ErrorCode.NONE
         parts = []
         for part in topic.partitions:
-            where = (topic.name, part.partition_index)
-            if not wanted and (where in held or where in pending):
-                changes.append(offset_change(OffsetKey(group.id, *where), None))
+            topic_partition = (topic.name, part.partition_index)
+            if not is_subscribed and (topic_partition in committed or topic_partition in pending):
+                changes.append(offset_change(OffsetKey(group.id, *topic_partition), None))
             parts.append(OffsetDeleteResponsePartition(partition_index=part.partition_index, error_code=code))
         topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=tuple(parts)))
     t.write_split(changes, [(ticket, OffsetDeleteResponse(topics=tuple(topics)))])

@@ -1,7 +1,4 @@
-"""The settings of the group coordinator, with Kafka's names.
-
-Knows: the defaults.  Does not know: where the values come from.
-"""
+"""This module defines the settings of the group coordinator, with Kafka's names and their defaults."""
 
 import attrs
 

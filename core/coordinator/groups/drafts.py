@@ -1,7 +1,9 @@
-"""The changes that one request or timer makes to a group with rows.
+"""A draft collects the changes that one request or timer makes to a consumer, share or streams group.
 
-Knows: how a row reaches the group, the ledger and the log.  Does not know: what a row means.
-Invariant: after `write` or `discard`, the group is what the ledger's rows say.
+Such a group is stored as *rows*: one keyed record for each part of it, such as one member's assignment (see `rows`).
+The ledger is the shard's copy of the latest value of each record.
+
+Invariant: after `write` or `discard`, the group in memory matches the rows in the ledger.
 """
 
 from typing import Any
@@ -15,8 +17,11 @@ from odradek.core.errors import ErrorCode, Refused
 
 
 class Draft:
-    """The group takes each row at once, so that the next decision sees it.  The ledger takes them in `write`.  `first`
-    are other records for the same batch."""
+    """Changes to one group that are not written yet.
+
+    Each row is applied to the group at once, so that the next decision sees it.  The ledger and the log get the rows
+    only in `write`.
+    """
 
     __slots__ = ("changes", "first", "group", "t")
 
@@ -24,7 +29,9 @@ class Draft:
         self.t = t
         self.group = group
         self.first: list[LedgerChange] = []
+        """Other records that are written before the rows, in the same batch."""
         self.changes: dict[RowKey, LedgerChange] = {}
+        """The latest change of each row that differs from the ledger."""
 
     def put(self, kind: int, name: str, value: Any) -> None:
         """Set a row; None deletes it.  The value is never changed afterwards.  Only the last value of a row is
@@ -45,7 +52,9 @@ class Draft:
         """Whether the group and the node have memory for the changes."""
         ledger = self.t.ledger
         held = ledger.rows_of(self.group.id)
-        more = sum([row_weight(key, it.record[1]) - row_weight(key, held.get(key)) for key, it in self.changes.items()])
+        more = sum(
+            [row_weight(key, change.record[1]) - row_weight(key, held.get(key)) for key, change in self.changes.items()]
+        )
         within = ledger.row_weights.get(self.group.id, 0) + more <= self.t.limits.group_bytes_max
         return more <= 0 or (within and ledger.room.has(more))
 
@@ -60,15 +69,16 @@ class Draft:
         self.first, self.changes = [], {}
 
     def discard(self) -> None:
-        """Take the changes back."""
-        held = self.t.ledger.rows_of(self.group.id)
+        """Undo the changes: restore the group's rows from the ledger."""
+        stored_rows = self.t.ledger.rows_of(self.group.id)
         for key in reversed(self.changes):
-            take_row(self.group, key, held.get(key))
+            take_row(self.group, key, stored_rows.get(key))
         self.first, self.changes = [], {}
 
 
 def take_row(group: RowGroup, key: RowKey, data: bytes | None) -> bool:
-    """Give a group a row as the ledger keeps it.  False if it cannot be read: it counts as missing then."""
+    """Apply a row to a group, from the bytes that the ledger keeps.  Returns False if the bytes cannot be decoded; the
+    row then counts as missing."""
     value = None if data is None else read_row(key.kind, data)
     group.apply(key, value)
     return data is None or value is not None

@@ -1,10 +1,11 @@
-"""What consumer groups (KIP-848), share groups (KIP-932) and streams groups (KIP-1071) have in common: member epochs.
+"""This module holds the rules that consumer groups (KIP-848), share groups (KIP-932) and streams groups (KIP-1071) have
+in common, because all of them use member epochs.
 
-Knows: how a member is found, admitted and fenced, its timers, and who may commit.  Does not know: what is assigned.
+The rules cover how a member is found, admitted and fenced, its timers, and which members may commit offsets.  The
+settings of a group are named after its type: `consumer.session.timeout.ms`, `streams.session.timeout.ms`.
+
 Invariant: every member has a session timer.  A commit is accepted only from a member, and with an old epoch only for
 partitions that the member has held since that epoch.
-
-The settings of a group are named after its type: `consumer.session.timeout.ms`, `streams.session.timeout.ms`.
 """
 
 from collections.abc import Callable, Mapping, Sized
@@ -23,7 +24,7 @@ from odradek.core.types import WallMs
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
 
 FIRST_EPOCH: Final = 1
-"""Of a group without records, as in Kafka 4.3: a member epoch of 0 means "joining"."""
+"""The epoch of a group without records, as in Kafka 4.3.  It is not 0, because a member epoch of 0 means "joining"."""
 
 LEAVING, PAUSED = -1, -2
 """Member epochs in heartbeats: it leaves; a static member stops, and will return."""
@@ -32,12 +33,12 @@ REVOKE: Final = "revoke"
 """The timer of a member's rebalance timeout.  A classic member has it while it must join or sync."""
 
 STRING_BYTES_MAX: Final = 32_767
-"""What the key of a record can hold."""
+"""The longest string that the key of a record can hold."""
 
 WAITING_INTERVAL_MS: Final = 500
 WAITING_MS_PER_MEMBER: Final = 2
-"""A member that waits for partitions is asked to return sooner: after half a second, and later in a large group, whose
-waiting members then send at most 500 heartbeats per second."""
+"""A member that waits for partitions gets a shorter heartbeat interval: half a second, or more in a large group, so
+that its waiting members send at most 500 heartbeats per second."""
 
 MEMBER_EPOCHS_SINCE: Final = 9
 """The first version of OffsetCommit that members with epochs may use.
@@ -47,7 +48,7 @@ NO_ROOM: Final = "assignment would make groups too large"
 
 
 class EpochMember(Protocol):
-    """A member of such a group."""
+    """A member of a consumer, share or streams group."""
 
     id: str
     epoch: int
@@ -55,19 +56,19 @@ class EpochMember(Protocol):
 
     @property
     def metadata(self) -> Any:
-        """Its row, with `instance_id` and `rebalance_timeout_ms`."""
+        """The value of the member's metadata record, which has `instance_id` and `rebalance_timeout_ms`."""
 
     @property
     def revoking(self) -> Sized:
-        """What it must give up."""
+        """The part of its assignment that the member must give up."""
 
     @property
     def is_classic(self) -> bool:
-        """Whether it speaks the classic protocol."""
+        """Whether the member uses the classic protocol."""
 
     @property
     def session_timeout_ms(self) -> int | None:
-        """None if the group's setting counts."""
+        """The member's own session timeout; None if the group's setting applies."""
 
 
 Member = TypeVar("Member", bound=EpochMember, covariant=True)  # noqa: PLC0105
@@ -75,11 +76,13 @@ Row = TypeVar("Row")
 
 
 class EpochGroup(AnyGroup, Protocol[Member]):
-    """`static`: member ids by instance id.  `target_at`: when the target was computed."""
+    """A group whose members have epochs."""
 
     epoch: int
     static: dict[str, str]
+    """The member id of each static member, by instance id."""
     target_at: WallMs
+    """When the target assignment was computed."""
 
     @property
     def members(self) -> Mapping[str, Member]:
@@ -90,7 +93,7 @@ AnyEpochGroup = EpochGroup[EpochMember]
 
 
 class LeavingSteps(Protocol):
-    """The module that changes the members of a type with static members."""
+    """The operations that `leave` needs from a type of group with static members.  A module implements them."""
 
     def pause(self, draft: Draft, group: Any, member: Any) -> None:
         """Give a member the epoch PAUSED; it has nothing left to revoke."""
@@ -99,11 +102,11 @@ class LeavingSteps(Protocol):
         """Remove a member, because of the event `text`."""
 
     def discard(self, draft: Draft, group: Any) -> None:
-        """Take back a draft that cannot be written."""
+        """Undo a draft that cannot be written."""
 
 
 def count_row(members: dict[str, Any], key: RowKey, exists: bool) -> None:
-    """Keep the kinds in a member's `rows`.  A member exists until its last row is deleted."""
+    """Track in a member's `rows` which kinds of record it has.  A member exists until its last record is deleted."""
     rows = members[key.name].rows
     rows[key.kind] = None
     if not exists:
@@ -127,9 +130,11 @@ def bad_ids(member_id: str | None, request: Any) -> str | None:
 
 
 def no_group(kind: str, group_id: str, exists: bool, member_epoch: int = 0) -> Refused:
-    """The error for a group that is missing, or `exists` with another type.  Kafka answers GROUP_ID_NOT_FOUND also to a
-    member that was removed before its group changed its type, and clients stop.  With UNKNOWN_MEMBER_ID they join
-    again."""
+    """The error for a group that is missing, or that `exists` with another type.
+
+    Kafka returns GROUP_ID_NOT_FOUND also to a member that was removed before its group changed its type, and clients
+    then stop.  We return UNKNOWN_MEMBER_ID to such a member, so that it joins again.
+    """
     if exists and member_epoch > 0:
         return Refused(ErrorCode.UNKNOWN_MEMBER_ID, "The group has no member with this id: it must join again.")
     what = f"is not a {kind} group" if exists else "not found"
@@ -149,23 +154,24 @@ def find(group: EpochGroup[Member], member_id: str, instance_id: str | None) -> 
 
 
 def size_max(t: Turn, kind: str) -> int:
-    """The most members of a group."""
+    """The maximum number of members in a group of this type."""
     return min(int(getattr(t.cluster.config(), f"group_{kind}_max_size")), t.limits.group_members_max)
 
 
 def check_size(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
-    """A full group takes back the members and the instances that it knows (KAFKA-20601)."""
-    most = size_max(t, group.kind)
-    if len(group.members) >= most and member_id not in group.members and instance_id not in group.static:
+    """Reject a new member if the group is full.  A full group still accepts the member ids and instance ids that it
+    knows (KAFKA-20601)."""
+    max_members = size_max(t, group.kind)
+    if len(group.members) >= max_members and member_id not in group.members and instance_id not in group.static:
         t.tell(group, "group is full", members=len(group.members))
         raise Refused(
             ErrorCode.GROUP_MAX_SIZE_REACHED,
-            f"The {group.kind} group has reached its maximum capacity of {most} members.",
+            f"The {group.kind} group has reached its maximum capacity of {max_members} members.",
         )
 
 
 def check_join(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
-    """Refuse a heartbeat with epoch 0 if the group is full, or if its instance id is in use."""
+    """Reject a heartbeat with epoch 0 if the group is full, or if its instance id is in use."""
     check_size(t, group, member_id, instance_id)
     holder = group.members.get(group.static.get(instance_id or "", member_id))
     # Kafka refuses the holder itself too, which stops a client whose first response was lost.
@@ -179,14 +185,18 @@ def check_join(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str |
 
 
 def check_room(draft: Draft, group: AnyGroup) -> None:
-    """Refuse a member whose rows are in the draft, if there is no memory for them."""
+    """Reject a member whose records are in the draft, if there is no memory for them."""
     if not draft.has_room():
         draft.t.tell(group, "member would make groups too large", total=draft.t.ledger.room.used)
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED, "The coordinator has no memory for this member.")
 
 
 def check_other_epoch(t: Turn, group: AnyGroup, member: EpochMember, sent: int, owns_only_assigned: bool) -> None:
-    """The previous epoch is accepted from a member that missed a response and owns nothing that it should not."""
+    """Fence a member whose heartbeat has another epoch than its current one.
+
+    The previous epoch is accepted from a member that missed a response and owns only partitions that are assigned to
+    it.
+    """
     if sent == member.previous_epoch < member.epoch and owns_only_assigned:
         t.out.note("previous member epoch accepted", group=group.id, level="debug")
         return
@@ -200,8 +210,8 @@ def check_other_epoch(t: Turn, group: AnyGroup, member: EpochMember, sent: int, 
 
 
 def updated(old: Row, sent: Mapping[str, Any]) -> Row:
-    """A member's row with the fields that a heartbeat has sent, where None means "unchanged"; `old` itself if nothing
-    has changed."""
+    """A copy of a member's record with the fields that a heartbeat has sent, where None means "unchanged".  Returns
+    `old` itself if nothing has changed."""
     new = old
     for field, value in sent.items():
         if value is not None and value != getattr(old, field):
@@ -211,8 +221,8 @@ def updated(old: Row, sent: Mapping[str, Any]) -> Row:
 
 
 def leave(draft: Draft, group: Any, member: Any, pauses: bool, reply: tuple[Ticket, Any], steps: LeavingSteps) -> None:
-    """Answer a heartbeat with a negative epoch.  A static member that `pauses` keeps what it has, and its session goes
-    on.  Raises `Refused`, with the draft taken back."""
+    """Handle a heartbeat with a negative epoch.  A static member that `pauses` keeps its assignment, and its session
+    continues.  Raises `Refused`, after undoing the draft."""
     t = draft.t
     if pauses:
         t.label(group.id, "Consumer", "Pause", member.id)
@@ -228,31 +238,33 @@ def leave(draft: Draft, group: Any, member: Any, pauses: bool, reply: tuple[Tick
         raise
 
 
-def refuse_classic(t: Turn, group: Any, ask: Any, version: int, ticket: Ticket) -> None:
-    """`GroupRules.ask_classic` of a type without classic members."""
-    raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL if isinstance(ask, Join) else ErrorCode.UNKNOWN_MEMBER_ID)
+def refuse_classic(t: Turn, group: Any, request: Any, version: int, ticket: Ticket) -> None:
+    """Reject a request of the classic protocol: `GroupRules.ask_classic` for types of group without classic members."""
+    raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL if isinstance(request, Join) else ErrorCode.UNKNOWN_MEMBER_ID)
 
 
 def put_target_epoch(draft: Draft, group: AnyEpochGroup, kind: int, at: WallMs | None = None) -> None:
-    """The targets of the members are those of the group epoch: set the row of this kind, now or `at` a time."""
+    """Record that the target assignment is that of the current group epoch.  `kind` is the type of the record, and `at`
+    its assignment timestamp, by default the current time."""
     at = draft.t.now.wall if at is None else at
     draft.put(kind, "", row_of(kind, assignment_epoch=group.epoch, assignment_timestamp=at))
 
 
 def interval_ms(t: Turn, group: AnyGroup, waits: bool) -> int:
-    """When a member is to send its next heartbeat."""
+    """The heartbeat interval for a member.  It is shorter if the member `waits` for partitions."""
     usual = t.cluster.setting(group.id, f"{group.kind}.heartbeat.interval.ms")
     return min(usual, max(WAITING_INTERVAL_MS, WAITING_MS_PER_MEMBER * len(group.members))) if waits else usual
 
 
 def delay_ms(t: Turn, group: AnyEpochGroup) -> int:
-    """How long the next target must still wait.  A single member never waits."""
+    """How long to wait before the next target assignment may be computed.  A group with a single member never waits."""
     least_ms, age_ms = t.cluster.setting(group.id, f"{group.kind}.assignment.interval.ms"), t.now.wall - group.target_at
     return least_ms - age_ms if 0 <= age_ms < least_ms and len(group.members) > 1 else 0
 
 
 def has_room_for_target(t: Turn, group: AnyGroup, more_bytes: int, partitions: int) -> bool:
-    """Whether the node has this much memory for the next target.  The group's history has a shortage once."""
+    """Whether the node has `more_bytes` of memory for the next target assignment.  A shortage is reported only if the
+    group's history does not show it yet."""
     room = t.ledger.room
     if more_bytes <= 0 or room.has(more_bytes):
         return True
@@ -300,7 +312,7 @@ def disarm(t: Turn, group: AnyEpochGroup, member_id: str) -> None:
 
 
 def retire(t: Turn, group: AnyEpochGroup, resigning: bool) -> None:
-    """`GroupRules.retire`: no request waits in such a group."""
+    """Cancel the timers of a group that leaves the table (`GroupRules.retire`). Such a group has no parked requests."""
     for member_id in () if resigning else group.members:
         disarm(t, group, member_id)
 
@@ -316,9 +328,12 @@ def check_commit(
     transactional: bool,
     held_since: Callable[[Member, str, int], int | None],
 ) -> None:
-    """A commit without a member passes in an empty group, and in a transaction (KAFKA-18060).  It does not restart a
-    session.  A commit with an old epoch may have been on its way while the epoch rose (KIP-1251).
-    `held_since` returns the epoch in which a member got a partition of a topic; None if it does not have it."""
+    """Raise `Refused` unless the sender may commit these offsets.  A commit does not restart the member's session.
+
+    A commit without a member is accepted in an empty group, and in a transaction (KAFKA-18060).  A commit with an old
+    epoch may have been in flight while the epoch rose: it is accepted for partitions that the member has held since
+    then (KIP-1251).  `held_since` returns the epoch in which a member got a partition; None if it does not have it.
+    """
     epoch = request.generation_id_or_member_epoch
     named = request.member_id or request.group_instance_id is not None
     if epoch < 0 and (not group.members or (transactional and not named)):
@@ -334,8 +349,10 @@ def check_commit(
 
 
 def _has_held(member: Any, request: OffsetCommitRequest, held_since: Callable[[Any, str, int], int | None]) -> bool:
-    each = (held_since(member, topic.name, it.partition_index) for topic in request.topics for it in topic.partitions)
-    return all(since is not None and since <= request.generation_id_or_member_epoch for since in each)
+    assigned_epochs = (
+        held_since(member, topic.name, part.partition_index) for topic in request.topics for part in topic.partitions
+    )
+    return all(since is not None and since <= request.generation_id_or_member_epoch for since in assigned_epochs)
 
 
 def _stale(member: EpochMember) -> ErrorCode:
@@ -343,8 +360,8 @@ def _stale(member: EpochMember) -> ErrorCode:
 
 
 def check_fetch(group: AnyEpochGroup, request: OffsetFetchRequestGroup) -> None:
-    """A request that names a member must have its epoch.  Classic members send none; some send their id all the
-    same."""
+    """Reject an OffsetFetch that names a member with the wrong epoch. Classic members send no epoch, although some send
+    their member id."""
     if request.member_id is None and request.member_epoch < 0:
         return
     member = find(group, request.member_id or "", None)

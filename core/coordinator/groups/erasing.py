@@ -1,7 +1,7 @@
-"""The offsets of deleted topics, until each has its tombstone.
+"""This module deletes the committed offsets of deleted topics, a slice at a time.
 
-Knows: which groups had offsets of a topic when it was deleted.  Does not know: members, when the next slice is due.
-Invariant: such an offset is never shown, and is deleted before its group commits for a new topic of that name.
+Invariant: an offset of a deleted topic is never shown to a client, and its tombstone is written before its group
+commits for a new topic of the same name.
 """
 
 from collections.abc import Iterable
@@ -11,20 +11,24 @@ from odradek.core.coordinator.groups.schema import LedgerChange, OffsetKey, offs
 from odradek.core.coordinator.out import Budget
 
 SKIMMED_PER_WORK = 50
-"""Offsets of which only the topic is compared, for one unit of work."""
+"""Comparing the topics of this many offsets counts as one unit of work."""
 
 
 class DeletedTopics:
-    """`groups` are by topic.  `_places` are the offsets of `_group` that are left, of the topics `_topics`."""
+    """Tracks the offsets of deleted topics that have no tombstone yet."""
 
     __slots__ = ("_group", "_ledger", "_places", "_topics", "groups")
 
     def __init__(self, ledger: GroupLedger) -> None:
         self._ledger = ledger
         self.groups: dict[str, dict[str, None]] = {}
+        """For each deleted topic, the groups that still have offsets of it."""
         self._group: str | None = None
+        """The group whose offsets are being deleted."""
         self._topics: dict[str, None] = {}
+        """The deleted topics that the current pass over `_group` covers."""
         self._places: list[TopicAndPartition] = []
+        """The partitions of `_group` that still need a tombstone."""
 
     def add(self, topic: str) -> None:
         """A topic was deleted."""
@@ -45,7 +49,7 @@ class DeletedTopics:
         )
 
     def take(self, budget: Budget) -> list[LedgerChange]:
-        """The next tombstones."""
+        """Return as many of the next tombstones as the budget allows."""
         changes = []
         while self.groups and budget.left > 0:
             budget.spend(1)
@@ -61,9 +65,9 @@ class DeletedTopics:
     def _begin(self, budget: Budget) -> None:
         topic = next(reversed(self.groups))
         group = self._group = next(reversed(self.groups[topic]))
-        places = self._ledger.partitions_of(group)
-        budget.spend(len(places) // SKIMMED_PER_WORK)
-        self._places = [where for where in places if self._concerns(group, where[0])]
+        partitions = self._ledger.partitions_of(group)
+        budget.spend(len(partitions) // SKIMMED_PER_WORK)
+        self._places = [where for where in partitions if self._concerns(group, where[0])]
         self._topics = dict.fromkeys([topic, *[name for name, _ in self._places]])
 
     def take_now(self, group: str, topics: Iterable[str]) -> list[LedgerChange]:
@@ -72,8 +76,8 @@ class DeletedTopics:
         if not named:
             return []
         self._forget(group, named)
-        places = self._ledger.partitions_of(group)
-        return [offset_change(OffsetKey(group, *where), None) for where in places if where[0] in named]
+        partitions = self._ledger.partitions_of(group)
+        return [offset_change(OffsetKey(group, *where), None) for where in partitions if where[0] in named]
 
     def _forget(self, group: str, topics: Iterable[str]) -> None:
         for topic in topics:

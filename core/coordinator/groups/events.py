@@ -1,9 +1,10 @@
-"""What happened to a group, in the same words for every protocol.  The rules report it with `Turn.tell`.
+"""This module names the events in the life of a group, in the same words for every protocol, and keeps the latest
+events of one group.
 
-Knows: the kinds of event and their fields, and the latest events of one group.  Does not know: any rule.
+The rules report an event with `Turn.tell`.  The comment of each constant lists the fields of its event; `member` is
+always a member id.  A protocol may report other texts and further fields too.
+
 Invariant: a history has a bounded number of events.
-
-A protocol may report other texts and further fields too.  `member` is always a member id.
 """
 
 from collections import deque
@@ -61,7 +62,8 @@ ASSIGNED: Final = "partitions assigned"
 """`member`, `partitions`: the member may read them."""
 
 MOVES: Final = (REVOKING, REVOKED, ASSIGNED)
-"""Their `partitions` are a tuple of (topic name, partition).  They are too many for the node's log."""
+"""The events that move partitions.  Their field `partitions` is a tuple of (topic name, partition).  They are too
+frequent for the node's log."""
 
 REMOVALS: Final = (LEFT, TIMED_OUT, LATE, NEVER_SYNCED, NEVER_REVOKED)
 
@@ -80,24 +82,25 @@ class GroupEvent(NamedTuple):
 
 
 class GroupHistory:
-    """The latest events of one group, oldest first; it stays when the group changes its type.  MOVES are not kept as
-    events, so that they do not displace the causes: they change `standstills`.  `dropped` counts displaced events."""
+    """The latest events of one group, oldest first.  The history is kept when the group changes its type."""
 
     __slots__ = ("_cause", "_events_weight", "dropped", "events", "standstills")
 
     def __init__(self, most: int) -> None:
         self.events: deque[GroupEvent] = deque(maxlen=most)
         self.standstills = Standstills()
+        """How long each partition had no reader.  MOVES update only this field: kept as events, they would displace the
+        events that caused them."""
         self.dropped = self._events_weight = 0
         self._cause = REBALANCE
 
     @property
     def weight(self) -> int:
-        """About how many bytes it takes."""
+        """The estimated memory of the history, in bytes."""
         return HISTORY_OVERHEAD + self._events_weight + PARTITION_OVERHEAD * len(self.standstills.partitions)
 
     def add(self, event: GroupEvent) -> None:
-        """Every event of every protocol arrives here."""
+        """Record an event.  If the history is full, its oldest event is dropped, and counted in `dropped`."""
         self._follow(*event)
         if event.text in MOVES:
             return
@@ -124,7 +127,7 @@ class GroupHistory:
             standstills.resume_held(at)
 
     def clear(self) -> None:
-        """Give its memory back."""
+        """Drop all events and standstills, to free their memory."""
         self.dropped += len(self.events)
         self.events.clear()
         self.standstills = Standstills()

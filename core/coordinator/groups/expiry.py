@@ -1,10 +1,9 @@
-"""Expiry of committed offsets, and of groups that are empty and have no offsets left.
+"""This module expires committed offsets (KIP-211), and groups that are empty and have no offsets left.
 
-Knows: the rules of KIP-211.  Does not know: when it is called.
+Ages are measured in wall time, as in the records, because they must stay valid after a restart.
+
 Invariant: an offset does not expire while a member subscribes to its topic, nor while the subscriptions of its group
 cannot be read, nor while an open transaction may replace it.
-
-Ages are measured in wall time, as in the records: they must stay valid after a restart.
 """
 
 from odradek.core.coordinator.groups.kinds import AnyGroup
@@ -16,18 +15,20 @@ from odradek.core.types import NO_TIMESTAMP
 
 
 class ExpiryRound:
-    """One look at every offset of a shard, a slice at a time.  `_places` are the offsets of `_group` that are left."""
+    """One pass that checks every offset of a shard for expiry, a slice at a time."""
 
     __slots__ = ("_group", "_groups", "_places")
 
     def __init__(self, groups: dict[str, AnyGroup]) -> None:
         self._groups = list(groups)
+        """The groups that the pass has not reached yet."""
         self._group = ""
         self._places: list[TopicAndPartition] = []
+        """The partitions of the current group, `_group`, that are not checked yet."""
 
     @property
     def complete(self) -> bool:
-        """Whether every offset had its turn."""
+        """Whether every offset was checked."""
         return not self._groups and not self._places
 
     def take(self, t: Turn, groups: dict[str, AnyGroup], budget: Budget) -> list[LedgerChange]:
@@ -37,27 +38,27 @@ class ExpiryRound:
             if not self._places:
                 self._group = self._groups.pop()
                 self._places = list(t.ledger.offsets_of(self._group))
-            places = self._places[-budget.left :]
+            partitions = self._places[-budget.left :]
             del self._places[-budget.left :]
-            budget.spend(1 + len(places))
+            budget.spend(1 + len(partitions))
             group = groups.get(self._group)
             if group is not None:
                 budget.spend(len(group.members))
-                changes += _expired(t, group, places)
+                changes += _expired(t, group, partitions)
         return changes
 
 
-def _expired(t: Turn, group: AnyGroup, places: list[TopicAndPartition]) -> list[LedgerChange]:
+def _expired(t: Turn, group: AnyGroup, partitions: list[TopicAndPartition]) -> list[LedgerChange]:
     """Tombstones for those of these offsets that have expired; also for the group itself if no offset, no member and no
     pending member id is left."""
-    held, pending = t.ledger.group_offsets(group.id)
+    committed, pending = t.ledger.group_offsets(group.id)
     changes = [
         offset_change(OffsetKey(group.id, *where), None)
-        for where in _candidates(group, places)
-        if where in held and where not in pending and _is_over(t, group, held[where])
+        for where in _candidates(group, partitions)
+        if where in committed and where not in pending and _is_over(t, group, committed[where])
     ]
     log_dropped_offsets(t, changes, "offsets.retention.minutes has passed")
-    if len(changes) == len(held) and group.is_idle and not pending:
+    if len(changes) == len(committed) and group.is_idle and not pending:
         return t.ledger.tombstones(group.id)
     return changes
 
@@ -74,13 +75,13 @@ def log_dropped_offsets(t: Turn, tombstones: list[LedgerChange], why: str) -> No
         t.out.note("committed offsets dropped", group=group_id[:255], topic=topic, offsets=",".join(offsets), why=why)
 
 
-def _candidates(group: AnyGroup, places: list[TopicAndPartition]) -> list[TopicAndPartition]:
+def _candidates(group: AnyGroup, partitions: list[TopicAndPartition]) -> list[TopicAndPartition]:
     """The offsets that may expire in the current state of the group."""
     topics = group.retained()
     if topics is None:
         return []
     retained = frozenset(topics)
-    return [where for where in places if where[0] not in retained]
+    return [partition for partition in partitions if partition[0] not in retained]
 
 
 def _is_over(t: Turn, group: AnyGroup, value: OffsetCommitValue) -> bool:

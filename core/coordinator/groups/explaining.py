@@ -1,9 +1,11 @@
-"""The history of a group as an answer to DescribeGroups, for `odradek group explain`.
+"""This module encodes the history of a group as a DescribeGroups result, for `odradek group explain`.
 
-Invariant: nothing is changed.  The answer is what this coordinator has seen; it does not wait for the log.  It names no
-topic that the client may not describe.  So an event that concerns a topic must name it in its field `topic` only.
+The result has the protocol type HISTORY_QUERY and one member, whose metadata is the history as JSON.  Fields may be
+added to that JSON.
 
-The entry has the protocol type HISTORY_QUERY and one member, whose metadata is the JSON.  Fields may be added to it.
+Invariant: nothing is changed.  The result shows what this coordinator has seen; it does not wait for a commit.  It
+names no topic that the client may not describe.  So an event that concerns a topic must name it in its field `topic`
+only.
 """
 
 import json
@@ -25,8 +27,11 @@ def explained(
     may_describe: Callable[[str], bool],
     now: WallMs,
 ) -> DescribedGroup:
-    """A group that no longer exists may still have a history.  `may_describe` says whether the client may see a topic:
-    the partitions of other topics are only counted."""
+    """The DescribeGroups result that carries a group's history.
+
+    A group that no longer exists may still have a history.  `may_describe` says whether the client may see a topic: the
+    partitions of other topics are only counted.
+    """
     if history is None:
         if group is None:
             return DescribedGroup(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND)
@@ -64,11 +69,11 @@ def _visible_part(event: GroupEvent, may_describe: Callable[[str], bool], has_hi
 
 
 def _partitions(history: GroupHistory, may_describe: Callable[[str], bool], now: WallMs) -> list[tuple[Any, ...]]:
-    rows = []
-    for place, it in history.standstills.partitions.items():
-        if not may_describe(place[0]):
+    entries = []
+    for partition, standstill in history.standstills.partitions.items():
+        if not may_describe(partition[0]):
             continue
-        still_ms = None if it.since is None else max(now - it.since, 0)
-        ended = it.count, it.last_ms, it.longest_ms, it.total_ms
-        rows.append((*place, it.owner, still_ms, *ended, it.cause, it.previous))
-    return rows
+        still_ms = None if standstill.since is None else max(now - standstill.since, 0)
+        ended = standstill.count, standstill.last_ms, standstill.longest_ms, standstill.total_ms
+        entries.append((*partition, standstill.owner, still_ms, *ended, standstill.cause, standstill.previous))
+    return entries

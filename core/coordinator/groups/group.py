@@ -1,10 +1,10 @@
-"""One classic group in memory: its members, their waiting requests, and the current generation.
+"""This module holds one classic group in memory: its members, their parked requests, and the current generation.
 
-Knows: members, votes, the leader, the state table.  Does not know: time, timers, the log, how requests are answered.
-Invariant: a generation has at most one protocol and one leader.  A static id (KIP-345) belongs to at most one member.
-The counts of supporters and of parked joins agree with the members, and so does `weight`, which is taken from the room.
+Nothing here is durable: what must survive a fail-over is in the ledger, where only a record puts it.  Timers, records
+and responses are the job of `joining`, `syncing` and `rebalance`.
 
-Nothing here is durable: what must survive a fail-over is in the ledger, where only a record puts it.
+Invariant: a generation has at most one protocol and one leader.  An instance id (KIP-345) belongs to at most one
+member.  `supporters`, `joining` and `weight` always agree with the members.
 """
 
 from odradek.core.coordinator.groups.events import GroupHistory
@@ -18,13 +18,7 @@ from odradek.core.types import Instant, WallMs
 
 
 class Group:
-    """`since`: when the current state began, as in the group's record (Kafka's `currentStateTimestamp`).
-
-    `static`: member ids by instance id.  `pending`: member ids that were handed out and have not joined yet (KIP-394).
-    `unsynced`: members of this generation that have not sent SyncGroup (KAFKA-9752, KAFKA-12890).
-    `weight`: bytes of all members and pending member ids, and of the group itself once it is in a table.
-    `delay_left`: by how many nanoseconds the first rebalance may still be delayed; None outside such a delay (KIP-134).
-    """
+    """A group that uses the classic protocol of JoinGroup and SyncGroup."""
 
     __slots__ = (
         "arrived",
@@ -53,21 +47,31 @@ class Group:
         self.kind = CLASSIC
         self.state = GroupState.EMPTY
         self.since = since
+        """When the current state began, as in the group's record (Kafka's `currentStateTimestamp`)."""
         self.generation = 0
         self.protocol_type: str | None = None
         self.protocol: str | None = None
         self.leader: str | None = None
         self.members: dict[str, GroupMember] = {}
         self.static: dict[str, str] = {}
+        """The member id of each static member, by instance id."""
         self.pending: dict[str, None] = {}
+        """The member ids that were handed out and have not joined yet (KIP-394)."""
         self.unsynced: dict[str, None] = {}
+        """The members of this generation that have not sent SyncGroup (KAFKA-9752, KAFKA-12890)."""
         self.supporters: dict[str, int] = {}
+        """For each protocol name, the number of members that support it."""
         self.joining = 0
+        """The number of members that have a parked JoinGroup."""
         self.arrived = False
+        """Whether a new member has joined during the current period of the initial delay."""
         self.delay_left: Instant | None = None
+        """By how many nanoseconds the first rebalance may still be delayed; None outside such a delay (KIP-134)."""
         self.history = GroupHistory(history)
         self.room = room
+        """The node's memory budget for groups, to which `weight` is charged."""
         self.weight = 0
+        """The bytes of all members and pending member ids, and of the group itself once it is in a table."""
 
     def restore(self, value: GroupMetadataValue, now: WallMs) -> None:
         """Take over the last stored generation.  Only for a group that was just created."""
@@ -153,9 +157,9 @@ class Group:
         del self.pending[member_id]
         self._weigh(-MEMBER_OVERHEAD)
 
-    def _weigh(self, more: int) -> None:
-        self.weight += more
-        self.room.take(more)
+    def _weigh(self, extra_bytes: int) -> None:
+        self.weight += extra_bytes
+        self.room.take(extra_bytes)
 
     def _count(self, protocols: Protocols, change: int) -> None:
         for name in protocols:
@@ -190,9 +194,9 @@ class Group:
         """Whether a client with these protocols can be a member: all members must support at least one of them."""
         if self.state is GroupState.EMPTY:
             return bool(protocol_type) and bool(protocols)
-        everyone = len(self.members)
+        member_count = len(self.members)
         return self.protocol_type == protocol_type and any(
-            self.supporters.get(name, 0) == everyone for name in protocols
+            self.supporters.get(name, 0) == member_count for name in protocols
         )
 
     def elected_protocol(self) -> str:
@@ -201,10 +205,10 @@ class Group:
         On a tie, the protocol that was voted for first wins, in the order in which the members joined.
         """
         assert self.members
-        everyone = len(self.members)
+        member_count = len(self.members)
         votes: dict[str, int] = {}
         for member in self.members.values():
-            choice = next(name for name in member.protocols if self.supporters[name] == everyone)
+            choice = next(name for name in member.protocols if self.supporters[name] == member_count)
             votes[choice] = votes.get(choice, 0) + 1
         return max(votes, key=lambda name: votes[name])
 
@@ -243,7 +247,7 @@ class Group:
 
     @property
     def is_idle(self) -> bool:
-        """Whether it has no pending member ids either."""
+        """Whether the group has neither members nor pending member ids."""
         return self.state is GroupState.EMPTY and not self.pending
 
     def retained(self) -> tuple[str, ...] | None:
@@ -267,13 +271,13 @@ class Group:
             return ()
         if self.protocol is None:
             return None
-        found: dict[str, None] = {}
+        all_topics: dict[str, None] = {}
         for member in self.members.values():
             topics = subscribed_topics(member.metadata(self.protocol))
             if topics is None:
                 return None
-            found.update(dict.fromkeys(topics))
-        return tuple(sorted(found))
+            all_topics.update(dict.fromkeys(topics))
+        return tuple(sorted(all_topics))
 
     def stored(self) -> GroupMetadataValue:
         """The group as the value of its record."""

@@ -1,10 +1,9 @@
-"""The histories of all groups of a node, within one bound of memory.
+"""This module keeps the event histories of all groups of a node within one memory bound.
 
-Knows: about how large each history is, and which changed last.  Does not know: what an event means.
+A history outlives its group: a group without offsets is removed with its last member, and that is when an operator
+wants its history.  Histories never take memory from groups, and never make a request fail.
+
 Invariant: `used` is the sum of the weights of the histories that are kept, and at most `bytes_max` after each event.
-
-A history outlives its group: a group without offsets is removed with its last member, and that is when its history
-is wanted.  Histories never take memory from groups, and never make a request fail.
 """
 
 from collections import OrderedDict
@@ -19,7 +18,8 @@ Shelf = dict[str, GroupHistory]
 
 
 class GroupHistories:
-    """Shared by all shards of a node.  When it is full, the history with the oldest last event is emptied."""
+    """The memory accounting of histories, shared by all shards of a node.  When the bound is exceeded, the history that
+    has gone longest without an event is emptied."""
 
     __slots__ = ("_kept", "bytes_max", "used")
 

@@ -1,7 +1,5 @@
-"""The group coordinator of this node: the shards of the partitions of `__consumer_offsets` that it leads.
-
-Knows: how a group shard is made.  Does not know: the rules of groups.
-"""
+"""This module creates the group coordinator of a node, which has one shard for each partition of `__consumer_offsets`
+that the node leads."""
 
 from __future__ import annotations
 
@@ -25,7 +23,8 @@ if TYPE_CHECKING:
 GroupCoordinator = ShardHosts["Shard"]
 
 CHECKPOINT_KEY: Final = b"\0\1" + b"\0\0" + b"\0\0" + b"\0\0\0\0"
-"""The key of an offset of the topic with the empty name."""
+"""The record key of checkpoints: the key of a committed offset for the topic with the empty name, which cannot
+exist."""
 
 
 def group_coordinator(broker: Broker, config: GroupConfig, rng: Random) -> GroupCoordinator:

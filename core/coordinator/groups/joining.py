@@ -1,9 +1,8 @@
-"""The rules of JoinGroup.
+"""This module holds the rules of JoinGroup: which clients may join, with which member id, and when a join begins a
+rebalance.  `rebalance` completes it.
 
-Knows: which clients may join, with which member id, and when this begins a rebalance.  Does not know: how a rebalance
-ends.
 Invariant: a rejected JoinGroup leaves the group unchanged, except that a full group removes the member or the pending
-id that it rejects.  An accepted JoinGroup is answered at once or parked with its member.
+id that it rejects.  An accepted JoinGroup gets its response at once, or is parked with its member.
 """
 
 from typing import NamedTuple
@@ -83,25 +82,25 @@ def check_member(group: Group, member_id: str, instance_id: str | None) -> Group
     return member
 
 
-def join(t: Turn, group: Group, ask: Join) -> None:
+def join(t: Turn, group: Group, attempt: Join) -> None:
     """Add a member to the group, or let a member join again.  Raises `Refused`."""
-    member_id = ask.request.member_id
+    member_id = attempt.request.member_id
     if not _has_room(t, group, member_id):
         _turn_away(t, group, member_id)
-        t.out.reply(ask.waiting.ticket, join_error(ErrorCode.GROUP_MAX_SIZE_REACHED, ask.version))
+        t.out.reply(attempt.waiting.ticket, join_error(ErrorCode.GROUP_MAX_SIZE_REACHED, attempt.version))
         return
-    _check_bytes(t, group, ask)
-    if not group.supports(ask.request.protocol_type, ask.protocols):
+    _check_bytes(t, group, attempt)
+    if not group.supports(attempt.request.protocol_type, attempt.protocols):
         raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     if not member_id:
-        _join_unknown(t, group, ask)
+        _join_unknown(t, group, attempt)
     elif member_id in group.pending:
-        if ask.request.group_instance_id is not None:
+        if attempt.request.group_instance_id is not None:
             raise Refused(ErrorCode.INVALID_REQUEST)
         forget_pending(t, group, member_id)
-        _add(t, group, ask, member_id)
+        _add(t, group, attempt, member_id)
     else:
-        _join_known(t, group, ask, check_member(group, member_id, ask.request.group_instance_id))
+        _join_known(t, group, attempt, check_member(group, member_id, attempt.request.group_instance_id))
 
 
 def _has_room(t: Turn, group: Group, member_id: str) -> bool:
@@ -119,19 +118,21 @@ def _has_room(t: Turn, group: Group, member_id: str) -> bool:
     return member is not None or len(group.members) < size_max
 
 
-def _check_bytes(t: Turn, group: Group, ask: Join) -> None:
+def _check_bytes(t: Turn, group: Group, attempt: Join) -> None:
     """Reject a member that would make the group, or all groups of this node together, exceed their memory bound.
 
     Kafka has no such bounds.  The error code is Kafka's for a full group: it tells the client not to retry at once.
     """
-    instance_id = ask.request.group_instance_id
-    held_as = ask.request.member_id or group.static.get(instance_id or "", "")
-    held = group.members.get(held_as)
-    more = weight_of(ask.client, instance_id, ask.protocols) - (0 if held is None else held.weight)
+    instance_id = attempt.request.group_instance_id
+    existing_id = attempt.request.member_id or group.static.get(instance_id or "", "")
+    existing = group.members.get(existing_id)
+    extra_bytes = weight_of(attempt.client, instance_id, attempt.protocols) - (
+        0 if existing is None else existing.weight
+    )
     if not group.weight:
-        more += empty_weight(group.id)
-    if more > 0 and (group.weight + more > t.limits.group_bytes_max or not group.room.has(more)):
-        t.tell(group, "member would make groups too large", bytes=more, held=group.weight, total=group.room.used)
+        extra_bytes += empty_weight(group.id)
+    if extra_bytes > 0 and (group.weight + extra_bytes > t.limits.group_bytes_max or not group.room.has(extra_bytes)):
+        t.tell(group, "member would make groups too large", bytes=extra_bytes, held=group.weight, total=group.room.used)
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED)
 
 
@@ -147,68 +148,68 @@ def _turn_away(t: Turn, group: Group, member_id: str) -> None:
 # A member without an id --------------------------------------------------------------------------------------------
 
 
-def _join_unknown(t: Turn, group: Group, ask: Join) -> None:
-    instance_id = ask.request.group_instance_id
+def _join_unknown(t: Turn, group: Group, attempt: Join) -> None:
+    instance_id = attempt.request.group_instance_id
     old = None if instance_id is None else group.static.get(instance_id)
     if old is not None:
-        _replace(t, group, ask, group.members[old])
-    elif instance_id is None and ask.version >= KNOWN_ID_SINCE:
-        _hand_out_id(t, group, ask)
+        _replace(t, group, attempt, group.members[old])
+    elif instance_id is None and attempt.version >= KNOWN_ID_SINCE:
+        _hand_out_id(t, group, attempt)
     else:
-        _add(t, group, ask, new_id(t, ask))
+        _add(t, group, attempt, new_id(t, attempt))
 
 
-def new_id(t: Turn, ask: Join) -> str:
+def new_id(t: Turn, attempt: Join) -> str:
     """A member id in Kafka's format: the static id or the client id, a dash, a random UUID."""
-    prefix = ask.request.group_instance_id
+    prefix = attempt.request.group_instance_id
     if prefix is None:
-        prefix = ask.client.id
+        prefix = attempt.client.id
     prefix = prefix[:MEMBER_ID_PREFIX_CHARS_MAX]
     return f"{prefix}-{UUID(int=t.rng.getrandbits(128), version=4)}"
 
 
-def _hand_out_id(t: Turn, group: Group, ask: Join) -> None:
+def _hand_out_id(t: Turn, group: Group, attempt: Join) -> None:
     if len(group.pending) >= t.limits.group_members_max:
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED)
 
-    member_id = new_id(t, ask)
+    member_id = new_id(t, attempt)
     group.add_pending(member_id)
-    t.arm(Timer(PENDING, group.id, member_id), ask.request.session_timeout_ms)
-    t.out.reply(ask.waiting.ticket, join_error(ErrorCode.MEMBER_ID_REQUIRED, ask.version, member_id))
+    t.arm(Timer(PENDING, group.id, member_id), attempt.request.session_timeout_ms)
+    t.out.reply(attempt.waiting.ticket, join_error(ErrorCode.MEMBER_ID_REQUIRED, attempt.version, member_id))
 
 
-def _add(t: Turn, group: Group, ask: Join, member_id: str) -> None:
-    request = ask.request
+def _add(t: Turn, group: Group, attempt: Join, member_id: str) -> None:
+    request = attempt.request
     member = GroupMember(
         member_id,
         request.group_instance_id,
-        ask.client,
+        attempt.client,
         request.session_timeout_ms,
-        ask.rebalance_timeout_ms,
-        ask.protocols,
+        attempt.rebalance_timeout_ms,
+        attempt.protocols,
     )
     member.is_new = True
     if group.delay_left is not None:
         group.arrived = True
     group.add(member, request.protocol_type)
-    group.park_join(member, ask.waiting)
+    group.park_join(member, attempt.waiting)
     t.label(group.id, "Join", member_id, request.group_instance_id)
     t.arm(Timer(SESSION, group.id, member_id), NEW_MEMBER_JOIN_MS)
     t.tell(group, events.JOINED, member=member_id, instance=request.group_instance_id, reason=request.reason)
     maybe_prepare(t, group, "member joined")
 
 
-def _replace(t: Turn, group: Group, ask: Join, member: GroupMember) -> None:
+def _replace(t: Turn, group: Group, attempt: Join, member: GroupMember) -> None:
     """A static member was restarted: fence the old instance.  The others rebalance only if the protocol or the topics
     change."""
     old_id, old_leader = member.id, group.leader
     answer_join(t, group, member, ErrorCode.FENCED_INSTANCE_ID, old_id)
     answer_sync(t, member, ErrorCode.FENCED_INSTANCE_ID)
     t.disarm(Timer(SESSION, group.id, old_id))
-    group.rename(member, new_id(t, ask))
-    same_topics = _same_topics(group, member, ask.protocols)
+    group.rename(member, new_id(t, attempt))
+    same_topics = _same_topics(group, member, attempt.protocols)
     t.tell(group, events.REPLACED, member=member.id, old=old_id, instance=member.instance_id)
-    _refresh(t, group, ask, member)
+    _refresh(t, group, attempt, member)
     t.arm(Timer(SESSION, group.id, member.id), NEW_MEMBER_JOIN_MS if member.is_new else member.session_timeout_ms)
 
     if group.state is not GroupState.STABLE:
@@ -223,9 +224,9 @@ def _replace(t: Turn, group: Group, ask: Join, member: GroupMember) -> None:
     t.label(group.id, "StaticReplace", old_id, member.id)
     waiting = group.take_join(member)
     assert waiting is not None
-    if ask.version >= SKIP_SINCE:
-        leads = group.leader == member.id
-        body = joined(group, member, with_members=leads, skip_assignment=leads)
+    if attempt.version >= SKIP_SINCE:
+        is_leader = group.leader == member.id
+        body = joined(group, member, with_members=is_leader, skip_assignment=is_leader)
     else:
         # An older client that reads that it is the leader would compute an assignment in vain: it gets the leader's old
         # id.
@@ -249,32 +250,32 @@ def _same_topics(group: Group, member: GroupMember, protocols: Protocols) -> boo
 # A member with an id -------------------------------------------------------------------------------------------------
 
 
-def _join_known(t: Turn, group: Group, ask: Join, member: GroupMember) -> None:
-    same = member.says_the_same(ask.protocols)
-    leads = group.leader == member.id
+def _join_known(t: Turn, group: Group, attempt: Join, member: GroupMember) -> None:
+    same = member.says_the_same(attempt.protocols)
+    is_leader = group.leader == member.id
     if group.state is GroupState.PREPARING:
-        _refresh(t, group, ask, member)
+        _refresh(t, group, attempt, member)
         t.label(group.id, "Rejoin", member.id)
         tell_given_up(t, group, member)
         try_complete(t, group)
     elif group.state is GroupState.COMPLETING and same:
         # The response to its first JoinGroup was lost.
-        t.out.reply(ask.waiting.ticket, joined(group, member, with_members=leads))
-    elif group.state is GroupState.STABLE and same and not leads:
-        t.out.reply(ask.waiting.ticket, joined(group, member, with_members=False))
+        t.out.reply(attempt.waiting.ticket, joined(group, member, with_members=is_leader))
+    elif group.state is GroupState.STABLE and same and not is_leader:
+        t.out.reply(attempt.waiting.ticket, joined(group, member, with_members=False))
     else:
         # A leader that joins again requests a new assignment: the topics may have changed.
-        _refresh(t, group, ask, member)
+        _refresh(t, group, attempt, member)
         t.label(group.id, "Rejoin", member.id)
         why = "leader rejoined" if same else "member changed its subscription"
-        prepare(t, group, why, member=member.id, reason=ask.request.reason)
+        prepare(t, group, why, member=member.id, reason=attempt.request.reason)
         tell_given_up(t, group, member)
 
 
-def _refresh(t: Turn, group: Group, ask: Join, member: GroupMember) -> None:
+def _refresh(t: Turn, group: Group, attempt: Join, member: GroupMember) -> None:
     """Update the member from the request and park the request, in place of an older one of the same member."""
     answer_join(t, group, member, ErrorCode.REBALANCE_IN_PROGRESS, member.id)
-    group.revise(member, ask.client, ask.protocols)
-    member.session_timeout_ms = ask.request.session_timeout_ms
-    member.rebalance_timeout_ms = ask.rebalance_timeout_ms
-    group.park_join(member, ask.waiting)
+    group.revise(member, attempt.client, attempt.protocols)
+    member.session_timeout_ms = attempt.request.session_timeout_ms
+    member.rebalance_timeout_ms = attempt.rebalance_timeout_ms
+    group.park_join(member, attempt.waiting)

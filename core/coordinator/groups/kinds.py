@@ -1,10 +1,9 @@
-"""The types of group, and what a shard needs from each.
+"""This module lists the types of group (classic, consumer, share, streams), and defines what a shard needs from each.
 
-Knows: where the rules of each type are.  Does not know: the rules.
+A new type needs a line in `RULES`, its kinds of record in `rows.ROW_KINDS`, a class that implements `RowGroup`, and a
+module that implements `GroupRules`.  Offsets, expiry, deletion, listing, loading and restating then work for it.
+
 Invariant: the rules of a type are imported when its first group appears.
-
-A new type needs a line in `RULES`, its kinds of record in `rows.ROW_KINDS`, a class like `RowGroup`, and a module like
-`GroupRules`.  Offsets, expiry, deletion, listing, loading and restating then work for it.
 """
 
 from __future__ import annotations
@@ -33,16 +32,19 @@ RULES: Final = {
     "share": "odradek.core.coordinator.shares.rules",
     "streams": "odradek.core.coordinator.streams.rules",
 }
-"""By the type as ListGroups names it, the module with its `GroupRules`."""
+"""The module that implements `GroupRules` for each type of group.  The keys are the types as ListGroups names them."""
 
 
 class AnyGroup(Protocol):
-    """A group of any type.  `weight`: the bytes that it takes from the room, beside those of the ledger."""
+    """A group of any type, as the shard sees it."""
 
     id: str
     kind: str
+    """The type of the group: a key of `RULES`."""
     history: GroupHistory
     weight: int
+    """The bytes that the group has charged to the node's memory budget, apart from those of its records in the
+    ledger."""
 
     @property
     def members(self) -> Sized:
@@ -50,11 +52,11 @@ class AnyGroup(Protocol):
 
     @property
     def state(self) -> Enum:
-        """The value is Kafka's name of the state."""
+        """The state of the group.  The value of the enum is Kafka's name for it."""
 
     @property
     def protocol_type(self) -> str | None:
-        """As in ListGroups."""
+        """The protocol type that ListGroups reports."""
 
     @property
     def is_empty(self) -> bool:
@@ -75,29 +77,31 @@ class AnyGroup(Protocol):
 
 
 class RowGroup(AnyGroup, Protocol):
-    """A group whose durable state is what its rows say (see `drafts`)."""
+    """A group whose durable state is stored as rows: one keyed record for each part of the group (see `rows`,
+    `drafts`)."""
 
     def apply(self, key: RowKey, value: Any) -> None:
-        """Take the decoded value of a row; None for a tombstone.  Rows of a loaded group come in any order."""
+        """Apply the decoded value of a row; None for a tombstone.  The rows of a loaded group come in any order."""
 
 
 class GroupRules(Protocol):
-    """The functions of a module in `RULES`.  `group` has the type of the module."""
+    """The rules of one type of group.  Each module in `RULES` has these functions, and gets only groups of its type."""
 
     def blank(self, t: Turn, group_id: str) -> Any:
-        """A group without members, which is not in the table."""
+        """Create a group without members.  It is not added to the shard's table."""
 
     def loaded(self, t: Turn, group: Any) -> None:
-        """The group is in the table, and has taken its rows: begin the sessions of its members."""
+        """The group is in the table, and its rows are applied: begin the sessions of its members."""
 
     def wake(self, t: Turn, group: Any, due: Any, budget: Budget) -> None:
         """A `Timer` of the group is due."""
 
     def refused(self, t: Turn, group: Any, undo: Undo) -> None:
-        """The log refused a batch.  The ledger and the rows of the group are as before it."""
+        """The log rejected a batch.  The ledger and the rows of the group are already restored to their earlier
+        values."""
 
     def retire(self, t: Turn, group: Any, resigning: bool) -> None:
-        """The group leaves the table: answer the requests that wait in it.  Cancel its timers, unless the shard is
+        """The group leaves the table: respond to its parked requests.  Cancel its timers, unless the shard is
         `resigning`."""
 
     def check_commit(
@@ -108,9 +112,12 @@ class GroupRules(Protocol):
     def check_fetch(self, group: Any, request: OffsetFetchRequestGroup) -> None:
         """Raise `Refused` if the sender may not read the offsets."""
 
-    def ask_classic(self, t: Turn, group: Any, ask: Any, version: int, ticket: Hashable) -> None:
-        """Answer a `joining.Join`, or a request of SyncGroup, Heartbeat or LeaveGroup.  Raises `Refused`: a type
-        without classic members raises INCONSISTENT_GROUP_PROTOCOL for a join, else UNKNOWN_MEMBER_ID."""
+    def ask_classic(self, t: Turn, group: Any, request: Any, version: int, ticket: Hashable) -> None:
+        """Handle a `joining.Join`, or a SyncGroup, Heartbeat or LeaveGroup request.
+
+        Raises `Refused`.  A type without classic members raises INCONSISTENT_GROUP_PROTOCOL for a join, and
+        UNKNOWN_MEMBER_ID for the other requests.
+        """
 
 
 @cache

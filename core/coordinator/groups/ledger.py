@@ -1,6 +1,11 @@
-"""What a shard stores: generations, rows, committed offsets and those of open transactions, as its log says.
+"""The ledger is the durable state of a group shard: the latest value of every record in its partition.
 
-Knows: records, and the state they add up to.  Does not know: waiting members, sessions, time, requests.
+It holds the stored generations of classic groups, the rows of other groups (see `rows`), committed offsets, and the
+offsets of open transactions.  Sessions and parked requests are not part of it.
+
+An offset that is written in a transaction is an *offer* until the transaction's marker commits or aborts it.  The
+record that is last in the log wins, as in compaction: an offset that takes effect removes the offers written before it.
+
 Invariant: the ledger changes only for a record of the log.  So replaying the log, or a restatement of it, gives a
 ledger equal to the one that the records were appended to.
 """
@@ -50,24 +55,16 @@ class OffersKey(NamedTuple):
 
 
 class GroupOffsets(NamedTuple):
-    """The offsets of one group, read-only: those that count, and those of open transactions."""
+    """A read-only view of the offsets of one group."""
 
     held: dict[TopicAndPartition, OffsetCommitValue]
+    """The committed offsets."""
     pending: dict[TopicAndPartition, Offers]
+    """The offsets that open transactions have written."""
 
 
 class GroupLedger:
-    """The durable state of one partition of `__consumer_offsets`.
-
-    `metadata`: the last stored generation of each group.  `offsets`: the committed offsets of each group that has any.
-    `rows`: the state of each group of another type than classic; `row_weights` is their part of `weights`.
-    `foreign`: records of kinds that this code does not know, by key, at most `foreign_max`.  They are kept and restated
-    unchanged, so that records of a newer broker are not lost.
-    `pending`: the offsets of open transactions, by group.  The record that is last in the log wins, as in compaction:
-    an offset that takes effect removes those written before it.  `by_producer` finds them for a marker.
-    `by_topic`: how many offsets, committed or pending, each group has of a topic.
-    `weights`: about how many bytes each known group takes here; their sum is taken from `room`.
-    """
+    """The durable state of one partition of `__consumer_offsets`."""
 
     __slots__ = (
         "by_producer", "by_topic", "foreign", "foreign_max", "metadata", "offsets", "pending", "room", "row_weights",
@@ -76,16 +73,26 @@ class GroupLedger:
 
     def __init__(self, foreign_max: int, room: Room) -> None:
         self.metadata: dict[str, GroupMetadataValue] = {}
+        """The last stored generation of each classic group."""
         self.offsets: dict[str, dict[TopicAndPartition, OffsetCommitValue]] = {}
+        """The committed offsets of each group that has any."""
         self.pending: dict[str, dict[TopicAndPartition, Offers]] = {}
+        """The offsets of open transactions, by group and partition."""
         self.by_producer: dict[int, dict[OffsetKey, None]] = {}
+        """The keys of the pending offsets of each producer id, so that a transaction marker finds them."""
         self.by_topic: dict[str, dict[str, int]] = {}
+        """For each topic, how many offsets of it, committed or pending, each group has."""
         self.rows: dict[str, dict[RowKey, bytes]] = {}
+        """The encoded records of each consumer, share or streams group."""
         self.row_weights: dict[str, int] = {}
+        """The part of each group's entry in `weights` that its rows take."""
         self.foreign: dict[bytes, bytes] = {}
+        """Records of kinds that this code does not know, by key; at most `foreign_max`.  They are kept and restated
+        unchanged, so that the records of a newer broker are not lost."""
         self.foreign_max = foreign_max
         self.room = room
         self.weights: dict[str, int] = {}
+        """The estimated bytes that each known group takes here.  Their sum is charged to the memory budget `room`."""
 
     def apply(self, key: bytes, value: bytes | None, producer_id: int = NO_PRODUCER) -> Key:
         """Apply one record of the log, which has a `producer_id` if it belongs to a transaction.  Returns its key.
@@ -108,9 +115,9 @@ class GroupLedger:
         return name
 
     def put(self, name: KnownKey, value: Value) -> None:
-        """Apply what a record says.  The value is never changed afterwards."""
-        more = weight_of(name, value) - weight_of(name, self.held(name))
-        self._weigh(name.group, more)
+        """Apply the decoded value of a record; None is a tombstone.  The value is never changed afterwards."""
+        extra_bytes = weight_of(name, value) - weight_of(name, self.held(name))
+        self._weigh(name.group, extra_bytes)
         if isinstance(name, OffsetKey):
             assert value is None or isinstance(value, OffsetCommitValue)
             self._put_offset(name, value)
@@ -118,7 +125,7 @@ class GroupLedger:
                 self.set_offers(name, ())
         elif isinstance(name, RowKey):
             assert value is None or isinstance(value, bytes)
-            self._put_row(name, value, more)
+            self._put_row(name, value, extra_bytes)
         elif value is None:
             self.metadata.pop(name.group, None)
         else:
@@ -131,14 +138,14 @@ class GroupLedger:
         self.set_offers(name, (*others, (producer_id, value)))
 
     def end_txn(self, producer_id: int, commit: bool) -> list[OffsetKey]:
-        """Apply a marker.  Returns the offsets that it concerns."""
+        """Apply a transaction marker.  Returns the keys of the offsets that it commits or aborts."""
         names = list(self.by_producer.get(producer_id, ()))
         for name in names:
             offers = self.offers(name)
-            at = [one for one, _ in offers].index(producer_id)
+            index = [writer_id for writer_id, _ in offers].index(producer_id)
             if commit:
-                self.put(name, offers[at][1])
-            self.set_offers(name, offers[at + 1 :] if commit else offers[:at] + offers[at + 1 :])
+                self.put(name, offers[index][1])
+            self.set_offers(name, offers[index + 1 :] if commit else offers[:index] + offers[index + 1 :])
         return names
 
     def offers(self, name: OffsetKey) -> Offers:
@@ -146,9 +153,9 @@ class GroupLedger:
         return self.pending_of(name.group).get((name.topic, name.partition), ())
 
     def set_offers(self, name: OffsetKey, offers: Offers) -> None:
-        """Replace them."""
-        held = self.pending.setdefault(name.group, {})
-        before = held.pop((name.topic, name.partition), ())
+        """Replace the offsets that open transactions have written for one key."""
+        group_offers = self.pending.setdefault(name.group, {})
+        before = group_offers.pop((name.topic, name.partition), ())
         if bool(before) != bool(offers):
             self._count(name, 1 if offers else -1)
         for producer_id, value in before:
@@ -160,44 +167,44 @@ class GroupLedger:
             self._weigh(name.group, weight_of(name, value))
             self.by_producer.setdefault(producer_id, {})[name] = None
         if offers:
-            held[name.topic, name.partition] = offers
-        elif not held:
+            group_offers[name.topic, name.partition] = offers
+        elif not group_offers:
             del self.pending[name.group]
 
-    def _weigh(self, group: str, more: int) -> None:
-        weight = self.weights.get(group, 0) + more
+    def _weigh(self, group: str, extra_bytes: int) -> None:
+        weight = self.weights.get(group, 0) + extra_bytes
         if weight:
             self.weights[group] = weight
         else:
             self.weights.pop(group, None)
-        self.room.take(more)
+        self.room.take(extra_bytes)
 
     def give_back(self) -> None:
-        """Count the ledger's bytes no longer: it is not used any more."""
+        """Release the ledger's bytes from the memory budget, because the ledger is no longer used."""
         self.room.take(-sum(self.weights.values()))
         self.weights.clear()
 
     def _put_offset(self, name: OffsetKey, value: OffsetCommitValue | None) -> None:
-        where = (name.topic, name.partition)
-        held = self.offsets.setdefault(name.group, {})
+        partition = (name.topic, name.partition)
+        committed = self.offsets.setdefault(name.group, {})
         if value is not None:
-            if where not in held:
+            if partition not in committed:
                 self._count(name, 1)
-            held[where] = value
+            committed[partition] = value
             return
-        if held.pop(where, None) is not None:
+        if committed.pop(partition, None) is not None:
             self._count(name, -1)
-        if not held:
+        if not committed:
             del self.offsets[name.group]
 
-    def _put_row(self, name: RowKey, data: bytes | None, more: int) -> None:
-        held = self.rows.setdefault(name.group, {})
-        self.row_weights[name.group] = self.row_weights.get(name.group, 0) + more
+    def _put_row(self, name: RowKey, data: bytes | None, extra_bytes: int) -> None:
+        group_rows = self.rows.setdefault(name.group, {})
+        self.row_weights[name.group] = self.row_weights.get(name.group, 0) + extra_bytes
         if data is not None:
-            held[name] = data
+            group_rows[name] = data
             return
-        held.pop(name, None)
-        if not held:
+        group_rows.pop(name, None)
+        if not group_rows:
             del self.rows[name.group], self.row_weights[name.group]
 
     def _count(self, name: OffsetKey, change: int) -> None:
@@ -238,20 +245,20 @@ class GroupLedger:
         return self.pending.get(group, NO_OFFERS)
 
     def group_offsets(self, group: str) -> GroupOffsets:
-        """Both of these."""
+        """The group's committed offsets and its offsets in open transactions, read-only."""
         return GroupOffsets(self.offsets_of(group), self.pending_of(group))
 
     def partitions_of(self, group: str) -> list[TopicAndPartition]:
         """The partitions for which the group has an offset, committed or in an open transaction."""
-        held = self.offsets_of(group)
-        return [*held, *[where for where in self.pending_of(group) if where not in held]]
+        committed = self.offsets_of(group)
+        return [*committed, *[partition for partition in self.pending_of(group) if partition not in committed]]
 
     def knows(self, group: str) -> bool:
         """Whether the group has a stored generation, a row or an offset."""
         return group in self.metadata or group in self.offsets or group in self.pending or group in self.rows
 
     def held(self, name: KnownKey) -> Value:
-        """The current value of `name`."""
+        """The current value of the record with the key `name`; None if there is no such record."""
         if isinstance(name, OffsetKey):
             return self.offsets_of(name.group).get((name.topic, name.partition))
         if isinstance(name, RowKey):
@@ -260,11 +267,12 @@ class GroupLedger:
 
     def tombstones(self, group: str) -> list[LedgerChange]:
         """The changes that delete everything stored of this group."""
-        changes = [offset_change(OffsetKey(group, *where), None) for where in self.partitions_of(group)]
+        changes = [offset_change(OffsetKey(group, *partition), None) for partition in self.partitions_of(group)]
         return changes + self.membership_tombstones(group)
 
     def membership_tombstones(self, group: str) -> list[LedgerChange]:
-        """The changes that delete everything but its offsets.  Rows go by descending kind, as Kafka requires."""
+        """The changes that delete all records of a group except its offsets.  Rows are deleted in descending order of
+        their kind, as Kafka requires."""
         changes = [row_change(key, None) for key in sorted(self.rows_of(group), reverse=True)]
         if group in self.metadata:
             changes.append(group_change(GroupKey(group), None))
@@ -282,5 +290,5 @@ def weight_of(name: KnownKey, value: Value) -> int:
         assert isinstance(value, bytes)
         return row_weight(name, value)
     assert isinstance(value, GroupMetadataValue)
-    members = [GENERATION_OVERHEAD + len(one.subscription) + len(one.assignment) for one in value.members]
+    members = [GENERATION_OVERHEAD + len(member.subscription) + len(member.assignment) for member in value.members]
     return GENERATION_OVERHEAD + 2 * len(name.group) + sum(members)

@@ -1,7 +1,6 @@
-"""One member of a classic group, in memory.
+"""This module holds one member of a classic group in memory: what it sent when it joined, and its parked requests.
 
-Knows: what the member sent when it joined, and which of its requests wait.  Does not know: the other members.
-Invariant: at most one JoinGroup and one SyncGroup of a member wait at any time.
+Invariant: at most one JoinGroup and one SyncGroup of a member are parked at any time.
 """
 
 from typing import NamedTuple
@@ -23,17 +22,14 @@ class Client(NamedTuple):
 
 
 class PendingAnswer(NamedTuple):
-    """A request that waits, and the version of its response."""
+    """A parked request, and the API version that its response must have."""
 
     ticket: Ticket
     version: int
 
 
 class GroupMember:
-    """`is_new`: the member has not yet received its first generation, so it cannot have sent a heartbeat.
-
-    `weight`: the bytes that its group counts for it.
-    """
+    """A member of a classic group."""
 
     __slots__ = (
         "assignment",
@@ -66,9 +62,13 @@ class GroupMember:
         self.protocols = protocols
         self.assignment = b""
         self.is_new = False
+        """Whether the member has not yet received its first generation, so that it cannot have sent a heartbeat."""
         self.join: PendingAnswer | None = None
+        """The member's parked JoinGroup, if any."""
         self.sync: PendingAnswer | None = None
+        """The member's parked SyncGroup, if any."""
         self.weight = weight_of(client, instance_id, protocols)
+        """The bytes that its group charges to the memory budget for this member."""
 
     def metadata(self, protocol: str | None) -> bytes:
         """The member's metadata for a protocol; empty for a protocol that it does not support."""
@@ -102,7 +102,7 @@ def weight_of(client: Client, instance_id: str | None, protocols: Protocols) -> 
 
 
 def restored(stored: MemberMetadata, protocol: str | None) -> GroupMember:
-    """A member of a group that was loaded: only the chosen one of its protocols is known."""
+    """Rebuild a member from its group's record.  The record has only the protocol that the group chose."""
     member = GroupMember(
         stored.member_id,
         stored.group_instance_id,

@@ -1,7 +1,5 @@
-"""What a group shard reports beside its replies and records (`coordinator.out`).
-
-Knows: which refusals a client relies on, and the actions of the specification.  Does not know: any rule.
-"""
+"""This module adds two things to the output of a group shard (`coordinator.out`): error responses that clients rely on,
+and the actions that a checker compares with the specification."""
 
 from typing import Any, Final, NamedTuple
 
@@ -30,6 +28,9 @@ class GroupAction(NamedTuple):
 
 
 def refuse(out: ShardOut, ticket: Ticket, body: Any, code: ErrorCode) -> None:
-    """Answer a request that was rejected with `code`.  GROUP_ID_NOT_FOUND waits for the commit of the tombstones that
-    may have removed the group: a fail-over would bring the group back otherwise."""
+    """Send the response to a request that was rejected with `code`.
+
+    A FINAL code is sent only after leadership is confirmed.  GROUP_ID_NOT_FOUND also waits for the commit of the
+    tombstones that may have removed the group: otherwise a fail-over could bring the group back.
+    """
     out.reply(ticket, body, code is ErrorCode.GROUP_ID_NOT_FOUND, code in FINAL)

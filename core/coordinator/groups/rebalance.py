@@ -1,8 +1,11 @@
-"""How a group moves from one generation to the next, and what its timers do.
+"""This module moves a classic group from one generation to the next, and handles the group's timers.
 
-Knows: the rules of Kafka's classic protocol for preparing, completing and expiring.  Does not know: requests.
-Invariant: while a group is PREPARING, a timer of kind REJOIN is set; while a member of its generation has not synced,
-one of kind SYNC.  So every parked request is answered after a bounded time.
+`prepare` begins a rebalance, and the JoinGroups of the members are parked.  When all members have joined, or the
+rebalance timeout expires, `complete` begins the next generation and sends the JoinGroup responses.  `syncing` then
+distributes the leader's assignment.
+
+Invariant: while a group is PREPARING, a REJOIN timer is set.  While a member of its generation has not synced, a SYNC
+timer is set.  So every parked request gets its response after a bounded time.
 """
 
 from typing import Final
@@ -39,25 +42,25 @@ def maybe_prepare(t: Turn, group: Group, why: str) -> None:
         try_complete(t, group)
 
 
-def prepare(t: Turn, group: Group, why: str, **told: str | None) -> None:
-    """Begin a rebalance: parked SyncGroups are answered with REBALANCE_IN_PROGRESS, and the group waits for all members
-    to join.  `told`: further fields of the event."""
+def prepare(t: Turn, group: Group, why: str, **event_fields: str | None) -> None:
+    """Begin a rebalance: parked SyncGroups get REBALANCE_IN_PROGRESS, and the group waits for all members to join.
+    Keyword arguments become further fields of the reported event."""
     assert group.state in REBALANCES
     was_empty = group.state is GroupState.EMPTY
     if group.state is GroupState.COMPLETING:
         reset_assignments(t, group, ErrorCode.REBALANCE_IN_PROGRESS)
     t.disarm(Timer(SYNC, group.id))
     group.move(GroupState.PREPARING, t.now.wall)
-    t.tell(group, events.REBALANCE, why=why, generation=group.generation, members=len(group.members), **told)
+    t.tell(group, events.REBALANCE, why=why, generation=group.generation, members=len(group.members), **event_fields)
 
     delay_ms = t.config.group_initial_rebalance_delay_ms
-    patience_ms = group.rebalance_timeout_ms
+    timeout_ms = group.rebalance_timeout_ms
     group.arrived = False
     if was_empty and delay_ms > 0:
-        group.delay_left = max(patience_ms - delay_ms, 0) * MS
+        group.delay_left = max(timeout_ms - delay_ms, 0) * MS
         t.arm(Timer(REJOIN, group.id), delay_ms)
         return
-    t.arm(Timer(REJOIN, group.id), patience_ms)
+    t.arm(Timer(REJOIN, group.id), timeout_ms)
     if was_empty or not group.members:
         complete(t, group)
     else:
@@ -65,7 +68,7 @@ def prepare(t: Turn, group: Group, why: str, **told: str | None) -> None:
 
 
 def reset_assignments(t: Turn, group: Group, code: ErrorCode) -> None:
-    """Delete the assignments of the generation; parked SyncGroups are answered with `code`."""
+    """Delete the assignments of the generation; parked SyncGroups fail with `code`."""
     for member in group.members.values():
         member.assignment = b""
         if answer_sync(t, member, code):
@@ -73,7 +76,7 @@ def reset_assignments(t: Turn, group: Group, code: ErrorCode) -> None:
 
 
 def answer_sync(t: Turn, member: GroupMember, code: ErrorCode) -> bool:
-    """Answer the member's parked SyncGroup, if any, with an error; returns whether there was one."""
+    """Fail the member's parked SyncGroup, if any, with `code`; returns whether there was one."""
     waiting, member.sync = member.sync, None
     if waiting is not None:
         t.out.reply(waiting.ticket, sync_error(code))
@@ -81,7 +84,7 @@ def answer_sync(t: Turn, member: GroupMember, code: ErrorCode) -> bool:
 
 
 def answer_join(t: Turn, group: Group, member: GroupMember, code: ErrorCode, member_id: str = "") -> None:
-    """Answer the member's parked JoinGroup, if any, with an error."""
+    """Fail the member's parked JoinGroup, if any, with `code`."""
     waiting = group.take_join(member)
     if waiting is not None:
         t.out.reply(waiting.ticket, join_error(code, waiting.version, member_id))
@@ -127,7 +130,7 @@ def complete(t: Turn, group: Group) -> None:
 
 
 def forget(t: Turn, group: Group, member: GroupMember) -> None:
-    """Remove a member, in any state.  Its parked requests are answered with UNKNOWN_MEMBER_ID."""
+    """Remove a member, in any state.  Its parked requests get UNKNOWN_MEMBER_ID."""
     answer_join(t, group, member, ErrorCode.UNKNOWN_MEMBER_ID)
     answer_sync(t, member, ErrorCode.UNKNOWN_MEMBER_ID)
     t.disarm(Timer(SESSION, group.id, member.id))
@@ -141,7 +144,7 @@ def tell_moves(t: Turn, group: Group, member_id: str, old: bytes, new: bytes) ->
         return
     before, after = assigned_partitions(old), assigned_partitions(new)
     for text, these, others in ((events.REVOKED, before, after), (events.ASSIGNED, after, before)):
-        if moved := tuple([where for where in these if where not in others]):
+        if moved := tuple([partition for partition in these if partition not in others]):
             t.tell(group, text, member=member_id, partitions=moved)
 
 
@@ -152,7 +155,9 @@ def tell_given_up(t: Turn, group: Group, member: GroupMember) -> None:
     metadata = member.metadata(group.protocol)
     if len(member.assignment) + len(metadata) <= MOVES_BYTES_MAX:
         kept = owned_partitions(metadata)
-        if stopped := tuple([where for where in assigned_partitions(member.assignment) if where not in kept]):
+        if stopped := tuple(
+            [partition for partition in assigned_partitions(member.assignment) if partition not in kept]
+        ):
             t.tell(group, events.REVOKING, member=member.id, partitions=stopped)
 
 
@@ -200,10 +205,10 @@ def rejoin_ended(t: Turn, group: Group) -> None:
         return
     left = group.delay_left
     if left is not None and left > 0 and group.arrived:
-        again = min(t.config.group_initial_rebalance_delay_ms * MS, left)
+        extension = min(t.config.group_initial_rebalance_delay_ms * MS, left)
         group.arrived = False
-        group.delay_left = left - again
-        t.arm(Timer(REJOIN, group.id), again // MS)
+        group.delay_left = left - extension
+        t.arm(Timer(REJOIN, group.id), extension // MS)
         return
     complete(t, group)
 

@@ -1,10 +1,11 @@
-"""One restatement of a ledger: its live records, a slice at a time.
+"""This module lists the live records of a ledger, a slice at a time, so that the host can append them again (see
+`coordinator.history`).
 
-Knows: which groups and offsets have not had their turn.  Does not know: members, the log.
-Invariant: a record has the value that is current when it is handed out.  An offset that an open transaction may replace
-waits for the marker: restated earlier, it would win over the transaction.
+What is created after the restatement began is not listed, because all its records follow in the log anyway.
 
-What is created after the beginning needs no turn, because all its records follow in the log.
+Invariant: a record has the value that is current when it is returned.  An offset that an open transaction may replace
+waits for the transaction's marker: restated earlier, it would be later in the log than the transaction's offset, and
+win.
 """
 
 from odradek.core.coordinator.groups.ledger import GroupLedger, TopicAndPartition
@@ -14,7 +15,7 @@ from odradek.core.coordinator.out import Budget, Record
 
 
 class LedgerRestatement:
-    """`_places` and `_rows` are what is left of `_group`; `_unstable` are offsets that wait for a marker."""
+    """The progress of one restatement of a ledger."""
 
     __slots__ = ("_foreign", "_group", "_groups", "_ledger", "_places", "_rows", "_unstable")
 
@@ -24,8 +25,11 @@ class LedgerRestatement:
         self._foreign = list(ledger.foreign)
         self._group = ""
         self._places: list[TopicAndPartition] = []
+        """The partitions of the current group, `_group`, whose offsets are not restated yet."""
         self._rows: list[RowKey] = []
+        """The rows of the current group that are not restated yet."""
         self._unstable: list[OffsetKey] = []
+        """The offsets that wait for a transaction marker."""
 
     @property
     def complete(self) -> bool:
@@ -33,8 +37,8 @@ class LedgerRestatement:
         return not (self._groups or self._places or self._rows or self._foreign or self._unstable)
 
     def take(self, budget: Budget) -> list[Record]:
-        """The next records."""
-        ledger, found = self._ledger, []
+        """Return as many of the next records as the budget allows."""
+        ledger, records = self._ledger, []
         while budget.left > 0:
             record: Record | None = None
             if self._unstable and not ledger.offers(self._unstable[-1]):
@@ -42,8 +46,8 @@ class LedgerRestatement:
             elif self._places:
                 record = self._offset(OffsetKey(self._group, *self._places.pop()))
             elif self._rows:
-                data = ledger.rows_of(self._group).get(row := self._rows.pop())
-                record = None if data is None else (row_key_bytes(row), data)
+                data = ledger.rows_of(self._group).get(row_key := self._rows.pop())
+                record = None if data is None else (row_key_bytes(row_key), data)
             elif self._groups:
                 group = self._group = self._groups.pop()
                 self._places = ledger.partitions_of(group)
@@ -58,8 +62,8 @@ class LedgerRestatement:
             budget.spend(1)
             if record is not None:
                 budget.spend(0, len(record[0]) + len(record[1] or b""))
-                found.append(record)
-        return found
+                records.append(record)
+        return records
 
     def _offset(self, name: OffsetKey) -> Record | None:
         if self._ledger.offers(name):

@@ -1,10 +1,12 @@
-"""How many bytes groups take in memory, and the bound of this sum.
+"""This module holds the memory budget of the groups of a node.
 
-Knows: a sum and its bound, and how many groups each family of names has.  Does not know: what the bytes are.
-Invariant: `used` is the sum of the bytes that were taken and not given back.
+The number of groups, members and offsets is bounded, and so is the size of each.  The budget bounds their product,
+which clients could otherwise make very large.
 
-The number of groups, members and offsets is bounded, and so is the size of each.  This class bounds the product, which
-clients could otherwise make very large.
+An application that takes a new group id at each start could use up the budget for all others.  So ids are sorted into
+*families* (see `family_of`), and a large family is denied new groups earlier.
+
+Invariant: `Room.used` is the sum of the bytes that were taken and not released.
 """
 
 from collections import Counter
@@ -26,10 +28,10 @@ GENERATION_OVERHEAD: Final = 1_000
 """Bytes of a stored generation, and of each member in it, without the member's subscription and assignment."""
 
 FAMILIES: Final = 251
-"""Names are hashed into so many families, so one of 251 applications shares the family of another."""
+"""Names are hashed into this many families, so two applications share a family with a chance of 1 in 251."""
 
 CROWD_MIN: Final = 10
-"""A family with fewer groups is never held responsible for a full room."""
+"""A family with fewer groups is never treated as the cause of a memory shortage."""
 
 _DIGITS: Final = b"0123456789abcdefABCDEF"
 
@@ -41,7 +43,10 @@ def family_of(name: str) -> int:
 
 
 class Room:
-    """Shared by all shards of a node.  `bytes_max` bounds `used`, except for what is loaded from a log at a start."""
+    """A memory budget that all shards of a node share.
+
+    `bytes_max` bounds `used`, except that whatever is loaded from a log at a start is always accepted.
+    """
 
     __slots__ = ("_families", "_groups", "_warned", "bytes_max", "histories", "rebalances", "used")
 
@@ -49,9 +54,9 @@ class Room:
         self.bytes_max = bytes_max
         self.used = 0
         self.histories = GroupHistories()
-        """They have a bound of their own, and are not part of `used`."""
+        """The event histories of groups.  They have a bound of their own, and are not part of `used`."""
         self.rebalances: Counter[str] = Counter()
-        """By type of group, since the node started."""
+        """The number of rebalances since the node started, by type of group."""
         self._warned = False
         self._families: Counter[int] = Counter()
         self._groups = 0
@@ -61,10 +66,13 @@ class Room:
         return more <= 0 or self.used + more <= self.bytes_max
 
     def admits(self, group_id: str, more: int) -> bool:
-        """Whether a new group may take `more` bytes.  The last tenth is for the groups that exist, and the last quarter
-        is not for a family that has a tenth of all groups."""
-        crowds = self._families[family_of(group_id)] >= max(CROWD_MIN, self._groups // 10)
-        return 100 * (self.used + more) <= (75 if crowds else 90) * self.bytes_max
+        """Whether a new group may take `more` bytes.
+
+        The last tenth of the budget is reserved for the groups that exist.  The last quarter is denied to a family that
+        has a tenth of all groups.
+        """
+        is_large_family = self._families[family_of(group_id)] >= max(CROWD_MIN, self._groups // 10)
+        return 100 * (self.used + more) <= (75 if is_large_family else 90) * self.bytes_max
 
     def count(self, group_id: str, change: int) -> None:
         """A group was added (1) or removed (-1)."""

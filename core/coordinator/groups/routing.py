@@ -1,7 +1,7 @@
-"""Maps a group, or a transactional id, to its shard.
+"""This module maps a group id, or a transactional id, to its partition of the coordinator's topic.  It uses the hash
+that every Kafka tool computes.
 
-Knows: the hash that every Kafka tool computes.  Does not know: which node leads the shard.
-Invariant: the shard of a name never changes, because stored records depend on it.
+Invariant: the partition of a name never changes, because stored records depend on it.
 """
 
 from functools import lru_cache

@@ -1,7 +1,9 @@
-"""Rows: the records of `__consumer_offsets` that hold the state of groups with epochs, one part of it each.
+"""A *row* is a record of `__consumer_offsets` that holds one part of the state of a consumer, share or streams group,
+such as one member's assignment.
 
-Knows: their keys, and which type of group and which class of value each kind has.  Does not know: what a value means.
-Invariant: the ledger keeps a value as its bytes, so fields of a newer release are restated unchanged.
+This module encodes the keys of these records, and maps each kind of record to its type of group and its value class.
+
+Invariant: the ledger keeps a value as its bytes, so the fields of a newer release are restated unchanged.
 """
 
 from functools import cache
@@ -12,17 +14,19 @@ from odradek.core.wire.primitives import WireError
 from odradek.core.wire.structs import decode_versioned, encode_versioned
 
 ROW_OVERHEAD: Final = 500
-"""Bytes of a row without its name and value, with the objects that its group makes of it."""
+"""Bytes of a row without its name and value, including the objects that its group builds from it."""
 
 
 class RowKind(NamedTuple):
-    """`named`: the key has a second string, such as a member id.  `value`: module and class, declared with `@record`.
-    `growth`: bytes of memory for each byte of a value, with what the group makes of it."""
+    """Describes one of Kafka's record types."""
 
     group_type: str
     named: bool
+    """Whether the key has a second string after the group id, such as a member id."""
     value: str
+    """The module and name of the value's class, which is declared with `@record`."""
     growth: int = 6
+    """Bytes of memory for each encoded byte of a value, including the objects that the group builds from it."""
 
 
 ROW_KINDS: Final[dict[int, RowKind]] = {
@@ -45,7 +49,7 @@ ROW_KINDS: Final[dict[int, RowKind]] = {
     22: RowKind("streams", True, "streams.schema.StreamsGroupCurrentMemberAssignmentValue", 80),
     23: RowKind("streams", False, "streams.schema.StreamsGroupTopologyValue", 30),
 }
-"""By Kafka's number of the kind."""
+"""The kinds of row, by Kafka's number of the record type, which is the first field of the key."""
 
 
 class RowKey(NamedTuple):
@@ -57,13 +61,13 @@ class RowKey(NamedTuple):
 
 
 def row_key_bytes(key: RowKey) -> bytes:
-    """The key of the record."""
+    """Encode the key of a row."""
     texts = [text.encode() for text in ((key.group, key.name) if ROW_KINDS[key.kind].named else (key.group,))]
     return key.kind.to_bytes(2, "big") + b"".join([len(text).to_bytes(2, "big") + text for text in texts])
 
 
 def read_row_key(kind: int, key: bytes) -> RowKey | None:
-    """The key of a record of a kind in `ROW_KINDS`; None if it cannot be read."""
+    """Decode the key of a record of a kind in `ROW_KINDS`; None if it cannot be decoded."""
     texts, at = [], 2
     for _ in range(1 + ROW_KINDS[kind].named):
         begin = at + 2
@@ -76,12 +80,12 @@ def read_row_key(kind: int, key: bytes) -> RowKey | None:
 
 
 def row_bytes(value: Any) -> bytes:
-    """The value of the record.  All kinds have only version 0."""
+    """Encode the value of a row.  All kinds have only version 0."""
     return encode_versioned(value, 0)
 
 
 def read_row(kind: int, data: bytes) -> Any:
-    """The decoded value; None if it cannot be read."""
+    """Decode the value of a row; None if it cannot be decoded."""
     try:
         return decode_versioned(_class_of(kind), data)[0]
     except WireError:
@@ -95,7 +99,7 @@ def _class_of(kind: int) -> Any:
 
 
 def row_of(kind: int, **fields: Any) -> Any:
-    """A value of this kind."""
+    """Create a value for a row of this kind."""
     return _class_of(kind)(**fields)
 
 

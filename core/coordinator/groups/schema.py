@@ -1,10 +1,10 @@
-"""The records of `__consumer_offsets`, in Kafka's own schema.
-
-Knows: the bytes of keys and values of committed offsets and classic groups.  Does not know: what they do to a group.
-Invariant: a record that was read is written again with the same meaning, so that the log can be restated from memory.
+"""This module encodes and decodes the records of `__consumer_offsets` for committed offsets and classic groups, in
+Kafka's own schema.
 
 Values are written in the version that Kafka 4.x writes: the highest one that is not flexible.  It is also the highest
 version that lag monitors such as Burrow read.
+
+Invariant: a record that was read is written again with the same meaning, so that the log can be restated from memory.
 """
 
 from typing import NamedTuple, TypeVar
@@ -46,7 +46,7 @@ Key = KnownKey | ForeignKey
 
 @record(versions=(0, 1))
 class OffsetCommitKey:
-    """Kinds 0 and 1: both identify a committed offset."""
+    """The key of a committed offset.  Record kinds 0 and 1 both have this form."""
 
     group: str = string()
     topic: str = string()
@@ -55,7 +55,7 @@ class OffsetCommitKey:
 
 @record(versions=(2, 2))
 class GroupMetadataKey:
-    """Kind 2."""
+    """The key of a classic group's record, which has kind 2."""
 
     group: str = string()
 
@@ -104,15 +104,15 @@ OFFSET_VALUE_VERSION_EXPIRING = 1
 """The only version with an expiry time (OffsetCommit 2 to 4 with a retention time)."""
 
 OFFSET_VALUE_VERSION_WITH_ID = 4
-"""Not written for new commits; a record that was read with a topic id keeps it."""
+"""The version with a topic id.  It is not written for new commits; a record that was read with a topic id keeps it."""
 
 
 Value = OffsetCommitValue | GroupMetadataValue | bytes | None
-"""Bytes are the value of a row; None is a tombstone."""
+"""The value of a record in the ledger.  Bytes are the encoded value of a row; None is a tombstone."""
 
 
 class LedgerChange(NamedTuple):
-    """The content of one record, together with the record."""
+    """One change to the ledger: the decoded key (`name`) and value, and the encoded record that stores them."""
 
     name: KnownKey
     value: Value
@@ -181,11 +181,11 @@ def read_offset(value: bytes) -> OffsetCommitValue:
 
 def read_group(value: bytes) -> GroupMetadataValue:
     """Decode a stored generation.  Version 0 has no rebalance timeout: the session timeout is used, as in Kafka."""
-    found = _read(GroupMetadataValue, value, 4)
+    group = _read(GroupMetadataValue, value, 4)
     if int.from_bytes(value[:2], "big") == 0:
-        for member in found.members:
+        for member in group.members:
             member.rebalance_timeout = member.session_timeout
-    return found
+    return group
 
 
 def _read(cls: type[T], value: bytes, newest: int) -> T:

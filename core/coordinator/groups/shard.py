@@ -1,12 +1,15 @@
-"""The group coordinator of one partition of `__consumer_offsets`.
+"""A group shard is the group coordinator for one partition of `__consumer_offsets`.
 
-Knows: its groups, its ledger, its timers, and the rule for each request.  Does not know: the rules of any type of group
-(`kinds`), sockets, the log.
+Its state has two parts.  The *ledger* is what the records of the partition say (see `ledger`).  The groups in memory
+are built from the ledger, and add sessions and parked requests.  The shard itself handles offsets, expiry, deletion,
+listing and loading; it leaves membership to the rules of each type of group (see `kinds`).  It does no I/O: its host
+appends the records and sends the responses (see `coordinator.host`).
+
+The host calls `replayed` for the records of the partition, then `loaded`.  Then the shard serves requests, until
+`resign` says that another node leads the partition.
+
 Invariant: only records change the ledger: a record appended in the same step (`Turn.write`), or one read from the log
-(`replayed`).  A reply that depends on the ledger is sent only after the records are committed.
-
-Life cycle: `replayed` for the records of the partition, `loaded`, then requests; `resign` when another node leads the
-partition.
+(`replayed`).  A response that depends on the ledger is sent only after the records are committed.
 """
 
 from collections import Counter
@@ -64,33 +67,35 @@ GROUP_ID_MISSING_SINCE = 9
 """From this version of OffsetCommit on, an unknown group has an error code of its own (KIP-848)."""
 
 NEVER = Now(0, 0)
-"""The time of a step that only reads."""
+"""A placeholder for the time, in a step that only reads."""
 
 ROW_WORK = 3
-"""The work of giving a row to its group."""
+"""The units of work for applying one loaded row to its group."""
 
 TIMER_WORK = 5
-"""The work of a timer of a group (see `Budget`)."""
+"""The units of work for handling one timer of a group (see `Budget`)."""
 
 
 class Shard:
-    """One method for each request.  Each answers its `ticket` through `out`, in the same step or in a later one.
+    """The groups of one partition, with one method for each request.
 
-    A request that cannot be served is answered with Kafka's error code; during loading, with
-    COORDINATOR_LOAD_IN_PROGRESS.
-    Bounds: `Limits.groups_per_shard` and the other fields under "Groups".
-    `high`: the high watermark when the load begins.  Without a `cluster`, every topic with offsets exists.
+    Each method responds to its `ticket` through `out`, in the same step or in a later one.  A request that cannot be
+    served gets Kafka's error code; during loading, COORDINATOR_LOAD_IN_PROGRESS.  The bounds are
+    `Limits.groups_per_shard` and the other fields under "Groups".
+
+    The constructor's `high` is the high watermark when the load begins.  Without a `cluster`, every topic with offsets
+    counts as existing.
     """
 
     __slots__ = (
         "_deleted_meanwhile",
         "_expiring",
+        "_groups_to_build",
         "_has_topic",
         "_high",
         "_replayed",
         "_restating",
-        "_unrevived",
-        "_unrevived_rows",
+        "_rows_to_apply",
         "cluster",
         "config",
         "deleted_topics",
@@ -142,15 +147,16 @@ class Shard:
         """The transactional id of each producer with pending offsets, unless these were loaded."""
         self.deleted_topics = DeletedTopics(self.ledger)
         self.deleting: dict[str, Ticket] = {}
-        """Groups that are too large to be deleted in one step, each with its DeleteGroups."""
+        """The groups that are too large to be deleted in one step, each with the ticket of its DeleteGroups request."""
         self._high = high
         self._replayed = False
         self._has_topic: Callable[[str], bool] = bool if cluster is None else cluster.image.topics.__contains__
         self._deleted_meanwhile: dict[str, None] = {}
         """Topics that were deleted during the load."""
-        self._unrevived: list[str] | None = None
-        self._unrevived_rows: list[RowKey] = []
-        """The rows that the last group of `_unrevived` has not taken yet."""
+        self._groups_to_build: list[str] | None = None
+        """The groups that are in the replayed ledger and not yet built in memory; None before that work begins."""
+        self._rows_to_apply: list[RowKey] = []
+        """The rows that are not yet applied to the last group of `_groups_to_build`."""
         self._expiring: expiry.ExpiryRound | None = None
         self._restating: LedgerRestatement | None = None
 
@@ -167,13 +173,13 @@ class Shard:
         t = self.turn(now, out)
         protocols = protocols_of(request)
         # Version 0 has no rebalance timeout.
-        patience_ms = request.rebalance_timeout_ms if version >= 1 else request.session_timeout_ms
-        ask = joining.Join(request, version, client, PendingAnswer(ticket, version), protocols, patience_ms)
+        timeout_ms = request.rebalance_timeout_ms if version >= 1 else request.session_timeout_ms
+        attempt = joining.Join(request, version, client, PendingAnswer(ticket, version), protocols, timeout_ms)
         try:
             self.check_writable(request.group_id)
             joining.check_join(t, request, protocols)
             group = self._group_to_join(t, request)
-            rules_of(group.kind).ask_classic(t, group, ask, version, ticket)
+            rules_of(group.kind).ask_classic(t, group, attempt, version, ticket)
         except Refused as refused:
             refuse(out, ticket, answers.join_error(refused.code, version, request.member_id), refused.code)
         else:
@@ -241,7 +247,7 @@ class Shard:
             self.check_writable(request.group_id)
             if self.deleted_topics.groups:
                 self._erase_topics(
-                    t, self.deleted_topics.take_now(request.group_id, [it.name for it in request.topics])
+                    t, self.deleted_topics.take_now(request.group_id, [topic.name for topic in request.topics])
                 )
             group = self.groups.get(request.group_id)
             if group is None:
@@ -264,7 +270,8 @@ class Shard:
         raise Refused(ErrorCode.ILLEGAL_GENERATION)
 
     def end_txn(self, producer_id: int, commit: bool, now: Now, out: ShardOut) -> None:
-        """A marker was appended to the log.  No answer shows its effect before it is committed."""
+        """Apply a transaction marker that was appended to the log.  No response shows its effect before it is
+        committed."""
         t = self.turn(now, out)
         t.label("", "Marker", producer_id, commit)
         self.txn_ids.pop(producer_id, None)
@@ -272,7 +279,8 @@ class Shard:
             self.table.drop_if_void(t, group_id)
 
     def fetch(self, request: OffsetFetchRequestGroup, ticket: Ticket, out: ShardOut, stable: bool = False) -> None:
-        """One group of an OffsetFetch, answered with an `OffsetFetchResponseGroup` (see `commits.asked_groups`)."""
+        """Handle one group of an OffsetFetch; the response is an `OffsetFetchResponseGroup` (see
+        `commits.asked_groups`)."""
         try:
             self._check_serving()
             if (group := self.groups.get(request.group_id)) is not None:
@@ -331,7 +339,7 @@ class Shard:
 
     # Administration ----------------------------------------------------------------------------------------------
     def describe(self, group_id: str, version: int, ticket: Ticket, out: ShardOut) -> None:
-        """One group of a DescribeGroups, versions 0 to 6, answered with a `DescribedGroup`."""
+        """Handle one group of a DescribeGroups, versions 0 to 6; the response is a `DescribedGroup`."""
         if not self.serving:
             loading = DescribedGroup(group_id=group_id, error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
             out.reply(ticket, loading)
@@ -343,7 +351,8 @@ class Shard:
     def explain(
         self, group_id: str, may_describe: Callable[[str], bool], ticket: Ticket, now: Now, out: ShardOut
     ) -> None:
-        """As `describe`, with the history of a group of any type in place of its members (see `explaining`)."""
+        """Like `describe`, but respond with the history of a group of any type in place of its members (see
+        `explaining`)."""
         if not self.serving:
             out.reply(ticket, DescribedGroup(group_id=group_id, error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
             return
@@ -357,8 +366,11 @@ class Shard:
             return DescribedGroup(group_id=group_id, error_code=refused.code)
 
     def describe_as(self, entry: Any, described: Callable[..., Any], group_id: str, ticket: Ticket, t: Turn) -> None:
-        """One group of the API that describes groups of another type, answered with an `entry`.  `described` makes it
-        from the cluster, the id, and the group or None."""
+        """Describe one group for the describe API of consumer, share or streams groups.
+
+        `entry` is the class of the API's result for one group.  `described` builds that result from the cluster, the
+        group id, and the group or None.
+        """
         if not self.serving or not group_id:
             code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if group_id else ErrorCode.INVALID_GROUP_ID
             t.out.reply(ticket, entry(group_id=group_id, error_code=code))
@@ -392,7 +404,7 @@ class Shard:
         out.show(ticket, body, partial(viewing.listed_committed, self.turn(NEVER, out), body, request), current=False)
 
     def delete_group(self, group_id: str, ticket: Ticket, now: Now, out: ShardOut) -> None:
-        """One group of a DeleteGroups, versions 0 to 2, answered with a `DeletableGroupResult`."""
+        """Handle one group of a DeleteGroups, versions 0 to 2; the response is a `DeletableGroupResult`."""
         t = self.turn(now, out)
         try:
             self.check_writable(group_id)
@@ -409,10 +421,10 @@ class Shard:
         self._delete(t, group_id, Budget(self.limits.shard_work_per_step))
 
     def _delete(self, t: Turn, group_id: str, budget: Budget) -> None:
-        """Write the next tombstones of a group that is being deleted; the answer waits for the last."""
-        held = self.ledger.offsets_of(group_id)
-        if len(held) > budget.left:
-            changes = [offset_change(OffsetKey(group_id, *where), None) for where in islice(held, budget.left)]
+        """Write the next tombstones of a group that is being deleted; the response waits for the last of them."""
+        offsets = self.ledger.offsets_of(group_id)
+        if len(offsets) > budget.left:
+            changes = [offset_change(OffsetKey(group_id, *where), None) for where in islice(offsets, budget.left)]
             t.write_split(changes)
             t.arm(Timer(DELETE, group_id), 1)
         else:
@@ -441,21 +453,21 @@ class Shard:
     def wake(self, budget: Budget, now: Now, out: ShardOut) -> None:
         """Process the timers that are due, as far as the budget allows."""
         t = self.turn(now, out)
-        while budget.left > 0 and (due := self.timers.pop_due(now.mono)) is not None:
-            assert isinstance(due, Timer)
-            if due.kind == EXPIRY:
+        while budget.left > 0 and (timer := self.timers.pop_due(now.mono)) is not None:
+            assert isinstance(timer, Timer)
+            if timer.kind == EXPIRY:
                 self._expire(t, budget)
-            elif due.kind == ERASE:
+            elif timer.kind == ERASE:
                 self._erase_topics(t, self.deleted_topics.take(budget))
                 if self.deleted_topics.groups:
-                    t.arm(due, 1)
-            elif due.kind == DELETE:
-                self._delete(t, due.group, budget)
+                    t.arm(timer, 1)
+            elif timer.kind == DELETE:
+                self._delete(t, timer.group, budget)
             else:
                 budget.spend(TIMER_WORK)
-                group = self.groups[due.group]
-                rules_of(group.kind).wake(t, group, due, budget)
-                self.table.drop_if_void(t, due.group)
+                group = self.groups[timer.group]
+                rules_of(group.kind).wake(t, group, timer, budget)
+                self.table.drop_if_void(t, timer.group)
 
     def _expire(self, t: Turn, budget: Budget) -> None:
         if self._expiring is None or self._expiring.complete:
@@ -496,12 +508,12 @@ class Shard:
         groups with too many members rebalance."""
         assert not self.serving
         t = self.turn(now, out)
-        if self._unrevived is None:
-            self._unrevived = list(reversed(self.ledger.weights))
-        while self._unrevived and budget.left > 0:
-            if self._revive(t, self._unrevived[-1], budget):
-                self._unrevived.pop()
-        if self._unrevived:
+        if self._groups_to_build is None:
+            self._groups_to_build = list(reversed(self.ledger.weights))
+        while self._groups_to_build and budget.left > 0:
+            if self._build_group(t, self._groups_to_build[-1], budget):
+                self._groups_to_build.pop()
+        if self._groups_to_build:
             return False
         self.serving = True
         out.steps.append(None)
@@ -512,32 +524,32 @@ class Shard:
         self._deleted_meanwhile.clear()
         return True
 
-    def _revive(self, t: Turn, group_id: str, budget: Budget) -> bool:
+    def _build_group(self, t: Turn, group_id: str, budget: Budget) -> bool:
         """Build a group from the ledger, as far as the budget allows.  Returns whether it is complete."""
-        rules, held = rules_of(self.ledger.type_of(group_id) or CLASSIC), self.ledger.rows_of(group_id)
-        if not self._unrevived_rows:
+        rules, rows = rules_of(self.ledger.type_of(group_id) or CLASSIC), self.ledger.rows_of(group_id)
+        if not self._rows_to_apply:
             self.table.enter(t, rules.blank(t, group_id))
-            self._unrevived_rows = sorted(held, reverse=True)
+            self._rows_to_apply = sorted(rows, reverse=True)
         group = self.groups[group_id]
-        while self._unrevived_rows and budget.left > 0:
-            key = self._unrevived_rows.pop()
-            budget.spend(ROW_WORK, 8 * len(held[key]))
-            if ROW_KINDS[key.kind].group_type != group.kind or not take_row(cast("RowGroup", group), key, held[key]):
+        while self._rows_to_apply and budget.left > 0:
+            key = self._rows_to_apply.pop()
+            budget.spend(ROW_WORK, 8 * len(rows[key]))
+            if ROW_KINDS[key.kind].group_type != group.kind or not take_row(cast("RowGroup", group), key, rows[key]):
                 t.out.note("unreadable record of a group ignored", group=group_id, kind=key.kind, level="warning")
-        if self._unrevived_rows:
+        if self._rows_to_apply:
             return False
         rules.loaded(t, group)
         budget.spend(1 + len(group.members))
         return True
 
     def restate(self, first: bool, budget: Budget) -> tuple[list[Record], bool]:
-        """See `HostedShard`."""
+        """Return the next live records to append again, and whether that is all (see `HostedShard.restate`)."""
         if first or self._restating is None:
             self._restating = LedgerRestatement(self.ledger)
         return self._restating.take(budget), self._restating.complete
 
     def committed(self, steps: list[Undo | None], now: Now, out: ShardOut) -> None:
-        """Batches are committed.  None stands for the loaded log."""
+        """These batches are committed, so their undo values can be dropped.  None stands for all loaded records."""
         for undo in steps:
             if undo is None:
                 self.doubtful = {}
@@ -545,8 +557,7 @@ class Shard:
                 self.uncommitted.remove(undo)
 
     def resign(self, now: Now, out: ShardOut) -> list[dict[Any, Any]]:
-        """This node no longer leads the partition: parked requests are answered with NOT_COORDINATOR.  The shard is not
-        used again."""
+        """This node no longer leads the partition: parked requests get NOT_COORDINATOR. The shard is not used again."""
         t = self.turn(now, out)
         self.serving = False
         groups = self.table.resign(t)
@@ -557,11 +568,11 @@ class Shard:
         return [groups, self.ledger.metadata, self.ledger.rows, self.ledger.offsets, self.ledger.by_topic]
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
-        """The log refused a batch: restore the values that it replaced, and answer its requests with the error that
+        """The log rejected a batch: restore the values that it replaced, and fail its requests with the error that
         follows from `code`.
 
-        Batches are returned newest first, in the step in which they were handed out.  A batch of unknown fate stays
-        applied: the node only sends `failed(body, code)` in place of its replies.
+        Batches are returned newest first, in the step that produced them.  A batch whose outcome is unknown stays
+        applied: the host only sends `failed(body, code)` in place of its responses.
         """
         t = self.turn(now, out)
         self.uncommitted.remove(appended.undo)
@@ -583,7 +594,7 @@ class Shard:
     def _undo_group(self, t: Turn, group_id: str, undo: Undo) -> None:
         group = self.groups.get(group_id)
         if group is None or group.kind != (self.ledger.type_of(group_id) or CLASSIC):
-            self._revive(t, group_id, Budget(1 << 60))
+            self._build_group(t, group_id, Budget(1 << 60))
             return
         for name, value in reversed(undo):
             if isinstance(name, RowKey) and name.group == group_id and ROW_KINDS[name.kind].group_type == group.kind:

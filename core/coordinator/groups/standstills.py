@@ -1,8 +1,9 @@
-"""For how long each partition of one group had no reader, as far as its coordinator can tell.
+"""This module measures how long each partition of one group had no reader, as far as the coordinator can see.
 
-Knows: which member holds each partition, and when it stopped.  Does not know: protocols, what a client does between
-two requests.
-Invariant: `held` has exactly the partitions that have an owner.  At most PARTITIONS_MAX partitions are followed.
+Such a period is a *standstill*.  The coordinator does not know what a client does between two requests.
+
+Invariant: `Standstills.held` has exactly the partitions that have an owner.  At most PARTITIONS_MAX partitions are
+tracked.
 """
 
 from collections.abc import Iterable
@@ -13,22 +14,27 @@ from odradek.core.types import WallMs
 PARTITIONS_MAX: Final = 5_000
 
 TOPIC_CHARS_MAX: Final = 249
-"""The assignment of a classic group may have any text in place of a topic."""
+"""Longer topic names are not tracked: the assignment of a classic group may have any text in place of a topic."""
 
 NamedPartition = tuple[str, int]
 
 
 class Standstill:
-    """One partition.  It stands still `since` a time, or is being read (None).  `count`, `total_ms`, `longest_ms` and
-    `last_ms` are of standstills that have ended.  `cause` and `previous`, the owner before, are of the latest one."""
+    """The standstills of one partition.
+
+    `count`, `total_ms`, `longest_ms` and `last_ms` summarize the standstills that have ended.
+    """
 
     __slots__ = ("cause", "count", "last_ms", "longest_ms", "owner", "previous", "since", "total_ms")
 
     def __init__(self) -> None:
         self.owner: str | None = None
         self.previous: str | None = None
+        """The member that owned the partition when the latest standstill began."""
         self.since: WallMs | None = None
+        """When the current standstill began; None while the partition is being read."""
         self.cause: str | None = None
+        """Why the latest standstill began."""
         self.count = self.total_ms = self.longest_ms = self.last_ms = 0
 
     def stop(self, at: WallMs, cause: str) -> None:
@@ -46,63 +52,65 @@ class Standstill:
 
 
 class Standstills:
-    """The partitions of one group.  `partial`: it has more than are followed."""
+    """The standstills of all partitions of one group."""
 
     __slots__ = ("held", "partial", "partitions")
 
     def __init__(self) -> None:
         self.partitions: dict[NamedPartition, Standstill] = {}
         self.held: dict[str, dict[NamedPartition, Standstill]] = {}
+        """The partitions that each member owns, by member id."""
         self.partial = False
+        """Whether the group has partitions that are not tracked."""
 
-    def assign(self, member: str, places: Iterable[NamedPartition], at: WallMs) -> None:
+    def assign(self, member: str, partitions: Iterable[NamedPartition], at: WallMs) -> None:
         """The member may read these partitions."""
-        for place in places:
-            if (one := self._followed(place, member)) is not None:
-                one.resume(at)
-                self._own(place, one, member)
+        for partition in partitions:
+            if (standstill := self._followed(partition, member)) is not None:
+                standstill.resume(at)
+                self._own(partition, standstill, member)
 
-    def stop(self, member: str, places: Iterable[NamedPartition], at: WallMs, cause: str, release: bool) -> None:
+    def stop(self, member: str, partitions: Iterable[NamedPartition], at: WallMs, cause: str, release: bool) -> None:
         """The member no longer reads these partitions; with `release` it no longer holds them either."""
-        for place in places:
-            if (one := self._followed(place, member)) is not None and one.owner == member:
-                one.stop(at, cause)
+        for partition in partitions:
+            if (standstill := self._followed(partition, member)) is not None and standstill.owner == member:
+                standstill.stop(at, cause)
                 if release:
-                    self._own(place, one, None)
+                    self._own(partition, standstill, None)
 
     def stop_all(self, member: str, at: WallMs, cause: str, release: bool) -> None:
-        """As `stop`, for all that the member holds."""
+        """Like `stop`, for all partitions that the member holds."""
         self.stop(member, list(self.held.get(member, ())), at, cause, release)
 
     def resume_held(self, at: WallMs) -> None:
         """Every member reads what it still holds."""
         for partitions in self.held.values():
-            for one in partitions.values():
-                one.resume(at)
+            for standstill in partitions.values():
+                standstill.resume(at)
 
     def hand_over(self, old: str, new: str, at: WallMs, cause: str) -> None:
         """A member takes the place of `old`, which may be itself.  Standstills with this `cause` end."""
-        for place, one in list(self.held.get(old, {}).items()):
-            if one.cause == cause:
-                one.resume(at)
-            self._own(place, one, new)
+        for partition, standstill in list(self.held.get(old, {}).items()):
+            if standstill.cause == cause:
+                standstill.resume(at)
+            self._own(partition, standstill, new)
 
-    def _followed(self, place: NamedPartition, member: str) -> Standstill | None:
-        """A partition that is new here belongs to the member that it is reported of."""
-        one = self.partitions.get(place)
-        if one is None:
-            if len(self.partitions) >= PARTITIONS_MAX or len(place[0]) > TOPIC_CHARS_MAX:
+    def _followed(self, partition: NamedPartition, member: str) -> Standstill | None:
+        """The entry of a partition; None if it cannot be tracked.  A new entry gets `member` as its owner."""
+        standstill = self.partitions.get(partition)
+        if standstill is None:
+            if len(self.partitions) >= PARTITIONS_MAX or len(partition[0]) > TOPIC_CHARS_MAX:
                 self.partial = True
                 return None
-            one = self.partitions[place] = Standstill()
-            self._own(place, one, member)
-        return one
+            standstill = self.partitions[partition] = Standstill()
+            self._own(partition, standstill, member)
+        return standstill
 
-    def _own(self, place: NamedPartition, one: Standstill, member: str | None) -> None:
-        if one.owner is not None:
-            del self.held[one.owner][place]
-            if not self.held[one.owner]:
-                del self.held[one.owner]
-        one.owner = member
+    def _own(self, partition: NamedPartition, standstill: Standstill, member: str | None) -> None:
+        if standstill.owner is not None:
+            del self.held[standstill.owner][partition]
+            if not self.held[standstill.owner]:
+                del self.held[standstill.owner]
+        standstill.owner = member
         if member is not None:
-            self.held.setdefault(member, {})[place] = one
+            self.held.setdefault(member, {})[partition] = standstill

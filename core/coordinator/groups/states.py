@@ -1,6 +1,6 @@
-"""The states of a classic group, and the transitions between them.
+"""This module defines the states of a classic group, and the transitions between them.
 
-Knows: the table below, which the documentation's diagram is drawn from.  Does not know: what causes a transition.
+The diagram in the documentation is drawn from `MAY_BECOME`.
 """
 
 from enum import Enum
@@ -8,7 +8,7 @@ from typing import Final
 
 
 class GroupState(Enum):
-    """With Kafka's names, as DescribeGroups and ListGroups print them."""
+    """The state of a classic group.  The values are Kafka's names, as DescribeGroups and ListGroups report them."""
 
     EMPTY = "Empty"
     """No members.  The group exists because it has committed offsets or a stored generation."""

@@ -1,6 +1,7 @@
-"""Decodes a consumer's subscription and assignment, as far as the coordinator needs them.
+"""This module decodes a consumer's subscription and assignment, as far as the coordinator needs them.
 
-Knows: the first fields of ConsumerProtocolSubscription, which are the same in all versions.  Does not know: groups.
+The first fields of ConsumerProtocolSubscription are the same in all versions.
+
 Invariant: bytes that are not a subscription give None, never an empty subscription: otherwise offsets in use could
 expire.
 """

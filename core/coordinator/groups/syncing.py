@@ -1,6 +1,5 @@
-"""The rules of SyncGroup, Heartbeat and LeaveGroup: the requests of members.
+"""This module holds the rules of SyncGroup, Heartbeat and LeaveGroup: the requests of a classic group's members.
 
-Knows: what a member of a generation may request.  Does not know: how a client becomes a member.
 Invariant: an assignment is sent only after the record that contains it is committed.
 """
 
@@ -40,7 +39,8 @@ BATCHED_LEAVE_SINCE = 3
 
 
 def sync(t: Turn, group: Group, request: SyncGroupRequest, waiting: PendingAnswer) -> None:
-    """Answer a member with its assignment; from the leader, take the assignments of all members.  Raises `Refused`."""
+    """Handle a SyncGroup: send the member its assignment, or park the request until the leader has sent the assignments
+    of all members.  Raises `Refused`."""
     member = check_member(group, request.member_id, request.group_instance_id)
     if request.generation_id != group.generation:
         raise Refused(ErrorCode.ILLEGAL_GENERATION)
@@ -50,8 +50,8 @@ def sync(t: Turn, group: Group, request: SyncGroupRequest, waiting: PendingAnswe
         raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     if group.state is GroupState.PREPARING:
         raise Refused(ErrorCode.REBALANCE_IN_PROGRESS)
-    leads = group.leader == member.id
-    if group.state is GroupState.COMPLETING and leads:
+    is_leader = group.leader == member.id
+    if group.state is GroupState.COMPLETING and is_leader:
         _check_assignments(t, group, request)
 
     _has_synced(t, group, member)
@@ -63,7 +63,7 @@ def sync(t: Turn, group: Group, request: SyncGroupRequest, waiting: PendingAnswe
     assert group.state is GroupState.COMPLETING
     answer_sync(t, member, ErrorCode.REBALANCE_IN_PROGRESS)
     member.sync = waiting
-    if leads:
+    if is_leader:
         _assign(t, group, request)
     else:
         t.label(group.id, "Sync", member.id, group.generation)
@@ -71,8 +71,8 @@ def sync(t: Turn, group: Group, request: SyncGroupRequest, waiting: PendingAnswe
 
 def _check_assignments(t: Turn, group: Group, request: SyncGroupRequest) -> None:
     stored = t.ledger.weights.get(group.id, 0)
-    more = sum([len(assigned.assignment) for assigned in request.assignments]) - stored
-    if more > 0 and not group.room.has(more):
+    extra_bytes = sum([len(assigned.assignment) for assigned in request.assignments]) - stored
+    if extra_bytes > 0 and not group.room.has(extra_bytes):
         raise Refused(ErrorCode.MESSAGE_TOO_LARGE)
     for assigned in request.assignments:
         if len(assigned.assignment) > t.limits.group_metadata_bytes_max:
@@ -86,10 +86,11 @@ def _has_synced(t: Turn, group: Group, member: GroupMember) -> None:
 
 
 def _assign(t: Turn, group: Group, request: SyncGroupRequest) -> None:
-    """The leader sent the assignments: store the generation, and answer the parked SyncGroups once it is committed."""
-    brought = {assigned.member_id: bytes(assigned.assignment) for assigned in request.assignments}
+    """The leader sent the assignments: store the generation.  The parked SyncGroups get their responses once it is
+    committed."""
+    sent_assignments = {assigned.member_id: bytes(assigned.assignment) for assigned in request.assignments}
     for member in group.members.values():
-        member.assignment = brought.get(member.id, b"")
+        member.assignment = sent_assignments.get(member.id, b"")
     changes = [group_change(GroupKey(group.id), group.stored())]
     if not t.fits(changes):
         t.tell(group, "assignment too large to store", bytes=len(changes[0].record[1] or b""))
@@ -104,18 +105,22 @@ def _assign(t: Turn, group: Group, request: SyncGroupRequest) -> None:
             replies.append((waiting.ticket, synced(group, member)))
             rearm(t, group, member)
     group.move(GroupState.STABLE, t.now.wall)
-    shares = {one.id: one.assignment for one in group.members.values()}
-    t.label(group.id, "Assign", group.leader, group.generation, shares)
+    assignments = {assignee.id: assignee.assignment for assignee in group.members.values()}
+    t.label(group.id, "Assign", group.leader, group.generation, assignments)
     stored = t.ledger.metadata.get(group.id)
-    before = {one.member_id: bytes(one.assignment) for one in stored.members} if stored is not None else {}
-    for member_id, share in shares.items():
-        tell_moves(t, group, member_id, before.get(member_id, b""), share)
+    before = (
+        {stored_member.member_id: bytes(stored_member.assignment) for stored_member in stored.members}
+        if stored is not None
+        else {}
+    )
+    for member_id, assignment in assignments.items():
+        tell_moves(t, group, member_id, before.get(member_id, b""), assignment)
     t.tell(group, events.STORED, generation=group.generation, members=len(group.members))
     t.write(changes, list(replies))
 
 
 def heartbeat(t: Turn, group: Group, request: HeartbeatRequest) -> HeartbeatResponse:
-    """Restart the member's session, and answer whether a rebalance is in progress.  Raises `Refused`."""
+    """Restart the member's session, and report whether a rebalance is in progress.  Raises `Refused`."""
     member = check_member(group, request.member_id, request.group_instance_id)
     if request.generation_id != group.generation:
         raise Refused(ErrorCode.ILLEGAL_GENERATION)
@@ -135,40 +140,40 @@ def leave(t: Turn, group: Group, request: LeaveGroupRequest, version: int) -> Le
         members=tuple(
             [
                 MemberResponse(
-                    member_id=who.member_id,
-                    group_instance_id=who.group_instance_id,
-                    error_code=_leave_one(t, group, who),
+                    member_id=identity.member_id,
+                    group_instance_id=identity.group_instance_id,
+                    error_code=_leave_one(t, group, identity),
                 )
-                for who in request.members
+                for identity in request.members
             ]
         )
     )
 
 
 def leave_refused(request: LeaveGroupRequest, version: int, code: ErrorCode) -> LeaveGroupResponse:
-    """The response without a group.  If the group does not exist, each member has that error."""
+    """The response to a rejected LeaveGroup.  If the group does not exist, each member gets UNKNOWN_MEMBER_ID."""
     if version < BATCHED_LEAVE_SINCE or code is not ErrorCode.UNKNOWN_MEMBER_ID:
         return LeaveGroupResponse(error_code=code)
     members = [
-        MemberResponse(member_id=who.member_id, group_instance_id=who.group_instance_id, error_code=code)
-        for who in request.members
+        MemberResponse(member_id=identity.member_id, group_instance_id=identity.group_instance_id, error_code=code)
+        for identity in request.members
     ]
     return LeaveGroupResponse(members=tuple(members))
 
 
-def _leave_one(t: Turn, group: Group, who: MemberIdentity) -> ErrorCode:
-    if who.member_id in group.pending:
-        forget_pending(t, group, who.member_id)
+def _leave_one(t: Turn, group: Group, identity: MemberIdentity) -> ErrorCode:
+    if identity.member_id in group.pending:
+        forget_pending(t, group, identity.member_id)
         try_complete(t, group)
         return ErrorCode.NONE
-    member_id = who.member_id
-    if not member_id and who.group_instance_id is not None:
+    member_id = identity.member_id
+    if not member_id and identity.group_instance_id is not None:
         # Administration tools remove a static member by its instance id alone.
-        member_id = group.static.get(who.group_instance_id, "")
+        member_id = group.static.get(identity.group_instance_id, "")
     try:
-        member = check_member(group, member_id, who.group_instance_id)
+        member = check_member(group, member_id, identity.group_instance_id)
     except Refused as refused:
         return refused.code
-    t.tell(group, events.LEFT, member=member.id, instance=member.instance_id, reason=who.reason)
+    t.tell(group, events.LEFT, member=member.id, instance=member.instance_id, reason=identity.reason)
     expel(t, group, member, "member left")
     return ErrorCode.NONE

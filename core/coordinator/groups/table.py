@@ -1,7 +1,6 @@
-"""The groups of one shard, of all types.
+"""This module keeps the groups of one shard, of all types, and accounts for their memory.
 
-Knows: which groups exist, and the memory that they take.  Does not know: the rules of any type.
-Invariant: an id has one group.  A group that is not here has no timers, and no bytes of the room.
+Invariant: an id has one group.  A group that is not in the table has no timers, and no bytes of the memory budget.
 """
 
 from __future__ import annotations
@@ -20,13 +19,14 @@ if TYPE_CHECKING:
 
 
 class GroupTable:
-    """`groups` are by id.  So are `histories`, which include those of groups that were removed."""
+    """The groups of one shard, by id."""
 
     __slots__ = ("groups", "groups_max", "histories", "room")
 
     def __init__(self, groups_max: int, room: Room) -> None:
         self.groups: dict[str, AnyGroup] = {}
         self.histories: Shelf = {}
+        """The event histories by group id, including those of groups that were removed."""
         self.groups_max = groups_max
         self.room = room
 

@@ -1,8 +1,8 @@
-"""What the rules of a group use during one step of their shard.
+"""This module defines `Turn`, the context that the rules of groups get for one step of their shard.
 
-Knows: the time, the settings, the cluster, the groups, the timers, how records are written.
-Does not know: any rule.
-Invariant: a record is applied to the ledger and added to the batch to append, or neither.
+Through it the rules read the time, the settings and the cluster, set timers, report events, and write records.
+
+Invariant: a record is both applied to the ledger and added to the batch to append, or neither.
 """
 
 from random import Random
@@ -95,7 +95,7 @@ class Turn:
         self.labels = labels
 
     def label(self, group: str, action: str, *witnesses: Any) -> None:
-        """Report which action of the specification this is, if a checker listens."""
+        """Report which action of the TLA+ specification this step takes, if a checker is attached."""
         if self.labels is not None:
             self.labels.append(GroupAction(group, action, witnesses))
 
@@ -152,7 +152,8 @@ class Turn:
         self.out.append(records, self.now.wall, tuple(replies or ()), self._replaced(tuple(undo)), producer)
 
     def end_txn(self, producer_id: int, commit: bool) -> list[OffsetKey]:
-        """Apply a marker that the node has appended.  Returns the offsets that it concerns."""
+        """Apply a transaction marker that the node has appended.  Returns the keys of the offsets that it commits or
+        aborts."""
         ledger = self.ledger
         undo: list[tuple[Any, Any]] = []
         for name in ledger.by_producer.get(producer_id, ()):
@@ -173,13 +174,13 @@ class Turn:
         size = BATCH_OVERHEAD
         for change in changes:
             self._label_change(change)
-            more = record_bytes(change.record)
-            if batch and size + more > self.config.batch_bytes_max:
+            change_bytes = record_bytes(change.record)
+            if batch and size + change_bytes > self.config.batch_bytes_max:
                 self.write(batch)
                 batch = []
                 size = BATCH_OVERHEAD
             batch.append(change)
-            size += more
+            size += change_bytes
         if batch:
             self.write(batch, replies)
         else:

@@ -1,6 +1,8 @@
-"""The changes of a ledger that are not committed yet, so that reads can be answered without them.
+"""This module tracks the changes of a ledger that are not committed yet, so that a read can be served without them.
 
-Knows: the values that appended records replaced.  Does not know: members, offsets of the log, when a read needs this.
+The ledger always has the newest state.  For each batch that is not committed, this module keeps the values that the
+batch replaced.
+
 Invariant: the ledger, with these changes undone newest first, is the state of the committed records.
 """
 
@@ -17,20 +19,22 @@ Undo = tuple[tuple[Any, Any], ...]
 
 
 class UncommittedChanges:
-    """`by_group` has the batches that concern each group, the oldest first."""
+    """The undo values of the uncommitted batches of one shard."""
 
     __slots__ = ("by_group",)
 
     def __init__(self) -> None:
         self.by_group: dict[str, deque[Undo]] = {}
+        """The undo values of the batches that change each group, oldest first."""
 
     def add(self, undo: Undo) -> None:
-        """A batch was appended."""
+        """Remember the values that an appended batch replaced."""
         for group in {name.group: None for name, _ in undo}:
             self.by_group.setdefault(group, deque()).append(undo)
 
     def remove(self, undo: Undo) -> None:
-        """The oldest batch is committed, or the log refused the newest.  One that was removed before is ignored."""
+        """Forget a batch: the oldest, because it is committed, or the newest, because the log rejected it. A batch that
+        was removed before is ignored."""
         for group in {name.group: None for name, _ in undo}:
             batches = self.by_group.get(group)
             if batches is None:

@@ -1,6 +1,5 @@
-"""Groups as administration tools see them: DescribeGroups and ListGroups.
+"""This module builds the responses of DescribeGroups and ListGroups, from the current or the committed state.
 
-Knows: how a group is presented.  Does not know: how it reached its state.
 Invariant: nothing is changed.
 """
 
@@ -42,15 +41,18 @@ def missing(group_id: str, version: int, exists: bool = False) -> DescribedGroup
 
 
 def description(group_id: str, version: int, seen: tuple[AnyGroup, Enum] | None) -> DescribedGroup:
-    """The answer of DescribeGroups, which shows only classic groups."""
+    """The DescribeGroups result for one group, given with its state in `seen`.  This API shows only classic groups."""
     if seen is not None and isinstance(seen[0], Group) and isinstance(seen[1], GroupState):
         return described(seen[0], seen[1])
     return missing(group_id, version, exists=seen is not None)
 
 
 def described(group: Group, state: GroupState) -> DescribedGroup:
-    """The group and its members, as being in `state`.  Their metadata is included only if that is stable; they keep
-    their assignments until the next generation begins."""
+    """Describe a classic group as being in `state`.
+
+    The members' metadata is included only if that state is Stable.  Members keep their assignments until the next
+    generation begins.
+    """
     stable = state is GroupState.STABLE
     members = [
         DescribedGroupMember(
@@ -73,22 +75,26 @@ def described(group: Group, state: GroupState) -> DescribedGroup:
 
 
 def listed(groups: Iterable[tuple[AnyGroup, Enum]], request: ListGroupsRequest) -> ListGroupsResponse:
-    """Those of the groups, each in its state, that match the filters.  These ignore case; an empty filter matches every
-    group (KIP-518, KIP-848)."""
+    """List the groups that match the request's filters; each group is given with its state.
+
+    The filters ignore case, and an empty filter matches every group (KIP-518, KIP-848).
+    """
     types, states = (frozenset(map(str.lower, names)) for names in (request.types_filter, request.states_filter))
-    found = [
-        _listed(group_id=it.id, protocol_type=it.protocol_type or "", group_state=state.value, group_type=it.kind)
-        for it, state in groups
-        if (not types or it.kind in types) and (not states or state.value.lower() in states)
+    entries = [
+        _listed(
+            group_id=group.id, protocol_type=group.protocol_type or "", group_state=state.value, group_type=group.kind
+        )
+        for group, state in groups
+        if (not types or group.kind in types) and (not states or state.value.lower() in states)
     ]
-    return ListGroupsResponse(groups=tuple(found))
+    return ListGroupsResponse(groups=tuple(entries))
 
 
 def listed_committed(t: Turn, body: ListGroupsResponse, request: ListGroupsRequest) -> ListGroupsResponse:
-    """The list `body`, if only committed records count."""
+    """Correct the ListGroups response `body`, so that only committed records count."""
     changed = t.uncommitted.by_group
-    seen = [one for group_id in changed if (one := committed(t, group_id)) is not None]
-    unchanged = [one for one in body.groups if one.group_id not in changed]
+    seen = [current for group_id in changed if (current := committed(t, group_id)) is not None]
+    unchanged = [entry for entry in body.groups if entry.group_id not in changed]
     return ListGroupsResponse(groups=(*unchanged, *listed(seen, request).groups))
 
 
