@@ -1,7 +1,6 @@
-"""Accepts connections, and closes those that are idle for too long.
+"""This module accepts connections, enforces the limits on their number, and closes those that are idle for too long.
 
-Knows: how many connections are open, and from which addresses.  Does not know: what is sent on them.
-Invariant: every connection that a client or another node opened is a session until it closes, and its waiting calls end
+Invariant: every connection that a client or another node opened has a session until it closes, and its parked calls end
 with it.
 """
 
@@ -23,16 +22,16 @@ if TYPE_CHECKING:
 
 
 class Acceptor:
-    """The connections of clients and of other nodes."""
+    """Creates and removes the sessions of the connections that clients and other nodes open."""
 
-    __slots__ = ("_broker", "_for_clients", "_for_nodes", "_looking", "_rate")
+    __slots__ = ("_broker", "_for_clients", "_for_nodes", "_idle_check_set", "_rate")
 
     def __init__(self, broker: Broker, for_clients: Handlers, for_nodes: Handlers) -> None:
         self._broker = broker
         self._for_clients = for_clients
         self._for_nodes = for_nodes
         self._rate = ConnectionRate(broker, self._is_among_nodes, self._admit)
-        self._looking = False
+        self._idle_check_set = False
         """Whether a timer for the next check for idle connections is set."""
 
     def opened(self, event: ev.Opened, now: Now, out: Out) -> None:
@@ -54,15 +53,16 @@ class Acceptor:
         broker.hosts[host] = broker.hosts.get(host, 0) + 1
         broker.accepted[session.listener] = broker.accepted.get(session.listener, 0) + 1
         self._rate.opened(session, now, out)
-        if not self._looking:
-            self._look_at(now.mono + limits.idle_ms_max * MS)
+        if not self._idle_check_set:
+            self._check_idle_at(now.mono + limits.idle_ms_max * MS)
 
     def _admit(self, session: Session, now: Now, out: Out) -> None:
         if self._broker.access.quotas and not self._is_among_nodes(session):
             self._broker.throttler.opened(session, now.mono, out)
 
     def _is_among_nodes(self, session: Session) -> bool:
-        """Whether its listener is one of the controllers, or that of the brokers beside one for clients."""
+        """Whether the connection came through a controller listener, or through the inter-broker listener of a cluster
+        that has another listener for clients."""
         if session.handlers is self._for_nodes:
             return True
         config, others = self._broker.config, len(self._broker.metadata.image.brokers) > 1
@@ -72,12 +72,12 @@ class Acceptor:
         """Whether there are too many connections.  The settings may change while the broker runs."""
         broker = self._broker
         limits, config = broker.limits, broker.config
-        most = config.max_connections
-        most_per_host = limits_by_address(config.max_connections_per_ip_overrides).get(
+        max_total = config.max_connections
+        max_per_host = limits_by_address(config.max_connections_per_ip_overrides).get(
             host, config.max_connections_per_ip
         )
-        return len(broker.sessions) >= min(limits.connections_max, most) or broker.hosts.get(host, 0) >= min(
-            limits.connections_per_host, most_per_host
+        return len(broker.sessions) >= min(limits.connections_max, max_total) or broker.hosts.get(host, 0) >= min(
+            limits.connections_per_host, max_per_host
         )
 
     def closed(self, event: ev.Closed, now: Now, out: Out) -> None:
@@ -108,7 +108,7 @@ class Acceptor:
     def expire(self, now: Now, out: Out) -> None:
         """Close connections that have been idle for too long, and set a timer for the next check.  The time of a
         delayed response is not recorded: a connection that got one since the last check counts as active now."""
-        self._looking = False
+        self._idle_check_set = False
         idle = self._broker.limits.idle_ms_max * MS
         oldest: Instant | None = None
         for session in self._broker.sessions.values():
@@ -120,8 +120,8 @@ class Acceptor:
             else:
                 oldest = session.last_seen if oldest is None else min(oldest, session.last_seen)
         if oldest is not None:
-            self._look_at(oldest + idle)
+            self._check_idle_at(oldest + idle)
 
-    def _look_at(self, when: Instant) -> None:
-        self._looking = True
+    def _check_idle_at(self, when: Instant) -> None:
+        self._idle_check_set = True
         self._broker.timers.set(self, when)

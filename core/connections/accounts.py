@@ -1,8 +1,7 @@
-"""Finds the SCRAM keys of a user or of a delegation token.
+"""This module finds the SCRAM keys of a user or of a delegation token in the metadata.
 
-Knows: which part of the metadata counts for a login.  Does not know: the exchange.
-Invariant: every name has keys, with a salt that is the same on every node and after a restart; so the first answer
-does not show whether a user exists.
+Invariant: every name has keys, with a salt that is the same on every node and after a restart.  So the server's first
+SCRAM message does not reveal whether a user exists.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class Accounts:
-    """`tokens` is None if they are switched off."""
+    """Looks up the credentials for SCRAM logins.  `tokens` is None if delegation tokens are switched off."""
 
     def __init__(self, broker: Broker, tokens: TokenRules | None) -> None:
         self._broker = broker
@@ -31,7 +30,10 @@ class Accounts:
         self._token_keys = lru_cache(2 * broker.limits.tokens_max)(self._derive)
 
     def find(self, scram: Scram, of_quorum: bool, name: str, is_token: bool, wall: int) -> Account:
-        """The account for a login.  `of_quorum`: on a listener of the controllers."""
+        """The keys of a user or token, and the identity that they prove; made-up keys and None for an unknown name.
+
+        `of_quorum` is true for a login on a controller listener.
+        """
         known, salt = self._broker.metadata.image.credentials, self._salt(scram, name)
         if is_token:
             token = known.tokens.get(name)
@@ -42,21 +44,25 @@ class Accounts:
         return ScramKeys(salt, bytes(scram.size), bytes(scram.size), ITERATIONS_MIN), None
 
     def _newest(self, key: tuple[str, int]) -> UserScramCredentialRecord | None:
-        """Controllers log in to one another before anything is known to be committed.  So the whole log counts and, in
-        a new cluster, the users that the directory was formatted with."""
+        """The latest credential of a user, committed or not.
+
+        Controllers log in to one another before anything is known to be committed.  So the whole log counts and, in a
+        new cluster, so do the users that the directory was formatted with.
+        """
         metadata = self._broker.metadata
-        found = metadata.image.credentials.users.get(key)
+        credential = metadata.image.credentials.users.get(key)
         is_new = not metadata.image.brokers and not metadata.image.credentials.users
-        for one in metadata.tail:
-            is_new = is_new and not isinstance(one, RegisterBrokerRecord | UserRecord)
-            if isinstance(one, UserRecord) and (one.name, one.mechanism) == key:
-                found = one if isinstance(one, UserScramCredentialRecord) else None
+        for record in metadata.tail:
+            is_new = is_new and not isinstance(record, RegisterBrokerRecord | UserRecord)
+            if isinstance(record, UserRecord) and (record.name, record.mechanism) == key:
+                credential = record if isinstance(record, UserScramCredentialRecord) else None
         if is_new:
-            return next((one for one in self._broker.identity.users if (one.name, one.mechanism) == key), None)
-        return found
+            return next((user for user in self._broker.identity.users if (user.name, user.mechanism) == key), None)
+        return credential
 
     def _salt(self, scram: Scram, name: str) -> bytes:
-        """Its key is a directory id: that is random, known to all nodes, and not made from a password."""
+        """The salt for a token or an unknown user.  It is an HMAC whose key is a directory id: that id is random, known
+        to all nodes, and not derived from a password."""
         brokers = self._broker.metadata.image.brokers
         key = b"".join(brokers[min(brokers)].log_dirs) if brokers else self._broker.identity.directory_id
         return hmac.digest(key, f"{scram.code} {name}".encode(), "sha256")

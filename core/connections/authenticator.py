@@ -1,6 +1,7 @@
-"""Gives each connection of a node the way in which it proves who it is: a certificate, a SASL login, or none.
+"""This module decides how each new connection authenticates: with a certificate, with a SASL login, or not at all.
 
-Knows: the mechanisms and rules of each listener.  Does not know: the steps of a login, TLS.
+The driver handles TLS, and `login` the steps of a SASL login.
+
 Invariant: a connection that belongs to no known listener is closed.  A node without security has no authenticator.
 """
 
@@ -33,19 +34,21 @@ if TYPE_CHECKING:
 
 
 class SaslListener:
-    """One listener with SASL.  `waiting` has its connections that have not logged in, the oldest first."""
+    """The settings and the unauthenticated connections of one SASL listener."""
 
     def __init__(self, settings: ListenerSettings, of_quorum: bool) -> None:
         self.of_quorum = of_quorum
+        """Whether this is a controller listener."""
         self.mechanisms = mechanisms(settings)
         self.session_ms: dict[str, int] = {
-            one: settings.of(one)["connections.max.reauth.ms"] for one in self.mechanisms
+            mechanism: settings.of(mechanism)["connections.max.reauth.ms"] for mechanism in self.mechanisms
         }
         self.frame_bytes_max: int = settings["sasl.server.max.receive.size"]
         self.delay_ms: int = settings["connection.failed.authentication.delay.ms"]
         self.waiting: dict[Login, None] = {}
+        """The connections that have not logged in yet, oldest first."""
         self.shared: dict[str, Verifier] = {}
-        """The verifiers that have no state of an exchange."""
+        """The verifiers that keep no state between messages, so that all connections can share them; by mechanism."""
         if PLAIN in self.mechanisms:
             self.shared[PLAIN] = PlainVerifier(plain_users(settings))
         if OAUTHBEARER in self.mechanisms:
@@ -56,19 +59,20 @@ class SaslListener:
 
 
 class Authenticator:
-    """`secret` is the key of all nonces.  `own` has what this node logs in with, by the listener of other nodes."""
+    """The authentication of one node.  `secret` is the key from which all nonces are derived."""
 
     def __init__(self, broker: Broker, secret: bytes) -> None:
         config, settings = broker.config, ListenerSettings(broker.config.properties)
         self.broker = broker
         self._entropy = Entropy(secret)
         self.tokens = TokenRules(settings, broker.limits, self._entropy) if settings[SECRET] else None
-        self.own = {one.listener: OwnCredentials(one, self._entropy) for one in own_logins(config)}
+        self.own = {login.listener: OwnCredentials(login, self._entropy) for login in own_logins(config)}
+        """The credentials with which this node logs in to other nodes, by the name of their listener."""
         self.listeners = {
-            one.listener: SaslListener(one, one.listener in config.controller_listener_names)
-            for one in accepting(config, "SASL")
+            sasl.listener: SaslListener(sasl, sasl.listener in config.controller_listener_names)
+            for sasl in accepting(config, "SASL")
         }
-        self._rules = {one.listener: rules_of(one) for one in accepting(config, "SSL")}
+        self._rules = {ssl.listener: rules_of(ssl) for ssl in accepting(config, "SSL")}
         self._accounts = Accounts(broker, self.tokens)
         self._failures = Repeats()
 
@@ -97,14 +101,14 @@ class Authenticator:
         return ScramVerifier(scram, self._entropy.nonce(), partial(self._accounts.find, scram, listener.of_quorum))
 
     def failed(self, session: Session, failure: LoginFailed, now: Now, out: Out) -> None:
-        """Report who could not log in, from where, and why."""
+        """Log a failed login with its user, address and reason."""
         about = {"user": failure.user, "peer": session.peer[0], "listener": session.listener, "why": failure.why}
         out.note("login failed", **self._failures.fields(now.mono, **about))
         if isinstance(failure, UnknownKey):
             out.note(KEY_WANTED, level="debug", listener=session.listener)
 
     def provided(self, event: ev.Provided, now: Now, out: Out) -> None:
-        """The driver has read something of an identity provider."""
+        """The driver has read signing keys or a token of an OAuth identity provider: use them from now on."""
         if event.keys:
             self.listeners[event.listener].web_tokens.trust(event.keys)
         if event.token:

@@ -1,9 +1,13 @@
-"""Incremental fetch sessions: a consumer names its partitions once, and then only what changes (KIP-227).
+"""This module implements incremental fetch sessions (KIP-227): a consumer names its partitions once, and later requests
+and responses carry only what changed.
 
-Knows: which partitions each session holds, what its client was last told of them, and which may have changed since.
-Does not know: logs, records.
-Invariant: a response omits a partition only if it has no records, no error, and the marks that the client already
-knows.  A partition that is not in `loud` meets all three, and its leader tells when that changes.
+A session does not poll its partitions.  When the client is up to date with a partition, the session subscribes to the
+partition's leader, and checks the partition again only after the leader reports a change.  So the cost of a fetch
+depends on what changed, not on the size of the session.
+
+Invariant: a response omits a partition only if it has no records, no error, and the offsets that the client already
+knows.  A partition that is not in `FetchSession.loud` meets all three conditions, and its leader notifies the session
+when that changes.
 """
 
 from random import Random
@@ -30,14 +34,14 @@ class WaitingFetch(Protocol):
     """A fetch that waits for something to read."""
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
-        """One of its partitions has more to read, or is no longer here."""
+        """Notify the fetch that one of its partitions has more to read, or is no longer on this node."""
 
 
 class SessionFetch(WaitingFetch, Protocol):
     """A waiting fetch of a session."""
 
     def give_way(self, out: Out) -> None:
-        """The next fetch of the session has arrived: answer at once, without records."""
+        """The next fetch of the session has arrived: respond at once, without records."""
 
 
 class Watched(Protocol):
@@ -52,37 +56,40 @@ class Watched(Protocol):
 
 
 class Wanted:
-    """One partition of a fetch, and the marks that its client knows."""
+    """One partition of a fetch session: the client's request for it, and what the client was last sent about it."""
 
     __slots__ = ("high", "last_error", "partition", "start")
 
     def __init__(self, partition: FetchPartition) -> None:
         self.partition = partition
         self.high = -1
+        """The high watermark that the client knows."""
         self.start = -1
+        """The log start offset that the client knows."""
         self.last_error = 0
 
 
 class FetchSession:
-    """What one consumer fetches, kept between its requests.
-
-    `wanted` holds all its partitions, and `loud` those that must be checked, the ones that got records longest ago
-    first.  For the others the client is up to date, so the cost of a fetch depends on what changed, not on the size of
-    the session. `watched`: the leaders that this session listens to, with the key of each partition here.  `waiting`:
-    fetches in progress.
-    """
+    """The partitions that one consumer fetches, kept between its requests."""
 
     __slots__ = ("by_id", "epoch", "id", "loud", "used", "waiting", "wanted", "watched")
 
     def __init__(self, session_id: int, by_id: bool) -> None:
         self.id = session_id
         self.by_id = by_id
+        """Whether the client names topics by id."""
         self.epoch = 1
         self.used: Instant = 0
+        """When the session was last used."""
         self.wanted: dict[Key, Wanted] = {}
+        """All partitions of the session."""
         self.loud: dict[Key, Wanted] = {}
+        """The partitions that the next fetch must check; those that got records longest ago come first.  The client is
+        up to date with all others."""
         self.watched: dict[TopicPartition, tuple[Watched, Key]] = {}
+        """The leaders that this session listens to, each with the key of its partition in `wanted`."""
         self.waiting: dict[SessionFetch, None] = {}
+        """The fetches of this session that are in progress."""
 
     def update(self, request: FetchRequest) -> None:
         """Add, change and remove the partitions that the request names."""
@@ -108,7 +115,7 @@ class FetchSession:
             self.loud[key] = wanted
 
     def quieten(self, key: Key, leader: Watched) -> None:
-        """The client is up to date with this partition: check it again only when its leader says so."""
+        """The client is up to date with this partition: check it again only when its leader reports a change."""
         if self.loud.pop(key, None) is not None:
             self.watch(leader, key)
 
@@ -118,7 +125,7 @@ class FetchSession:
         leader.listen(self)
 
     def wanted_at(self, partition: TopicPartition) -> Wanted | None:
-        """What the client wants of a partition that is watched."""
+        """The session's entry for a watched partition; None if it has none."""
         known = self.watched.get(partition)
         return None if known is None else self.wanted.get(known[1])
 
@@ -151,9 +158,9 @@ class FetchSessions:
         self._partitions_max = partitions_max
         self._partitions_total = partitions_total
         self.partitions = 0
-        """Of all sessions together."""
+        """The number of partitions in all sessions together."""
         self.evicted = 0
-        """Sessions that had to make room for others."""
+        """The number of sessions that were evicted for new ones."""
         self._rng = rng
         self._by_use: dict[int, FetchSession] = {}
 

@@ -1,11 +1,12 @@
-"""The SASL login of one connection, and the logins that renew it (KIP-152, KIP-368).
+"""This module runs the SASL login of one connection, and the re-authentications that renew it (KIP-152, KIP-368).
 
-Knows: which request may come when, and when the session ends.  Does not know: how a mechanism works.
-Invariant: unless a login is in force, this is the `gate` of its session, and only requests of a login are decoded.
-After the first login the principal never changes.
+It decides which request may come when, and when the session ends.  A `Verifier` implements each mechanism.
 
     NEW ──handshake──▶ EXCHANGING ──proven──▶ IN ──handshake──▶ EXCHANGING …
-     └──────────────────────┴──wrong──▶ REFUSED ──delay, answer──▶ closed
+     └──────────────────────┴──wrong──▶ REFUSED ──delay, respond──▶ closed
+
+Invariant: unless a login is in force, the `Login` is the `gate` of its session, and only the requests of a login are
+decoded.  After the first login the principal never changes.
 """
 
 from __future__ import annotations
@@ -28,14 +29,15 @@ if TYPE_CHECKING:
 
 HANDSHAKE, AUTHENTICATE = 17, 36
 FRAMES_MAX: Final = 8
-"""Before a login: ApiVersions up to three times, a handshake, and two messages."""
+"""The most frames before a login: ApiVersions up to three times, a handshake, and two messages."""
 
 GREETING_BYTES_MAX: Final = 4096
 LINGER_MS: Final = 1000
-"""From a refusal to the close.  kafka-python drops a response that arrives together with the end of the connection."""
+"""The time from the error response to the close. kafka-python drops a response that arrives together with the end of
+the connection."""
 
 RENEW_MS_MIN: Final = 1000
-"""Between two logins that renew a session, unless half of the session is shorter."""
+"""The least time between two re-authentications, unless half of the session's lifetime is shorter."""
 
 
 class LoginStage(Enum):
@@ -48,7 +50,11 @@ class LoginStage(Enum):
 
 
 class Login:
-    """It has one timer: for the first login, for the end of the session, or for a refusal."""
+    """The SASL state of one connection.
+
+    It has one timer, which stands for the deadline of the first login, the end of the session, or the delay after a
+    failure.
+    """
 
     def __init__(self, owner: Authenticator, listener: SaslListener, session: Session, now: Now) -> None:
         self._owner = owner
@@ -59,18 +65,18 @@ class Login:
         self._mechanism = ""
         self._verifier: Verifier | None = None
         self._raw = False
-        """After version 0 of the handshake, messages have no header."""
+        """Whether SASL messages come without a request header, as they do after version 0 of the handshake."""
         self._frames = 0
         self._logins = 0
         self._renew_from: Instant | None = None
-        """None while the session has no end."""
+        """The earliest time at which the client may re-authenticate; None while the session has no end."""
         self._refusal: tuple[Call, Any] | None = None
         session.login = session.gate = self
         listener.waiting[self] = None
         self._broker.timers.set(self, now.mono + self._broker.limits.login_ms_max * MS)
 
     def admits(self, frame: memoryview, now: Now, out: Out) -> bool:
-        """Whether a frame may be served while no login is in force.  If not, it is dealt with here."""
+        """Whether a frame may be served while no login is in force.  If not, this method has handled the frame."""
         self._frames += 1
         if self.stage is LoginStage.REFUSED:
             if self._frames > FRAMES_MAX:
@@ -78,13 +84,13 @@ class Login:
             return False
         key = AUTHENTICATE if self._raw else int.from_bytes(frame[:2])
         expected = (AUTHENTICATE,) if self.stage is LoginStage.EXCHANGING else (API_VERSIONS, HANDSHAKE)
-        most = self._listener.frame_bytes_max if key == AUTHENTICATE else GREETING_BYTES_MAX
+        max_bytes = self._listener.frame_bytes_max if key == AUTHENTICATE else GREETING_BYTES_MAX
         if key not in expected and self._logins:
             out.note("session expired, connection closed", principal=self._session.principal, conn=self._session.conn)
             self._session.close(out)
         elif key not in expected:
             self.end("a request came before the login: the client's security.protocol must be one with SASL", now, out)
-        elif len(frame) > most or self._frames > FRAMES_MAX:
+        elif len(frame) > max_bytes or self._frames > FRAMES_MAX:
             self.end("too many or too large requests before the login", now, out)
         elif self._raw:
             self._step(None, bytes(frame), now, out)
@@ -93,7 +99,7 @@ class Login:
         return False
 
     def serve(self, call: Call, now: Now, out: Out) -> bool:
-        """Serve a request of a login; False if it is out of turn."""
+        """Serve a SaslHandshake or SaslAuthenticate request; False if it is not expected in this stage."""
         may_renew = self.stage is LoginStage.IN and self._renew_from is not None and now.mono >= self._renew_from
         if call.api_key == AUTHENTICATE and self.stage is LoginStage.EXCHANGING:
             self._step(call, bytes(call.body.auth_bytes), now, out)
@@ -104,16 +110,16 @@ class Login:
         return True
 
     def _handshake(self, call: Call, now: Now, out: Out) -> None:
-        wanted = call.body.mechanism
+        mechanism = call.body.mechanism
         response = SaslHandshakeResponse(mechanisms=(self._mechanism,) if self._logins else self._listener.mechanisms)
-        if wanted not in response.mechanisms:
+        if mechanism not in response.mechanisms:
             response.error_code = ErrorCode.UNSUPPORTED_SASL_MECHANISM
-            why = f"the mechanism '{shown(wanted, 40)}' is not one of {', '.join(response.mechanisms)}"
+            why = f"the mechanism '{shown(mechanism, 40)}' is not one of {', '.join(response.mechanisms)}"
             self._refuse(call, response, LoginFailed(why), now, out)
             return
 
-        self.stage, self._mechanism, self._raw = LoginStage.EXCHANGING, wanted, call.version == 0
-        self._verifier = self._owner.verifier(self._listener, wanted)
+        self.stage, self._mechanism, self._raw = LoginStage.EXCHANGING, mechanism, call.version == 0
+        self._verifier = self._owner.verifier(self._listener, mechanism)
 
         self._broker.reply(call, response, out)
 
@@ -121,7 +127,7 @@ class Login:
         assert self._verifier is not None
         session = self._session
         try:
-            answer, proven = self._verifier.step(message, now.wall)
+            server_message, proven = self._verifier.step(message, now.wall)
             if proven and self._logins and (proven.principal, proven.by_token) != (session.principal, session.by_token):
                 raise LoginFailed("a connection cannot change its principal", user=proven.principal)
         except LoginFailed as failure:
@@ -132,16 +138,19 @@ class Login:
         lifetime_ms = 0 if proven is None else self._enter(proven, now, out)
 
         if call is None:
-            out.do(Send(session.conn, (len(answer).to_bytes(4) + answer,)))
+            out.do(Send(session.conn, (len(server_message).to_bytes(4) + server_message,)))
         else:
-            response = SaslAuthenticateResponse(error_message=None, auth_bytes=answer, session_lifetime_ms=lifetime_ms)
+            response = SaslAuthenticateResponse(
+                error_message=None, auth_bytes=server_message, session_lifetime_ms=lifetime_ms
+            )
             self._broker.reply(call, response, out)
 
     def _enter(self, proven: Proven, now: Now, out: Out) -> int:
-        """Begin a session; returns its lifetime, 0 for no end.  Timers of JavaScript overflow after `INT_MAX`."""
+        """Begin an authenticated session, and return its lifetime in ms, 0 for no end.  The lifetime is at most
+        `INT_MAX`, because JavaScript's timers overflow beyond that."""
         session = self._session
-        ends = (self._listener.session_ms[self._mechanism], proven.until and max(proven.until - now.wall, 1))
-        lifetime_ms = min((min(one, INT_MAX) for one in ends if one), default=0)
+        bounds_ms = (self._listener.session_ms[self._mechanism], proven.until and max(proven.until - now.wall, 1))
+        lifetime_ms = min((min(bound_ms, INT_MAX) for bound_ms in bounds_ms if bound_ms), default=0)
         self._stop_waiting()
         if lifetime_ms:
             self._broker.timers.set(self, now.mono + lifetime_ms * MS)
@@ -154,7 +163,8 @@ class Login:
         return lifetime_ms
 
     def _refuse(self, call: Call | None, response: Any, failure: LoginFailed, now: Now, out: Out) -> None:
-        """The answer waits as well as the close: otherwise guessing would stay cheap (KAFKA-10798)."""
+        """Fail the login.  The response is delayed as well as the close: otherwise guessing would stay cheap
+        (KAFKA-10798)."""
         self.stage, self._session.gate = LoginStage.REFUSED, self
         self._session.held.clear()
         self._refusal = None if call is None else (call, response)
@@ -175,7 +185,7 @@ class Login:
             self.end("no login in time", now, out)
 
     def end(self, why: str, now: Now, out: Out) -> None:
-        """Close the connection without an answer."""
+        """Close the connection without a response."""
         self._stop_waiting()
         self._owner.failed(self._session, LoginFailed(why), now, out)
         self._session.close(out)

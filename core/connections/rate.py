@@ -1,7 +1,8 @@
-"""Lets new connections wait while there are more per second than `max.connection.creation.rate` allows (KIP-612).
+"""This module delays new connections while more open per second than `max.connection.creation.rate` allows (KIP-612).
 
-Knows: the rates of the node and of its listeners, and the connections that wait.  Does not know: the rates of
-addresses, which are quotas.
+It enforces the rates of the node and of its listeners.  The rates of single addresses are quotas, and are enforced with
+those.
+
 Invariant: the connections of a listener are served in the order in which they opened.
 """
 
@@ -24,14 +25,18 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 NODE: Final = ""
-"""In place of the name of a listener."""
+"""The key of the rate of the whole node, in place of the name of a listener."""
 
 UNTIL_ITS_TURN: Final = 2**63 - 1
+"""Mutes a connection without a deadline: it is unmuted when it is admitted."""
 
 
 class ConnectionRate:
-    """`is_exempt(session)`: only the rate of its listener counts for it.  `admit` is called once for each connection,
-    when it may be served."""
+    """The queue of connections that wait to be admitted.
+
+    If `is_exempt(session)` is true, only the rate of its listener applies to the connection, not that of the node.
+    `admit` is called once for each connection, when it may be served.
+    """
 
     def __init__(
         self, broker: Broker, is_exempt: Callable[[Session], bool], admit: Callable[[Session, Now, Out], None]
@@ -43,7 +48,7 @@ class ConnectionRate:
         """The settings from which `_allowances` were made."""
         self._allowances: dict[str, Allowance] = {}
         self._waiting: dict[str, OrderedDict[Session, None]] = {}
-        """By listener; the one that was served last is last."""
+        """The waiting connections of each listener.  The listener that was served last is last."""
 
     def opened(self, session: Session, now: Now, out: Out) -> None:
         """Admit a new connection, or let it wait."""
@@ -58,7 +63,7 @@ class ConnectionRate:
             session.mute(UNTIL_ITS_TURN, out)
 
     def closed(self, session: Session) -> None:
-        """A connection that waits gives up its place."""
+        """Remove a connection from the queue, if it waits there."""
         waiting = self._waiting.get(session.listener)
         if waiting is not None:
             waiting.pop(session, None)
@@ -66,12 +71,15 @@ class ConnectionRate:
                 del self._waiting[session.listener]
 
     def expire(self, now: Now, out: Out) -> None:
-        """Admit the connections whose turn has come; listeners alternate.  A new rate counts within a second."""
+        """Admit the connections that the rates now allow; listeners alternate.  A changed rate applies within a
+        second."""
         self._follow(now.mono)
         while self._waiting:
-            session = min((next(iter(one)) for one in self._waiting.values()), key=lambda one: self._turn(one, now))
-            if (turn := self._turn(session, now)) > now.mono:
-                self._broker.timers.set(self, min(turn, now.mono + SECOND))
+            session = min(
+                (next(iter(queue)) for queue in self._waiting.values()), key=lambda head: self._turn(head, now)
+            )
+            if (admit_at := self._turn(session, now)) > now.mono:
+                self._broker.timers.set(self, min(admit_at, now.mono + SECOND))
                 return
             for allowance in self._of(session):
                 allowance.charge(1, now.mono)
@@ -83,14 +91,17 @@ class ConnectionRate:
                 session.resume_if_drained(out)
 
     def _turn(self, session: Session, now: Now) -> Instant:
-        return max((now.mono, *(one.paid + floor(one.price) for one in self._of(session))))
+        return max((now.mono, *(allowance.paid + floor(allowance.price) for allowance in self._of(session))))
 
     def _of(self, session: Session) -> list[Allowance]:
         names = (session.listener,) if self._is_exempt(session) else (session.listener, NODE)
         return [self._allowances[name] for name in dict.fromkeys(names) if name in self._allowances]
 
     def _follow(self, now: Instant) -> None:
-        """A rate of 0 admits one connection per second, as in Kafka: so a client can still correct it."""
+        """Rebuild the allowances if the settings have changed.
+
+        A rate of 0 admits one connection per second, as in Kafka, so that a client can still correct the setting.
+        """
         config, settings = self._broker.config, self._broker.metadata.image.settings
         if config is self._config:
             return

@@ -1,6 +1,6 @@
-"""The latest metrics that clients have pushed, under the names and labels of Prometheus.
+"""This module keeps the latest metrics that clients have pushed (KIP-714), under names and labels that are valid in
+Prometheus.
 
-Knows: the spelling, and the bounds.  Does not know: subscriptions, requests.
 Invariant: no client can use a name of the node's own metrics, and two series never have the same name and labels.
 """
 
@@ -18,7 +18,7 @@ SERIES_MAX: Final = 20_000
 SERIES_PER_CLIENT_MAX: Final = 1_000
 LABELS_MAX: Final = 16
 SERIES_CHARS_MAX: Final = 1024
-"""The name and the labels of one series."""
+"""The most characters in the name and the labels of one series together."""
 
 STANDARD: Final = "org_apache_kafka_"
 RESERVED: Final = frozenset({"instance", "job", "le", "quantile"})
@@ -37,7 +37,7 @@ class MetricReading(NamedTuple):
 
 
 class Silence(NamedTuple):
-    """The timer of a client that pushes no more."""
+    """A timer that fires when a client has stopped pushing."""
 
     readings: "Readings"
     client: Hashable
@@ -48,22 +48,23 @@ class Silence(NamedTuple):
 
 
 class Readings:
-    """`dropped` counts the points that were beyond a bound."""
+    """The latest pushed metrics of all clients."""
 
     def __init__(self, timers: Timers) -> None:
         self.by_client: dict[Hashable, dict[tuple[str, Labels], MetricReading]] = {}
-        """A push replaces the inner table, so a reader may keep it."""
+        """The series of each client.  A push replaces the inner table and never changes it, so a reader may keep it."""
         self.series = 0
         self.dropped = 0
+        """The number of points that were dropped because they exceeded a bound."""
         self._timers = timers
 
     def take(self, client: Hashable, own: dict[str, str], points: Iterable[Point], until: Instant) -> None:
-        """Replace the series of a client, which has the labels `own`; they are shown until an instant."""
+        """Replace the series of a client.  They get the client's labels `own`, and are shown until the time `until`."""
         old = self.by_client.pop(client, {})
-        room = min(SERIES_PER_CLIENT_MAX, SERIES_MAX - self.series + len(old))
+        max_series = min(SERIES_PER_CLIENT_MAX, SERIES_MAX - self.series + len(old))
         new: dict[tuple[str, Labels], MetricReading] = {}
         for point in points:
-            key = _series(point, own) if len(new) < room and isfinite(point.value) else None
+            key = _series(point, own) if len(new) < max_series and isfinite(point.value) else None
             if key is None:
                 self.dropped += isfinite(point.value)  # Java pushes NaN for a metric without samples.
                 continue

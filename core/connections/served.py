@@ -1,6 +1,6 @@
-"""One version of an API as a node serves it: its handler, the number of its requests, and which of its calls are timed.
+"""This module holds what a node keeps for each version of each API: the handler, the request count, and the sampling of
+calls whose duration the driver measures.
 
-Knows: counts.  Does not know: what a request means, or how long a call takes: the driver measures that.
 Invariant: while requests are rare, every call is timed.  While they are frequent, about `TIMED_PER_SECOND` are, chosen
 independently of their content.
 """
@@ -12,7 +12,7 @@ from odradek.core.security.throttling import Quota
 from odradek.core.types import MS, Instant
 
 TIMED_PER_SECOND: Final = 100
-"""Enough for percentiles, at a negligible cost."""
+"""How many calls per second are timed: enough for percentiles, at a negligible cost."""
 
 STRIDE_MAX: Final = 4096
 

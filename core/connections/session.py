@@ -1,6 +1,6 @@
-"""One client connection: requests come in, responses are sent in the order of the requests.
+"""A session is the state of one connection.  It queues the requests in progress, and stops reading when there are too
+many of them or they take too many bytes.
 
-Knows: which requests wait for their response, and how many bytes they take.  Does not know: what any request means.
 Invariant: responses are sent in the order of their requests (Kafka's guarantee for one connection), whatever the order
 in which they become ready.
 """
@@ -23,7 +23,7 @@ LOGGED_IN: Final = "logged in"
 """The note after which the driver lets the connection in its field `conn` send frames of the full size."""
 
 NO_ANSWER: Chunks = ()
-"""The answer to a request without a response (Produce with acks=0): nothing is sent."""
+"""Completes a request that has no response (Produce with acks=0): nothing is sent."""
 
 
 Handlers = Mapping[tuple[int, int], ServedApi]
@@ -36,7 +36,7 @@ TIMED_MAX: Final = 256
 
 
 class Call:
-    """One request that is being served.  `answer` is None until it is ready."""
+    """One request that is being served."""
 
     __slots__ = (
         "amends",
@@ -71,12 +71,13 @@ class Call:
         self.size = size
         self.received = received
         self.answer: Chunks | None = None
+        """The encoded response; None until it is ready."""
         self.amends: tuple[Callable[[Call, Any, Out], None], ...] = ()
         """Functions that change the handler's response before it is sent, in order."""
 
 
 class ItsTurn(NamedTuple):
-    """A fact: this call was held, and need no longer wait for earlier ones."""
+    """A fact: this call was held behind earlier calls of its connection, and can now be served."""
 
     call: Call
     handler: Any
@@ -142,30 +143,35 @@ class Session:
         """Calls that are not served yet, because they must see the effects of earlier ones."""
         self.paused = False
         self.muted_until: Instant = 0
-        """Not 0 while the connection is over a quota.  `account` has its allowances."""
+        """Until when the connection is muted because it is over a quota; 0 if it is not muted."""
         self.account: Account | None = None
+        """The connection's quota allowances."""
         self.closing = False
         self.opened: Instant = 0
         self.last_seen: Instant = 0
-        """When the last request came.  `waited`: since the last check, a response was sent that had to wait."""
+        """When the last request arrived."""
         self.waited = False
+        """Whether a response that had to wait was sent since the last check for idle connections."""
         self.listener = ""
         """The name of the listener that accepted the connection."""
         self.handlers: Handlers = {}
         """The APIs that are served on that listener."""
         self.expected: ExpectedProduce | None = None
-        """The form of the client's produce requests.  `unlike` counts those that took the general way."""
+        """The form of the client's earlier produce requests, which lets equal ones skip decoding."""
         self.unlike = 0
+        """The number of produce requests that took the general path, and were decoded in full."""
         self.login: Login | None = None
-        """Set on a listener with SASL.  While no login is in force it is also the `gate`, which sees each frame."""
+        """The SASL state; set only on a listener with SASL."""
         self.gate: Login | None = None
+        """The `login`, while no login is in force: it then sees each frame before the frame is decoded."""
         self.timed: TimedCall | None = None
         """The call that is timed now; at most one at a time."""
         self.software = ("", "")
         """The name and the version of the client library, if it sent them (KIP-511)."""
         self.principal = ANONYMOUS
-        """Who the client has proven to be, as `User:NAME`.  `by_token`: it did so with a delegation token."""
+        """The authenticated identity of the client, as `User:NAME`."""
         self.by_token = False
+        """Whether the client authenticated with a delegation token."""
 
     def begin(self, call: Call, out: Out) -> None:
         """Add a request.  At the bounds the node stops reading from the connection, and TCP slows the client down."""
@@ -194,14 +200,16 @@ class Session:
             out.do(Pause(self.conn))
 
     def must_wait(self, call: Call, beside: frozenset[int]) -> bool:
-        """Whether the newest call must wait for an earlier one: for any without an answer whose API is not in
+        """Whether the newest call must wait: it must if an earlier call has no response yet, and its API is not in
         `beside`."""
-        return any(one.answer is None and one.api_key not in beside for one in self.calls if one is not call)
+        return any(
+            earlier.answer is None and earlier.api_key not in beside for earlier in self.calls if earlier is not call
+        )
 
-    def finish(self, call: Call, answer: Chunks, out: Out) -> None:
+    def finish(self, call: Call, response: Chunks, out: Out) -> None:
         """The response to `call` is ready.  Send it, and later ones that are ready, as far as the order allows."""
         assert call.answer is None, "a request is answered once"
-        call.answer = answer
+        call.answer = response
         call.body = None
         calls, backlog = self.calls, self.backlog
         while calls and (ready := calls[0].answer) is not None:
@@ -261,7 +269,7 @@ class Session:
 
 
 class Backlog:
-    """Bytes of the requests in progress on all connections, and the connections that wait until there are fewer."""
+    """The bytes of the requests in progress on all connections of a node, and their bound."""
 
     __slots__ = ("begun", "bytes", "bytes_max", "starved", "timed")
 
@@ -269,18 +277,23 @@ class Backlog:
         self.bytes = 0
         self.bytes_max = bytes_max
         self.starved: dict[ConnId, Session] = {}
+        """The connections that are paused until fewer bytes are in use, the longest waiting first."""
         self.timed: deque[tuple[str, Instant]] = deque(maxlen=TIMED_MAX)
-        """Name and time of arrival of each timed call that was answered.  The driver takes them."""
+        """The name and the time of arrival of each timed call that was completed.  The driver takes them."""
         self.begun: deque[TimedCall] = deque(maxlen=0)
-        """The timed calls that began in this step.  A driver that takes them puts a queue with room here."""
+        """The timed calls that began in this step.  The default queue keeps nothing; a driver that wants them replaces
+        it."""
 
     @property
     def full(self) -> bool:
         return self.bytes >= self.bytes_max
 
     def relieve(self, out: Out) -> None:
-        """When at most half of the bound is in use, read again from every connection that waited for it.  With less
-        room, read from the one that has waited longest: fetches that wait in turns may never leave half of it free."""
+        """Resume connections that were paused because the backlog was full.
+
+        When at most half of the bound is in use, all of them are resumed.  Between half and the bound, only the one
+        that has waited longest is: overlapping long-poll fetches may never leave half of the bound free.
+        """
         if self.bytes * 2 <= self.bytes_max:
             for waiting in list(self.starved.values()):
                 waiting.resume_if_drained(out)

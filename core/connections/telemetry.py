@@ -1,6 +1,6 @@
-"""Tells clients which of their metrics to push, and takes the pushes (KIP-714).
+"""This module implements client telemetry (KIP-714): it tells each client which of its metrics to push, and accepts the
+pushes.
 
-Knows: what each instance of a client was told, and when it may ask or push again.  Does not know: `/metrics`.
 Invariant: the id of a subscription depends on its content alone, so a client may push to any broker, also after a
 restart.  Only metrics that a subscription names are kept.
 """
@@ -27,11 +27,13 @@ CODECS: Final = (4, 3, 1, 2)
 """zstd, lz4, gzip and snappy, in Kafka's order of preference."""
 
 INSTANCES_MAX: Final = 16_384
-"""The one that was silent for longest is forgotten.  It loses only its place in the rhythm of pushes."""
+"""The most client instances that are remembered.  Beyond that, the one that was silent for longest is forgotten; it
+loses only the time at which its next push is allowed."""
 
 MATCH_STEPS_MAX: Final = 20_000
 FIELDS_MAX: Final = 20_000
-"""The work for one request.  All metrics of a producer or a consumer have a few thousand fields."""
+"""The most protobuf fields that are read from one push, which bounds the work for one request.  All metrics of a
+producer or a consumer have a few thousand fields."""
 
 SELECTOR_CHARS_MAX: Final = 255
 SHOWN_MS_MIN: Final = 60_000
@@ -39,30 +41,37 @@ SHOWN_MS_MIN: Final = 60_000
 
 
 class ClientInstance:
-    """One producer, consumer or admin client, under one state of the subscriptions."""
+    """The telemetry state of one producer, consumer or admin client.  It is discarded when the subscriptions change."""
 
     __slots__ = ("ask_from", "id", "interval_ms", "metrics", "push_from", "subscription_id", "terminated")
 
     def __init__(self, instance_id: bytes, metrics: tuple[str, ...], interval_ms: int) -> None:
         self.id = instance_id
         self.metrics = metrics
+        """The prefixes of the metric names that the client is to push."""
         self.interval_ms = interval_ms
         self.subscription_id = zlib.crc32(repr((metrics, interval_ms)).encode() + instance_id) >> 1
         self.ask_from: Instant = 0
+        """The earliest time at which the client may send GetTelemetrySubscriptions again."""
         self.push_from: Instant = 0
+        """The earliest time at which the client may push again."""
         self.terminated = False
 
 
 class Telemetry:
-    """The clients of one broker.  An instance belongs to its principal: another one cannot end it, or push for it."""
+    """The client instances of one broker.
+
+    An instance belongs to its principal: another principal cannot terminate it, or push for it.
+    """
 
     def __init__(self, timers: Timers) -> None:
         self.readings = Readings(timers)
         self.instances: OrderedDict[tuple[str, bytes], ClientInstance] = OrderedDict()
         self._subscriptions: dict[tuple[tuple[str, str], ...], MetricsSubscription] = {}
-        """By their settings."""
+        """The parsed subscriptions, by their settings."""
         self._prefixes: dict[tuple[int, ...], tuple[str, ...]] = {}
-        """By the places of the subscriptions that match, their metrics: instances share them."""
+        """The metric prefixes for each combination of matching subscriptions, by their indexes in `_subscriptions`.
+        Instances share these tuples."""
         self._applied = -1
 
     def follow(self, image: Image, applied: int) -> None:
@@ -71,14 +80,15 @@ class Telemetry:
             return
         self._applied, known = applied, self._subscriptions
         texts = (image.settings(CLIENT_METRICS_RESOURCE, name) for name in sorted(image.subscriptions))
-        wanted = dict.fromkeys(tuple(sorted(one.items())) for one in texts)
+        wanted = dict.fromkeys(tuple(sorted(settings.items())) for settings in texts)
         if wanted.keys() != known.keys():
-            self._subscriptions = {one: known.get(one) or subscription(dict(one)) for one in wanted}
+            self._subscriptions = {key: known.get(key) or subscription(dict(key)) for key in wanted}
             self._prefixes.clear()
             self.instances.clear()
 
     def subscribe(self, call: Call, instance_id: bytes) -> ClientInstance:
-        """GetTelemetrySubscriptions.  Refuses a client that asks again within its interval."""
+        """Handle GetTelemetrySubscriptions.  Raises `Refused` if the client repeats the request within its push
+        interval."""
         instance = self._instance(call, instance_id)
         if call.received < instance.ask_from:
             raise Refused(ErrorCode.THROTTLING_QUOTA_EXCEEDED)
@@ -86,7 +96,7 @@ class Telemetry:
         return instance
 
     def push(self, call: Call, bytes_max: int) -> None:
-        """PushTelemetry.  Refuses in Kafka's order."""
+        """Handle PushTelemetry.  Raises `Refused`; the checks are in Kafka's order."""
         body, now = call.body, call.received
         if int.from_bytes(body.client_instance_id) in (0, 1):
             raise Refused(ErrorCode.INVALID_REQUEST)
@@ -112,12 +122,12 @@ class Telemetry:
         self.readings.take((principal, instance.id), own, self._points(call, instance, bytes_max), now + shown_ms * MS)
 
     def _points(self, call: Call, instance: ClientInstance, bytes_max: int) -> list[Point]:
-        found, prefixes = [], ("",) if instance.metrics == (ALL,) else instance.metrics
+        points, prefixes = [], ("",) if instance.metrics == (ALL,) else instance.metrics
         try:
             data = unpack(call.body.metrics, call.body.compression_type, bytes_max)
             for point in MetricsReader(FIELDS_MAX).points(data):
                 if point.name.startswith(prefixes):
-                    found.append(point)
+                    points.append(point)
         except TooManyFields:
             self.readings.dropped += 1
         except Refused as refused:
@@ -125,7 +135,7 @@ class Telemetry:
             raise Refused(ErrorCode.TELEMETRY_TOO_LARGE if too_large else ErrorCode.INVALID_RECORD) from None
         except WireError:
             raise Refused(ErrorCode.INVALID_RECORD) from None
-        return found
+        return points
 
     def _instance(self, call: Call, instance_id: bytes) -> ClientInstance:
         key = (call.session.principal, instance_id)
@@ -136,26 +146,28 @@ class Telemetry:
         return self.instances[key]
 
     def _matched(self, call: Call, instance_id: bytes) -> ClientInstance:
-        """All matching subscriptions add up, with the shortest interval.  When the steps are used up, no further
-        pattern matches."""
+        """Create an instance with the metrics of all subscriptions that match the client, and their shortest interval.
+
+        When MATCH_STEPS_MAX steps of pattern matching are used up, no further pattern matches.
+        """
         session, matcher, matching = call.session, Matcher(MATCH_STEPS_MAX), {}
         values = (_as_text(instance_id), call.client_id, *session.software, session.peer[0], str(session.peer[1]))
         client = dict(zip(SELECTORS, map(_cut, values), strict=True))
-        for place, one in enumerate(self._subscriptions.values()):
+        for index, candidate in enumerate(self._subscriptions.values()):
             try:
-                if all(matcher.matches(pattern, client[name]) for name, pattern in one.match.items()):
-                    matching[place] = one
+                if all(matcher.matches(pattern, client[name]) for name, pattern in candidate.match.items()):
+                    matching[index] = candidate
             except OutOfSteps:
                 continue
-        places = tuple(matching)
-        if places not in self._prefixes:
+        indexes = tuple(matching)
+        if indexes not in self._prefixes:
             if len(self._prefixes) >= subscriptions.SUBSCRIPTIONS_MAX:
                 self._prefixes.clear()
                 self.instances.clear()
-            named = dict.fromkeys(prefix for one in matching.values() for prefix in one.metrics)
-            self._prefixes[places] = (ALL,) if ALL in named else tuple(sorted(named))
-        interval_ms = min((INTERVAL_MS, *(one.interval_ms for one in matching.values())))
-        return ClientInstance(instance_id, self._prefixes[places], interval_ms)
+            named = dict.fromkeys(prefix for matched in matching.values() for prefix in matched.metrics)
+            self._prefixes[indexes] = (ALL,) if ALL in named else tuple(sorted(named))
+        interval_ms = min((INTERVAL_MS, *(matched.interval_ms for matched in matching.values())))
+        return ClientInstance(instance_id, self._prefixes[indexes], interval_ms)
 
 
 def _as_text(instance_id: bytes) -> str:
