@@ -1,6 +1,7 @@
-"""Whether a log needs a pass, and how far the pass may go (KIP-58, KIP-354).
+"""This module decides whether a log needs a compaction pass, and how far the pass may go (KIP-58, KIP-354).
 
-Knows: sizes and ages of segments, and how far the followers are.  Does not know: records, other logs.
+It looks only at the sizes and ages of segments and at the progress of followers, never at records.
+
 Invariant: a pass covers only closed segments below the last stable offset (KAFKA-13194).
 """
 
@@ -19,21 +20,24 @@ HORIZON_MAX: Final = 2**53 - 1
 
 
 class Dirt(NamedTuple):
-    """What a pass over a log would find."""
+    """How much of a log is dirty, that is, was never compacted."""
 
     segments: list[Segment]
+    """The segments that a pass may cover."""
     ratio: float
-    """The share of their bytes that was never cleaned."""
+    """The share of the bytes of `segments` that is dirty."""
     late_ms: int
-    """By how much the oldest of these bytes exceed `max.compaction.lag.ms`."""
+    """By how much the age of the oldest dirty bytes exceeds `max.compaction.lag.ms`."""
     due: bool
+    """Whether the log needs a pass."""
 
 
 NO_DIRT: Final = Dirt([], 0.0, 0, False)
 
 
 def dirt_of(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -> Dirt:
-    """Unlike in Kafka, a log without new records gets a pass too, when all its tombstones have expired."""
+    """Measure how dirty a log is.  Unlike in Kafka, a log without new records needs a pass too, when all its tombstones
+    have expired."""
     cleaned = replica.log.cleaned
     segments = cleanable(replica, config, now)
     if not segments or segments[-1].next < cleaned.end:
@@ -46,16 +50,18 @@ def dirt_of(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -
 
 
 def cleanable(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -> list[Segment]:
+    """The closed segments that a pass may cover: those below the last stable offset, up to the first dirty one that is
+    younger than `min.compaction.lag.ms`."""
     log = replica.log
     bound = log.stable(replica.high)
-    found = []
+    segments = []
     for segment in log.segments[:-1]:
         young = config.lag_ms_min > 0 and segment.max_time > now - config.lag_ms_min
         if segment.next > bound or (young and segment.next > log.cleaned.end):
             break
         if segment.next > log.start and segment.size:
-            found.append(segment)
-    return found
+            segments.append(segment)
+    return segments
 
 
 def lateness(segment: Segment, config: CompactionConfig, now: WallMs) -> int:
@@ -64,16 +70,21 @@ def lateness(segment: Segment, config: CompactionConfig, now: WallMs) -> int:
 
 
 def purge_end(replica: Leader | Follower) -> Offset:
-    """A follower that is copying this log relies on getting every tombstone and marker that the log has now."""
+    """The offset before which tombstones and markers may expire.
+
+    A follower that is copying this log relies on getting every tombstone and marker that the log has now, so the offset
+    does not pass such a follower.
+    """
     end = replica.log.cleaned.end
     if isinstance(replica, Leader) and replica.followers is not None:
-        return min([end, *(one.end for one in replica.followers.by_node.values() if one.copying)])
+        return min([end, *(follower.end for follower in replica.followers.by_node.values() if follower.copying)])
     return end
 
 
 def job_for(
     replica: Leader | Follower, segments: list[Segment], broker: BrokerConfig, revision: int, now: WallMs
 ) -> CleaningJob:
+    """Build the job that compacts these segments of a replica into files of a new `revision`."""
     log = replica.log
     config, end = log.config, segments[-1].next
     assert config.compaction is not None

@@ -1,6 +1,9 @@
-"""Runs the passes of one node: the dirtiest log first, one at a time.
+"""The cleaner schedules the compaction passes of one node: one at a time, the most overdue log first, then the
+dirtiest.
 
-Knows: the pass in flight, and the logs whose last pass failed.  Does not know: what a pass does (`copying`).
+A worker performs the pass (see `copying`) while the node goes on serving the log.  So the log may be truncated, deleted
+or reconfigured meanwhile, and the cleaner checks that before it swaps the new segments in.
+
 Invariant: a result is used only if its inputs are still the segments of their log.  A failed pass costs only its work,
 and delays no other log (KAFKA-3894, KAFKA-6834).
 """
@@ -45,12 +48,17 @@ class PassInFlight(NamedTuple):
 
 
 class Setback(NamedTuple):
+    """The consecutive failed passes of one log, and when the next one may begin."""
+
     failures: int
     retry_at: Instant
 
 
 class Cleaner:
-    """Looks at the logs every `log.cleaner.backoff.ms`, and when its queue is empty, as long as one is compacted."""
+    """The log cleaner of one node.
+
+    As long as any log is compacted, it checks the logs every `log.cleaner.backoff.ms`, and whenever its queue is empty.
+    """
 
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
@@ -59,15 +67,18 @@ class Cleaner:
         """Lateness, dirty ratio and name of the logs that need a pass, the next one last."""
         self._revision = 0
         self._stopped = False
-        """The driver was asked to end the pass in flight."""
+        """Whether the driver was told to stop the pass in flight."""
         self.running: PassInFlight | None = None
         self.setbacks: dict[str, Setback] = {}
+        """The logs whose last pass failed, by name."""
         self.dirtiest = 0.0
+        """The largest dirty ratio of any log at the last check."""
         self.late_ms = 0
-        """The largest values of any log at the last look."""
+        """The most by which any log exceeded `max.compaction.lag.ms` at the last check."""
         self.last = CleaningResult()
+        """The result of the last pass that was used."""
         self.last_ms = 0
-        """The last pass that was used, and its duration."""
+        """The duration of the last pass that was used."""
         self.passes = self.bytes_in = self.bytes_out = self.removed = 0
 
     @property
@@ -81,14 +92,14 @@ class Cleaner:
             self._broker.timers.set(self, self._due)
 
     def expire(self, now: Now, out: Out) -> None:
-        """The backoff is over."""
+        """The backoff is over: check the logs, and stop a pass whose log or settings have changed."""
         self._due = None
         running = self.running
         self._survey(now, out)
         if running is None:
             return
         same_rate = running.job.bytes_per_second == self._broker.config.log_cleaner_io_max_bytes_per_second
-        if not self._stopped and not (same_rate and self._stands(running)):
+        if not self._stopped and not (same_rate and self._is_still_valid(running)):
             self._stopped = True
             out.do(StopCleaning())
         self.poke(now)
@@ -101,28 +112,31 @@ class Cleaner:
         if not broker.ready or not level.reached(broker.metadata.image, level.COMPACTION):
             self._choose(now, out)
         elif self not in turns.lanes:
-            found: dict[str, choice.Dirt] = {}
-            logs = Sweep(turns, broker.replicas.by_log, partial(self._visit, found), partial(self._surveyed, found))
+            dirt_by_log: dict[str, choice.Dirt] = {}
+            logs = Sweep(
+                turns, broker.replicas.by_log, partial(self._visit, dirt_by_log), partial(self._surveyed, dirt_by_log)
+            )
             turns.run(self, logs, now, out)
         else:
             self.poke(now)
 
-    def _visit(self, found: dict[str, choice.Dirt], name: str, now: Now, out: Out) -> int:
+    def _visit(self, dirt_by_log: dict[str, choice.Dirt], name: str, now: Now, out: Out) -> int:
         replica = self._broker.replicas.by_log.get(name)
         if replica is None or replica.log.config.compaction is None or not self._broker.ready:
             return 1
-        found[name] = self._look(replica, now, out)
+        dirt_by_log[name] = self._look(replica, now, out)
         return LOG_WORK + len(replica.log.segments)
 
-    def _surveyed(self, found: dict[str, choice.Dirt], now: Now, out: Out) -> None:
-        """The queue is filled only when it is empty, so that each log gets its turn."""
-        self.setbacks = {name: setback for name, setback in self.setbacks.items() if name in found}
-        self.dirtiest = max((dirt.ratio for dirt in found.values()), default=0.0)
-        self.late_ms = max((dirt.late_ms for dirt in found.values()), default=0)
-        if found:
+    def _surveyed(self, dirt_by_log: dict[str, choice.Dirt], now: Now, out: Out) -> None:
+        """All logs are checked: update the metrics and begin a pass.  The queue is refilled only when it is empty, so
+        that no log starves."""
+        self.setbacks = {name: setback for name, setback in self.setbacks.items() if name in dirt_by_log}
+        self.dirtiest = max((dirt.ratio for dirt in dirt_by_log.values()), default=0.0)
+        self.late_ms = max((dirt.late_ms for dirt in dirt_by_log.values()), default=0)
+        if dirt_by_log:
             self.poke(now)
         if not self._queue:
-            self._queue = sorted((dirt.late_ms, dirt.ratio, name) for name, dirt in found.items() if dirt.due)
+            self._queue = sorted((dirt.late_ms, dirt.ratio, name) for name, dirt in dirt_by_log.items() if dirt.due)
         self._choose(now, out)
 
     def _choose(self, now: Now, out: Out) -> None:
@@ -134,7 +148,11 @@ class Cleaner:
                     self._begin(replica, dirt.segments, now, out)
 
     def _look(self, replica: Leader | Follower, now: Now, out: Out) -> choice.Dirt:
-        """Close the active segment if it is overdue, or was cleaned already: after a restart or a truncation."""
+        """Measure how dirty a log is.
+
+        First roll its active segment if that is overdue, or is itself a compacted copy, as after a restart or a
+        truncation.
+        """
         log = replica.log
         config, active = log.config.compaction, log.active
         if config is None or replica.failure is not None or not _is_usable(log):
@@ -144,8 +162,11 @@ class Cleaner:
         return choice.dirt_of(replica, config, now.wall)
 
     def _is_ready(self, log: Log, segments: list[Segment], now: Now, out: Out) -> bool:
-        """Inputs are synced first, so that no bytes in the journal and no sync in flight belong to them.  The pass
-        covers those that are synced already, if one of them is dirty."""
+        """Whether a pass over these segments can begin now; requests a sync of those that need one.
+
+        Inputs are synced first, so that no bytes in the journal and no sync in flight belong to them.  The pass covers
+        the segments that are synced already, if one of them is dirty.
+        """
         setback = self.setbacks.get(log.name)
         if setback is not None and now.mono < setback.retry_at:
             return False
@@ -172,7 +193,7 @@ class Cleaner:
         """The worker has finished."""
         running = self.running
         assert running is not None
-        if not self._stands(running):
+        if not self._is_still_valid(running):
             self._abandon(running, out)
         elif result.damage:
             self._discard(running.job, out)
@@ -186,7 +207,7 @@ class Cleaner:
         running = self.running
         assert running is not None
         name = running.log.name
-        if self._stopped or not self._stands(running):
+        if self._stopped or not self._is_still_valid(running):
             self._abandon(running, out)
         else:
             failures = self.setbacks.get(name, Setback(0, 0)).failures
@@ -196,7 +217,8 @@ class Cleaner:
             out.note("compaction failed, it is tried again", level="warning", log=name, why=why, after_ms=pause // MS)
         self._go_on(running.log, now, out)
 
-    def _stands(self, running: PassInFlight) -> bool:
+    def _is_still_valid(self, running: PassInFlight) -> bool:
+        """Whether the pass is still valid: its log, the log's settings and its input segments are unchanged."""
         log, first = running.log, running.segments[0]
         return (
             self._broker.store.logs.get(log.name) is log
@@ -208,7 +230,7 @@ class Cleaner:
 
     def _use(self, running: PassInFlight, result: CleaningResult, now: Now, out: Out) -> None:
         log = running.log
-        before = sum(one.size for one in running.segments if one.base < result.clean_end)
+        before = sum(segment.size for segment in running.segments if segment.base < result.clean_end)
         after = sum(summary.size for summary, _ in result.outputs)
         swap.replace(log, running.job.revision, result.outputs, result.clean_end, result.horizon, now)
         self.setbacks.pop(log.name, None)
@@ -239,7 +261,7 @@ class Cleaner:
                 out.do(Remove(file, Dropped(job.name, file)))
 
     def _go_on(self, log: Log, now: Now, out: Out) -> None:
-        """Retention has waited for the pass."""
+        """End the pass: apply retention, which has waited for it, and begin the next pass."""
         self.running = None
         log.cleaning = False
         replica = self._broker.replicas.by_log.get(log.name)

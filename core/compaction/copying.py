@@ -1,6 +1,9 @@
-"""One pass of compaction: maps the keys of the dirty batches, then copies what stays (KIP-58, KIP-534).
+"""This module performs one pass of compaction (KIP-58, KIP-534).
 
-Knows: which record, batch and marker stays.  Does not know: the log, the process that it runs in.
+The pass reads its input twice.  The first walk puts the keys of the dirty batches into a `KeyMap`, as many as fit.  The
+second walk copies the records, batches and transaction markers that stay.  The pass sees only its job and its files, so
+that it can run in another process.
+
 Invariant: a reader of committed records builds the same table from the outputs as from the inputs.  A tombstone or a
 marker is removed only if an earlier pass removed everything that it applies to.
 """
@@ -36,16 +39,17 @@ class CleaningPass:
         self.end = job.inputs[-1][1].next
         self.map = KeyMap(job.map_bytes, job.map_load, max(0, self.end - job.dirty), b"%d" % job.revision)
         self.copied = 0
-        """How many of the mapped records the copy has passed."""
+        """How many of the records in the key map the second walk has passed."""
         snapshot = producer_table.decode(job.producers)
         assert snapshot is not None
         self.producers = snapshot[1]
         self.aborted: dict[int, list[Aborted]] = {}
-        for one in job.aborted:
-            self.aborted.setdefault(one.producer_id, []).append(one)
+        for transaction in job.aborted:
+            self.aborted.setdefault(transaction.producer_id, []).append(transaction)
         self.in_transaction: set[int] = set()
         """Producers with a batch in the inputs since their last marker, across segments (KAFKA-8351)."""
         self.unreadable: set[Offset] = set()
+        """The base offsets of the batches whose records cannot be unpacked.  These are copied unchanged."""
         self.purge_end = job.purge_end
         self.outputs = Outputs(files, job)
         self.horizon = NO_TIMESTAMP
@@ -89,13 +93,16 @@ class CleaningPass:
             for header, batch in batches(self.files, job, file, summary):
                 if header.next_offset <= job.dirty or header.is_control or not header.count or self._is_aborted(header):
                     continue
-                found = self._unpacked(header, batch)
-                if found is not None and not self.map.add(*found[1]):
+                unpacked = self._unpacked(header, batch)
+                if unpacked is not None and not self.map.add(*unpacked[1]):
                     return header.base_offset
         return self.end
 
     def _unpacked(self, header: Header, batch: memoryview) -> tuple[bytes, tuple[list[bytes | None], list[int]]] | None:
-        """The records and their keys.  If they cannot be read, a later tombstone may apply to them, and must stay."""
+        """The uncompressed records of a batch, with their keys and the indexes of their tombstones.
+
+        Returns None if they cannot be read.  A later tombstone may then apply to them, so it must not expire.
+        """
         try:
             body = self._body(header, batch)
             return body, thin.keys(body, header.count)
@@ -111,8 +118,8 @@ class CleaningPass:
         if not header.is_transactional:
             return False
         aborted = self.aborted.get(header.producer_id, ())
-        at = bisect_left(aborted, header.base_offset, key=lambda one: one.marker)
-        return at < len(aborted) and aborted[at].first < header.next_offset
+        index = bisect_left(aborted, header.base_offset, key=lambda transaction: transaction.marker)
+        return index < len(aborted) and aborted[index].first < header.next_offset
 
     # The second walk ---------------------------------------------------------------------------------------------
 
@@ -126,8 +133,8 @@ class CleaningPass:
         elif header.next_offset > self.job.dirty:
             self.copied += header.count
             self._thin(header, batch, None, self.map.fates[self.copied - header.count : self.copied])
-        elif (found := self._unpacked(header, batch)) is not None:
-            self._thin(header, batch, found[0], self.map.fates_of_older(*found[1]))
+        elif (unpacked := self._unpacked(header, batch)) is not None:
+            self._thin(header, batch, unpacked[0], self.map.fates_of_older(*unpacked[1]))
         else:
             self.outputs.put(batch)
 
@@ -198,7 +205,7 @@ class CleaningPass:
         return horizon <= self.job.now and header.next_offset <= self.purge_end
 
     def _horizon_for(self, header: Header) -> WallMs:
-        """A horizon is set once, and never moves (KAFKA-8522)."""
+        """The delete horizon of a batch.  A horizon is set once, and never moves (KAFKA-8522)."""
         horizon = header.base_timestamp if header.has_delete_horizon else self.job.horizon
         if not self._is_last(header):
             self.horizon = max(self.horizon, horizon)

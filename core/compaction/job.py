@@ -1,4 +1,4 @@
-"""One pass over one log: what the node asks of the worker, and what it gets back.
+"""This module defines the messages of one compaction pass: the job that the node sends to the worker, and its result.
 
 Invariant: a job holds everything that the worker must know besides the bytes of its inputs.  All of it can be pickled.
 """
@@ -20,11 +20,11 @@ class CleaningJob(NamedTuple):
     start: Offset
     """The log start offset."""
     dirty: Offset
-    """Before this offset no key occurs twice."""
+    """The first dirty offset: before it no key occurs twice."""
     purge_end: Offset
     """Tombstones and markers may expire before this offset, which is at most `dirty`."""
     keeps_last: bool
-    """The last batch is the newest committed one: readers wait for its last record."""
+    """Whether the last batch is the newest committed one.  Its last record then stays, because readers wait for it."""
     epochs: tuple[tuple[int, Offset], ...]
     producers: bytes
     """A snapshot of the live producers."""
@@ -44,10 +44,11 @@ class CleaningJob(NamedTuple):
 
 
 class CleaningResult(NamedTuple):
-    """`outputs` cover the same offsets as the first inputs; all of them, unless the key map became full.  Their files
-    and index files are durable.  If `damage` names what is wrong with an input, the other fields mean nothing."""
+    """What the worker reports after a pass."""
 
     outputs: tuple[tuple[Summary, Mark], ...] = ()
+    """The new segments, whose files and index files are durable.  They cover the same offsets as the first inputs: as
+    all inputs, unless the key map became full."""
     clean_end: Offset = 0
     """The next pass maps keys from here on."""
     horizon: WallMs = -1
@@ -58,3 +59,4 @@ class CleaningResult(NamedTuple):
     unreadable: int = 0
     """Batches that were copied as they are, because their records cannot be unpacked."""
     damage: str = ""
+    """What is wrong with an input, if anything.  If it is set, the other fields mean nothing."""

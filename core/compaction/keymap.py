@@ -1,6 +1,8 @@
-"""Which record is the newest of its key, in bounded memory.
+"""The key map finds the newest record of each key, in bounded memory.
 
-Knows: a digest of 128 bits for each key, and one byte for each record.  Does not know: offsets, batches.
+It keeps a digest of 128 bits for each key, and one byte for each record: the record's *fate*, which says whether it
+stays.  Records are numbered in the order in which they were added, so the map stores no offsets.
+
 Invariant: of the records added with one key, exactly the last one has a fate other than GONE.
 """
 
@@ -12,10 +14,11 @@ from typing import Final
 GONE: Final = 0
 VALUE: Final = 1
 TOMBSTONE: Final = 2
-"""The fates of records."""
+"""The fates of a record: it is removed (GONE), or is the newest of its key and has a value (VALUE) or none
+(TOMBSTONE)."""
 
 SLOT_BYTES: Final = 24
-"""As in Kafka.  16 are the digest, 4 the number of a record, and the others are fates."""
+"""Memory for each slot, as in Kafka: 16 bytes for the digest, 4 for the number of a record, and 4 for fates."""
 
 _FATES_PER_SLOT: Final = 4
 _SLOTS_MAX: Final = 1 << 29
@@ -32,8 +35,9 @@ class KeyMap:
         self._load = min(max(load, 0.1), 0.95)
         self._hash = blake2b(salt, digest_size=_DIGEST.size)
         self.fates = bytearray()
-        """Of all records, in the order in which they were added."""
+        """The fate of every record, in the order in which the records were added."""
         self.used = 0
+        """The number of occupied slots, which is the number of distinct keys."""
         self._allocate(min(size // SLOT_BYTES, int(1.5 * expected / self._load), _SLOTS_MAX) + 1)
 
     def _allocate(self, slots: int) -> None:

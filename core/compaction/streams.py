@@ -1,6 +1,7 @@
-"""The files of a pass as streams of batches.
+"""This module reads the input segments of a compaction pass as a stream of batches, and writes the output segments.
 
-Knows: how batches lie in segment files.  Does not know: which records stay; how a file is read or made durable.
+A run of removed batches is replaced by a *filler*: a batch without records that covers their offsets.
+
 Invariant: every batch that is read was checked, and the batches that are written leave no offset out.
 """
 
@@ -72,7 +73,7 @@ def _belongs(header: Header, offset: Offset, start: Offset, epochs: Epochs) -> b
 
 
 class Outputs:
-    """The new segments.  Each begins where an input begins."""
+    """Writes the new segments of a pass.  Each begins at the base offset of an input segment."""
 
     __slots__ = ("_buffer", "_buffered", "_files", "_gap", "_job", "_segment", "made")
 
@@ -82,8 +83,9 @@ class Outputs:
         self._buffer: list[bytes] = []
         self._buffered = 0
         self._gap: tuple[Offset, Offset, int, bool] | None = None
-        """The arguments of a filler that may still grow."""
+        """The filler that is not written yet, because it may still grow: the arguments of `thin.filler`."""
         self.made: list[tuple[Summary, Mark]] = []
+        """The summary and the end of each finished segment."""
         self._begin(job.inputs[0][1])
 
     def _begin(self, first: Summary) -> None:
@@ -101,14 +103,17 @@ class Outputs:
         self._segment.created = summary.created
 
     def put(self, batch: Buffer) -> None:
-        """This batch stays."""
+        """Write a batch that stays."""
         if self._gap is not None:
             self._fill()
         self._write(batch)
 
     def skip(self, header: Header, purged: bool) -> None:
-        """This batch is removed.  A purged filler ends with a purged batch, so that a follower which has that batch
-        does not take the filler for a deletion that it missed."""
+        """Cover the offsets of a removed batch with a filler.  `purged`: the batch lost an expired tombstone or marker.
+
+        A purged filler ends with a purged batch, so that a follower which has that batch does not take the filler for a
+        deletion that it missed.
+        """
         first = header.base_offset
         if self._gap is not None:
             began, _, epoch, was_purged = self._gap
