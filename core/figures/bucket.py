@@ -1,7 +1,6 @@
-"""Figures of the bucket: its requests, its troubles, and what waits for it.
+"""This module defines the metrics of tiered storage: the requests to the bucket, its failures, and the upload backlog.
 
-Knows: where these figures are.  Does not know: how they are shown.
-A broker has them if it has a bucket, or a tiered topic.
+A broker has these metrics if it has a bucket, or a tiered topic.
 """
 
 from __future__ import annotations
@@ -33,18 +32,18 @@ CONDITION = Table(
         Figure(
             f"{OWN}_failing",
             "1 while the bucket refuses this broker, or a kind of request has failed for 10 s.",
-            lambda one: int(bool(one.calls.condition.failing)),
+            lambda tiering: int(bool(tiering.calls.condition.failing)),
         ),
-        Figure(f"{OWN}_behind", "1 while uploads do not keep up.", lambda one: int(one.backlog.is_behind)),
+        Figure(f"{OWN}_behind", "1 while uploads do not keep up.", lambda tiering: int(tiering.backlog.is_behind)),
         Figure(
             f"{OWN}_lost_offsets",
             "Offsets of replicas here that are not on the disk, and whose objects are missing, damaged or archived.",
-            lambda tiering: sum(row.end - row.first for row in tiering.checks.unreadable() if not row.is_local),
+            lambda tiering: sum(span.end - span.first for span in tiering.checks.unreadable() if not span.is_local),
         ),
         Figure(
             f"{OWN}_unconfirmed_offsets",
             "Uploaded offsets that stay on this disk because this broker cannot read them from the bucket.",
-            lambda tiering: sum(row.end - row.first for row in tiering.checks.unreadable() if row.is_local),
+            lambda tiering: sum(span.end - span.first for span in tiering.checks.unreadable() if span.is_local),
         ),
         Figure(
             f"{OWN}_repairs_total",
@@ -56,26 +55,26 @@ CONDITION = Table(
         Figure(
             f"{OWN}_upload_delay_seconds",
             "The longest time for which due records have waited for their upload.",
-            lambda one: one.backlog.waited_ms / 1000,
+            lambda tiering: tiering.backlog.waited_ms / 1000,
         ),
         Figure(f"{OWN}_cache_bytes", "Bytes of the cache of records from the bucket.", attrgetter("cache.bytes")),
         Figure(
             f"{OWN}_described_timestamp_seconds",
             "When this broker last stored its part of the description; 0 for never.",
-            lambda one: None if one.describer is None else one.describer.described_at // 1000,
+            lambda tiering: None if tiering.describer is None else tiering.describer.described_at // 1000,
         ),
     ),
 )
 
 REQUESTS = Table(
-    lambda source: [pair for one in _tiering(source) for pair in one.calls.condition.requests.items()],
+    lambda source: [pair for tiering in _tiering(source) for pair in tiering.calls.condition.requests.items()],
     ("operation", "result"),
     itemgetter(0),
     each=(Figure(f"{OWN}_requests_total", "Requests to the bucket that have ended.", itemgetter(1), Kind.COUNTER),),
 )
 
 TIMES = Table(
-    lambda source: [pair for one in _tiering(source) for pair in one.calls.condition.spent_ns.items()],
+    lambda source: [pair for tiering in _tiering(source) for pair in tiering.calls.condition.spent_ns.items()],
     ("operation",),
     lambda pair: (pair[0],),
     each=(
@@ -90,19 +89,20 @@ TIMES = Table(
 
 
 class TieredTopic(NamedTuple):
-    """`led` are the logs of its partitions that this broker leads."""
+    """A tiered topic, with its traffic to and from the bucket."""
 
     name: str
     traffic: TierTraffic
     led: list[Log]
+    """The logs of the topic's partitions that this broker leads."""
 
 
 def tiered_topics(source: Source) -> Iterator[TieredTopic | None]:
-    """Those that this broker has led or read."""
+    """The tiered topics that this broker has led or read."""
     for tiering in _tiering(source):
         led: dict[TopicId, list[Log]] = {}
-        for partition, one in tuple(tiering.led.items()):
-            led.setdefault(partition.topic_id, []).append(one.log)
+        for partition, partition_tier in tuple(tiering.led.items()):
+            led.setdefault(partition.topic_id, []).append(partition_tier.log)
             yield None
         for topic_id, traffic in tuple(tiering.traffic.items()):
             topic = tiering.broker.topics_by_id.get(topic_id)
@@ -116,7 +116,7 @@ def _moved(name: str, help: str, field: str) -> Figure:
 TOPICS = Table(
     tiered_topics,
     ("topic",),
-    lambda one: (one.name,),
+    lambda topic: (topic.name,),
     each=(
         _moved("copybytes", "Bytes uploaded to the bucket.", "copied_bytes"),
         _moved("copyrequests", "Attempts to upload an object.", "copies"),
@@ -127,12 +127,12 @@ TOPICS = Table(
         Figure(
             f"{KAFKA}copylagbytes",
             "Bytes of led partitions that are not uploaded, with those of open segments.",
-            lambda one: sum(map(untiered_bytes, one.led)),
+            lambda topic: sum(map(untiered_bytes, topic.led)),
         ),
         Figure(
             f"{KAFKA}logsizebytes",
             "Bytes of led partitions in the bucket.",
-            lambda one: sum(log.tier.size for log in one.led if log.tier is not None),
+            lambda topic: sum(log.tier.size for log in topic.led if log.tier is not None),
         ),
     ),
 )

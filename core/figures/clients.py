@@ -1,7 +1,6 @@
-"""Traffic, requests and connections of clients, as Apache Kafka's metrics show them.
+"""This module defines the metrics of clients' traffic, requests and connections, under Apache Kafka's names.
 
-Knows: the counters of topics, APIs and connections.  Does not know: how figures are shown.
-The figures of a topic are shown for each topic, and once without a topic for all together.
+The metrics of a topic are shown for each topic, and once without a topic label for all topics together.
 """
 
 from collections.abc import Iterator
@@ -21,7 +20,7 @@ TOPIC, REQUEST = "kafka_server_brokertopicmetrics", "kafka_network_requestmetric
 
 
 class TopicTraffic(NamedTuple):
-    """`name` is empty for all topics that are deleted."""
+    """The traffic counters of a topic.  An empty `name` stands for the sum of all deleted topics."""
 
     name: str
     traffic: Traffic
@@ -35,7 +34,7 @@ def topics(source: Source) -> Iterator[TopicTraffic | None]:
 
 
 def all_topics(source: Source) -> Iterator[TopicTraffic | None]:
-    """The same, and the sums of deleted topics."""
+    """Every topic that was used here, and one entry with the sums of deleted topics."""
     yield TopicTraffic("", source.node.broker.deleted)
     yield from topics(source)
 
@@ -55,7 +54,7 @@ _TOPICS = (
     _topic("totalfetchrequests", "Partitions in fetches, those of replicas included.", "fetches"),
 )
 
-TOPICS = Table(topics, ("topic",), lambda one: (one.name,), each=_TOPICS)
+TOPICS = Table(topics, ("topic",), lambda topic: (topic.name,), each=_TOPICS)
 ALL_TOPICS = Table(all_topics, sums=_TOPICS)
 
 
@@ -66,7 +65,7 @@ def copied_topics(source: Source) -> Iterator[Topic | None]:
 
 
 def all_copied(source: Source) -> Iterator[Broker | Topic | None]:
-    """The same, and the node with the sums of deleted topics."""
+    """Every topic of `copied_topics`, and the broker, which holds the sums of deleted topics."""
     yield source.node.broker
     yield from copied_topics(source)
 
@@ -80,7 +79,8 @@ COPIED_TOPICS = Table(
         for way, help in (("in", "Bytes of a topic copied to here."), ("out", "Bytes of a topic copied from here."))
     ),
 )
-"""Under names of their own: Kafka has only the sums, and dashboards add up all series of those."""
+"""Replication traffic by topic.  It has names of its own, because Kafka has only the totals, and dashboards add up all
+series of those names."""
 
 COPIED = Table(
     all_copied,
@@ -100,7 +100,7 @@ COPIED = Table(
             f"{TOPIC}_replicationbytesoutpersec",
         ),
         *(
-            Figure(f"{name}_total", "Always 0: there is one record format.", lambda one: 0, COUNTER, f"{name}persec")
+            Figure(f"{name}_total", "Always 0: there is one record format.", lambda item: 0, COUNTER, f"{name}persec")
             for name in (f"{TOPIC}_producemessageconversions", f"{TOPIC}_fetchmessageconversions")
         ),
     ),
@@ -139,7 +139,7 @@ def requests(source: Source) -> Iterator[RequestCount]:
 REQUESTS = Table(
     requests,
     ("request", "version"),
-    lambda one: (one.name, str(one.version)),
+    lambda count: (count.name, str(count.version)),
     each=(
         Figure(
             f"{REQUEST}_requests_total",
@@ -155,7 +155,7 @@ REQUESTS = Table(
 
 SOCKETS, FLAT_SOCKETS = "kafka_server_socket_server_metrics", "kafka_server_socketservermetrics"
 PROCESSOR: Labels = (("networkProcessor", "0"),)
-"""There is one, for all listeners."""
+"""Kafka's label of the network thread.  A node reports one processor, for all listeners."""
 
 
 def _software(session: Session) -> Labels | None:
@@ -167,7 +167,7 @@ def _software(session: Session) -> Labels | None:
 
 
 SOFTWARE_CHARS = 50
-"""Clients choose these texts."""
+"""The name and version of a client library are cut to this length, because clients choose these texts."""
 
 CONNECTIONS = Table(
     lambda source: tuple(source.node.broker.sessions.values()),
@@ -206,7 +206,7 @@ def listeners(source: Source) -> Iterator[ListenerCount]:
 LISTENERS = Table(
     listeners,
     ("listener", "networkProcessor"),
-    lambda one: (one.listener, "0"),
+    lambda count: (count.listener, "0"),
     each=(
         Figure(
             f"{SOCKETS}_connection_creation_rate",

@@ -1,7 +1,5 @@
-"""The node itself, the controller, the metadata quorum and consumer groups, as Apache Kafka's metrics show them.
-
-Knows: what each figure means to Apache Kafka, and where a node has it.  Does not know: how figures are shown.
-"""
+"""This module defines the metrics of the node itself, the controller, the metadata quorum and consumer groups, under
+Apache Kafka's names."""
 
 from collections.abc import Callable, Iterable, Iterator, Sized
 from operator import attrgetter
@@ -34,7 +32,7 @@ STATES: Final = {
 """Apache Kafka's `BrokerState`."""
 
 LEAVING: Final = 6
-"""Other nodes take over the partitions that this node leads."""
+"""The `BrokerState` of a node in controlled shutdown: other nodes take over the partitions that it leads."""
 
 
 def _state(node: Node) -> int:
@@ -81,14 +79,14 @@ NODE = Table(
 
 def metadata(source: Source) -> Iterable[MetadataLog]:
     """The metadata of this node, once it is loaded."""
-    found = getattr(source.node.broker, "metadata", None)
-    return () if found is None or found.raft is None else (found,)
+    metadata_log = getattr(source.node.broker, "metadata", None)
+    return () if metadata_log is None or metadata_log.raft is None else (metadata_log,)
 
 
 def partitions(source: Source) -> Iterator[PartitionImage]:
     """Every partition of the cluster."""
-    for one in metadata(source):
-        for topic in tuple(one.image.topics.values()):
+    for metadata_log in metadata(source):
+        for topic in tuple(metadata_log.image.topics.values()):
             yield from tuple(topic.partitions)
 
 
@@ -101,27 +99,29 @@ CONTROLLERS = Table(
         Figure(
             f"{CONTROLLER}_activecontrollercount",
             "1 on the active controller.",
-            lambda one: int(one.controller is not None),
+            lambda quorum: int(quorum.controller is not None),
         ),
-        Figure(f"{CONTROLLER}_globaltopiccount", "Topics of the cluster.", lambda one: len(one.image.topics)),
+        Figure(f"{CONTROLLER}_globaltopiccount", "Topics of the cluster.", lambda quorum: len(quorum.image.topics)),
         Figure(f"{CONTROLLER}_globalpartitioncount", "Partitions of the cluster.", attrgetter("image.partition_count")),
         Figure(
             f"{CONTROLLER}_activebrokercount",
             "Registered brokers that are not fenced.",
-            lambda one: sum(not broker.fenced for broker in one.image.brokers.values()),
+            lambda quorum: sum(not broker.fenced for broker in quorum.image.brokers.values()),
         ),
         Figure(
             f"{CONTROLLER}_fencedbrokercount",
             "Registered brokers that are fenced.",
-            lambda one: sum(broker.fenced for broker in one.image.brokers.values()),
+            lambda quorum: sum(broker.fenced for broker in quorum.image.brokers.values()),
         ),
         Figure(
-            f"{CONTROLLER}_lastappliedrecordoffset", "The last applied metadata record.", lambda one: one.applied - 1
+            f"{CONTROLLER}_lastappliedrecordoffset",
+            "The last applied metadata record.",
+            lambda quorum: quorum.applied - 1,
         ),
         Figure(
             f"{CONTROLLER}_metadataerrorcount",
             "Always 0: a record that cannot be applied stops the node.",
-            lambda one: 0,
+            lambda quorum: 0,
         ),
     ),
 )
@@ -131,12 +131,14 @@ PARTITIONS = Table(
     role=CONTROLLER_ROLE,
     sums=(
         Figure(
-            f"{CONTROLLER}_offlinepartitionscount", "Partitions without a leader.", lambda one: one.leader == NO_LEADER
+            f"{CONTROLLER}_offlinepartitionscount",
+            "Partitions without a leader.",
+            lambda partition: partition.leader == NO_LEADER,
         ),
         Figure(
             f"{CONTROLLER}_preferredreplicaimbalancecount",
             "Partitions not led by their first replica.",
-            lambda one: one.leader != one.replicas[0],
+            lambda partition: partition.leader != partition.replicas[0],
         ),
     ),
 )
@@ -147,7 +149,7 @@ RAFT, FLAT_RAFT = "kafka_server_raftmetrics", "kafka_server_raft_metrics"
 
 
 def _raft(name: str, help: str, read: Callable[[MetadataLog], int | None], kind: Kind = Kind.GAUGE) -> Figure:
-    """A figure of the quorum: the two spellings differ in the same way for all."""
+    """A metric of the quorum, with its name in both spellings (see `Figure.flat`)."""
     return Figure(f"{RAFT}_{name}", help, read, kind, f"{FLAT_RAFT}_{name}")
 
 
@@ -157,7 +159,8 @@ def _raft_of(metadata: MetadataLog) -> Raft:
 
 
 def _vote(metadata: MetadataLog) -> int:
-    """A leader and a candidate have voted for themselves."""
+    """The node that this one voted for in the epoch, -1 for none.  A leader and a candidate have voted for
+    themselves."""
     raft = _raft_of(metadata)
     if isinstance(raft.role, RaftLeader | Candidate):
         return raft.key.id
@@ -183,11 +186,13 @@ QUORUM = Table(
     metadata,
     each=(
         _raft(
-            "current_leader", "The node that leads the metadata quorum, -1 for none.", lambda one: _raft_of(one).leader
+            "current_leader",
+            "The node that leads the metadata quorum, -1 for none.",
+            lambda quorum: _raft_of(quorum).leader,
         ),
-        _raft("current_epoch", "The epoch of the quorum.", lambda one: _raft_of(one).epoch),
+        _raft("current_epoch", "The epoch of the quorum.", lambda quorum: _raft_of(quorum).epoch),
         _raft("current_vote", "The node that this one voted for in the epoch, -1 for none.", _vote),
-        _raft("high_watermark", "Metadata records that are committed.", lambda one: _raft_of(one).high),
+        _raft("high_watermark", "Metadata records that are committed.", lambda quorum: _raft_of(quorum).high),
         _raft("log_end_offset", "The end of the metadata log on this node.", attrgetter("log.end")),
         _raft("log_end_epoch", "The epoch of the last metadata record.", attrgetter("log.latest_epoch")),
         _raft("append_records_rate", "Metadata records appended per second as the leader.", _appended, Kind.RATE),
@@ -210,7 +215,7 @@ def _groups_in(state: GroupState) -> Callable[[AnyGroup], bool]:
 
 
 def _states_of(kind: str) -> Callable[[AnyGroup], Labels | None]:
-    """Kafka's label for the state NotReady is `not_ready`."""
+    """A function that labels the groups of one type by their state.  Kafka's label for NotReady is `not_ready`."""
     return lambda group: (("state", group.state.name.lower()),) if group.kind == kind else None
 
 
@@ -235,7 +240,7 @@ COORDINATOR = Table(
 
 
 def committed(source: Source) -> Iterator[Sized]:
-    """The committed offsets of each of these groups."""
+    """The committed offsets of each group that this node coordinates."""
     for host in tuple(source.node.broker.coordinator.hosts.values()):
         yield from tuple(host.shard.ledger.offsets.values())
 

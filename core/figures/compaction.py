@@ -1,7 +1,6 @@
-"""Figures of compaction: those of Apache Kafka's log cleaner, and totals.
+"""This module defines the metrics of compaction: those of Apache Kafka's log cleaner, and totals of our own.
 
-Knows: where these figures are.  Does not know: how they are shown.
-A node has them once it has had a compacted topic.
+A node has these metrics once it has had a compacted topic.
 """
 
 from operator import attrgetter
@@ -13,9 +12,17 @@ PASS, CHOICE, OWN = "kafka_log_logcleaner", "kafka_log_logcleanermanager", "odra
 CLEANER = Table(
     lambda source: () if source.node.life.cleaner is None else (source.node.life.cleaner,),
     each=(
-        Figure(f"{CHOICE}_max_dirty_percent", "Dirty share of the dirtiest log.", lambda one: int(100 * one.dirtiest)),
-        Figure(f"{CHOICE}_uncleanable_partitions_count", "Logs whose last pass failed.", lambda one: len(one.setbacks)),
-        Figure(f"{PASS}_max_clean_time_secs", "Duration of the last pass.", lambda one: one.last_ms / 1000),
+        Figure(
+            f"{CHOICE}_max_dirty_percent",
+            "Dirty share of the dirtiest log.",
+            lambda cleaner: int(100 * cleaner.dirtiest),
+        ),
+        Figure(
+            f"{CHOICE}_uncleanable_partitions_count",
+            "Logs whose last pass failed.",
+            lambda cleaner: len(cleaner.setbacks),
+        ),
+        Figure(f"{PASS}_max_clean_time_secs", "Duration of the last pass.", lambda cleaner: cleaner.last_ms / 1000),
         Figure(
             f"{PASS}_max_buffer_utilization_percent",
             "How full the key map of the last pass was.",
@@ -24,9 +31,9 @@ CLEANER = Table(
         Figure(
             f"{PASS}_max_compaction_delay_secs",
             "By how much a log exceeds max.compaction.lag.ms, at most.",
-            lambda one: one.late_ms / 1000,
+            lambda cleaner: cleaner.late_ms / 1000,
         ),
-        Figure(f"{OWN}_running", "1 during a pass.", lambda one: int(one.running is not None)),
+        Figure(f"{OWN}_running", "1 during a pass.", lambda cleaner: int(cleaner.running is not None)),
         Figure(f"{OWN}_passes_total", "Passes that replaced segments.", attrgetter("passes"), Kind.COUNTER),
         Figure(f"{OWN}_input_bytes_total", "Bytes of replaced segments.", attrgetter("bytes_in"), Kind.COUNTER),
         Figure(f"{OWN}_output_bytes_total", "Bytes of compacted copies.", attrgetter("bytes_out"), Kind.COUNTER),

@@ -1,10 +1,9 @@
-"""A histogram of durations, in plain integers.
-
-Knows: how many durations fell into each bucket.  Does not know: clocks.
-Invariant: `count` and `total` are those of all durations; percentiles are those of the last two periods, and a period
-ends when `turn` is called.
+"""This module implements a histogram of durations in plain integers.
 
 Four buckets share each power of two, so that a percentile is off by an eighth at most.
+
+Invariant: `count` and `total` cover all durations.  Percentiles cover the current period and the one before it; a
+period ends when `turn` is called.
 """
 
 from collections.abc import Iterator, Sequence
@@ -18,10 +17,10 @@ UNIT_BITS: Final = 10
 """The finest distinction is about a microsecond: 1024 ns."""
 
 BUCKETS: Final = 4 * 26
-"""The last one begins at about two minutes."""
+"""The number of buckets.  The last one begins at about two minutes."""
 
 PERCENTILES: Final = (("0.50", 500), ("0.75", 750), ("0.95", 950), ("0.98", 980), ("0.99", 990), ("0.999", 999))
-"""Apache Kafka's, in thousandths."""
+"""The percentiles that Apache Kafka reports: the label of each, and its value in thousandths."""
 
 BOUNDS: Final = tuple(2**bits for bits in range(17, 36))
 """From 131 µs to 34 s: the edges that a whole histogram shows, in nanoseconds."""
@@ -38,8 +37,8 @@ def bucket_of(duration: int) -> int:
 
 def edge(bucket: int) -> int:
     """Where a bucket begins, in nanoseconds."""
-    octave, place = divmod(bucket, 4)
-    return (bucket if octave == 0 else (place + 4) << (octave - 1)) << UNIT_BITS
+    octave, quarter = divmod(bucket, 4)
+    return (bucket if octave == 0 else (quarter + 4) << (octave - 1)) << UNIT_BITS
 
 
 class Durations:
@@ -51,12 +50,13 @@ class Durations:
         self.buckets = [0] * BUCKETS
         self.count = 0
         self.total = 0
-        """Nanoseconds."""
+        """The sum of all durations, in nanoseconds."""
         self._before: Sequence[int] = self.buckets.copy()
         self._now: Sequence[int] = self._before
         self._longest = [0, 0]
+        """The longest duration of the previous period, and that of the current one."""
         self._totals = [0, 0]
-        """For the period before and for this one: its longest duration, and `total` at its beginning."""
+        """The value of `total` when the previous period began, and when the current one began."""
 
     def add(self, duration: int) -> None:
         """Count a duration in nanoseconds."""
@@ -67,7 +67,7 @@ class Durations:
             self._longest[1] = duration
 
     def __add__(self, other: "Durations") -> "Durations":
-        """The durations of both, whose periods end together."""
+        """Merge two histograms whose periods end together."""
         both = Durations()
         both.count, both.total = self.count + other.count, self.total + other.total
         both.buckets = list(map(add, self.buckets, other.buckets))
@@ -82,24 +82,24 @@ class Durations:
 
     @property
     def longest_ms(self) -> float:
-        """Of the last two periods; 0 if these have no durations."""
+        """The longest duration of the last two periods; 0 if they have no durations."""
         return max(self._longest) / MS
 
     @property
     def mean_ms(self) -> float:
-        """Of the last two periods; 0 if these have no durations."""
+        """The mean duration of the last two periods; 0 if they have no durations."""
         return (self.total - self._totals[0]) / max(1, self.count - sum(self._before)) / MS
 
     def percentiles(self) -> Iterator[tuple[str, float]]:
-        """Of the last two periods, in milliseconds; none if these have no durations."""
+        """The percentiles of the last two periods, in milliseconds; none if they have no durations."""
         recent = [count - before for count, before in zip(self.buckets, self._before, strict=True)]
         sums = list(accumulate(recent))
         if not sums[-1]:
             return
         for name, thousandths in PERCENTILES:
-            wanted = -(-sums[-1] * thousandths // 1000)
-            at = next(bucket for bucket, below in enumerate(sums) if below >= wanted)
-            yield name, (edge(at) + edge(at + 1)) / 2 / MS
+            rank = -(-sums[-1] * thousandths // 1000)
+            index = next(bucket for bucket, below in enumerate(sums) if below >= rank)
+            yield name, (edge(index) + edge(index + 1)) / 2 / MS
 
     def below(self) -> Iterator[tuple[int, int]]:
         """How many durations were shorter than each of `BOUNDS`."""

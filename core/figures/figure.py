@@ -1,8 +1,9 @@
-"""The types that describe the figures (metrics) of a node.
+"""This module defines the types that declare the metrics of a node.  In this package a metric is called a *figure*.
 
-Knows: names, kinds, and the functions that read a figure from plain attributes.  Does not know: clocks, text formats,
-or how the figures are requested.
-Invariant: a new figure is one new row.
+A `Table` names a collection of items, such as topics or replicas, and the figures that are read from each item.
+`survey` does the reading; the driver formats and serves the result.
+
+Invariant: a new metric is one new `Figure` in a table.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -19,7 +20,7 @@ Key = tuple[str | int, ...]
 
 
 class Kind(Enum):
-    """What a figure's numbers mean."""
+    """The type of a metric: how its value is read and shown."""
 
     GAUGE = "gauge"
     """A number that rises and falls."""
@@ -38,22 +39,21 @@ class Kind(Enum):
 
 
 class Figure(NamedTuple):
-    """`read` takes an item of the figure's table; None is no reading.
-
-    `flat` is the name in the second spelling that dashboards for Apache Kafka use, if it differs.  `under` are
-    labels of a reading that belongs to no item.
-    """
+    """The declaration of one metric."""
 
     name: str
     help: str
     read: Callable[[Any], Any]
+    """Returns the value for an item of the metric's table; None if the item has no value."""
     kind: Kind = Kind.GAUGE
     flat: str = ""
+    """The name in the second spelling that dashboards for Apache Kafka use, if it differs."""
     under: Labels = ()
+    """The labels of a value that belongs to no single item: a sum or a peak."""
 
 
 class NamedReading(NamedTuple):
-    """A reading whose figure is not known in advance."""
+    """A value that carries its own metric, because the metric is not known in advance."""
 
     figure: Figure
     labels: Labels
@@ -61,29 +61,37 @@ class NamedReading(NamedTuple):
 
 
 class Table(NamedTuple):
-    """Figures of the items of one table, which may be long: it is read a few items at a time, and the node runs in
-    between.  So `items` returns a copy, or copies of parts.  It yields None in place of an item that it skips, so
-    that a long search is interrupted too.
+    """A collection of items, and the metrics that are read from them.
 
-    `each` figure has a reading for every item, under the labels named `labels` with the values that `key` returns.
-    `sums` and `peaks` have one reading for all items.  `groups` count the items by the labels that `read` returns.
-    With a `role`, only nodes that have this role have the figures.  The items of a table that `names_itself` are
-    `NamedReading`s.
+    The collection may be large.  It is read a few items at a time, and the node runs in between.
     """
 
     items: Callable[[Any], Iterable[Any]]
+    """Returns the items of a `Source`: a copy, or copies of parts, because they may change during the walk.  It yields
+    None in place of an item that it skips, so that a long search is interrupted too."""
     labels: tuple[str, ...] = ()
+    """The names of the labels of the metrics in `each`."""
     key: Callable[[Any], Key] = lambda item: ()
+    """Returns the values of those labels for an item."""
     each: tuple[Figure, ...] = ()
+    """The metrics that have one value for every item."""
     sums: tuple[Figure, ...] = ()
+    """The metrics that have one value: the sum over all items."""
     peaks: tuple[Figure, ...] = ()
+    """The metrics that have one value: the maximum over all items."""
     groups: tuple[Figure, ...] = ()
+    """The metrics that count the items, by the labels that their `read` returns."""
     role: str = ""
+    """If set, only nodes with this process role have the metrics."""
     names_itself: bool = False
+    """Whether the items are `NamedReading`s."""
 
 
 class Source(Protocol):
-    """What figures are read from.  `notes`: how often each note occurred since the process started, by its text."""
+    """What metrics are read from.
+
+    `notes` counts how often each note (log line) occurred since the process started, by its text.
+    """
 
     @property
     def node(self) -> Node: ...

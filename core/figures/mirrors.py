@@ -1,6 +1,5 @@
-"""Figures of the mirrored partitions that this node leads.
+"""This module defines the metrics of the mirrored partitions that this node leads.
 
-Knows: where these figures are.  Does not know: how they are shown.
 They come from the mirror's reports, so a mirror that is not running shows in the age of its last report.
 """
 
@@ -35,25 +34,27 @@ def _seconds(ms: int) -> float | None:
 PARTITIONS = Table(
     _statuses,
     ("topic", "partition"),
-    lambda one: (one[0], one[1].partition_index),
+    lambda entry: (entry[0], entry[1].partition_index),
     each=(
         Figure(
             f"{OWN}_lag_records",
             "Offsets that the source had at the mirror's last report, and that are not committed here.",
-            lambda one: max(0, one[1].source_end - one[1].high_watermark) if one[1].source_end >= 0 else None,
+            lambda entry: max(0, entry[1].source_end - entry[1].high_watermark) if entry[1].source_end >= 0 else None,
         ),
         Figure(
             f"{OWN}_current_timestamp_seconds",
             "The last time at which the source had nothing that is not here by now.",
-            lambda one: _seconds(one[1].current_ms),
+            lambda entry: _seconds(entry[1].current_ms),
         ),
         Figure(
             f"{OWN}_report_timestamp_seconds",
             "When the mirror last reported to this leader.",
-            lambda one: _seconds(one[1].reported_ms),
+            lambda entry: _seconds(entry[1].reported_ms),
         ),
-        Figure(f"{OWN}_stopped", "1 if the mirror says that it cannot go on.", lambda one: int(bool(one[1].problem))),
-        Figure(f"{OWN}_resets", "How often the partition was copied anew.", lambda one: one[1].resets),
+        Figure(
+            f"{OWN}_stopped", "1 if the mirror says that it cannot go on.", lambda entry: int(bool(entry[1].problem))
+        ),
+        Figure(f"{OWN}_resets", "How often the partition was copied anew.", lambda entry: entry[1].resets),
     ),
     role="broker",
 )

@@ -1,7 +1,7 @@
-"""Figures that Apache Kafka does not have: the commit journal, its memory by table, its notes.
+"""This module defines the metrics that Apache Kafka does not have: the commit journal, memory by table, limits, and
+notes.
 
-Knows: where these figures are.  Does not know: how they are shown.
-Notes are the log lines of the node; a counter that reads them needs no code where the thing happens.
+Notes are the log lines of the node.  A counter that reads them needs no code where the event happens.
 """
 
 from collections.abc import Iterator
@@ -26,7 +26,7 @@ JOURNAL = Table(
         Figure(
             "odradek_disk_full",
             "1 while records are refused because the disk is full.",
-            lambda one: int(one.fullness.full),
+            lambda committer: int(committer.fullness.full),
         ),
     ),
 )
@@ -42,7 +42,7 @@ class Held(NamedTuple):
 
 
 def held(source: Source) -> Iterator[Held]:
-    """The tables that know how much they hold."""
+    """The memory of each table that counts its bytes."""
     broker, committer = source.node.broker, source.node.store.committer
     yield Held("requests", broker.backlog.bytes)
     yield Held("groups", broker.coordinator.room.used)
@@ -52,7 +52,7 @@ def held(source: Source) -> Iterator[Held]:
 MEMORY = Table(
     held,
     ("table",),
-    lambda one: (one.table,),
+    lambda usage: (usage.table,),
     each=(Figure("odradek_memory_bytes", "Bytes that the entries of a table take.", attrgetter("bytes")),),
 )
 
@@ -71,7 +71,7 @@ def totals(source: Source) -> Iterator[Total]:
 TOTALS = Table(
     totals,
     ("setting",),
-    lambda one: (one.setting,),
+    lambda total: (total.setting,),
     each=(
         Figure("odradek_limit", "The limit of a total that all clients share.", attrgetter("bound")),
         Figure("odradek_limit_used", "How much of that total is used.", attrgetter("used")),
@@ -84,7 +84,7 @@ ADVICE = Table(
         Figure(
             "odradek_internal_topics_with_too_few_replicas",
             "Topics of coordinators that have fewer replicas than this broker's settings ask for.",
-            lambda one: len(one.shortfalls),
+            lambda advice: len(advice.shortfalls),
         ),
     ),
     role=BROKER_ROLE,
@@ -101,7 +101,7 @@ SPACE = Table(
 CERTIFICATES = Table(
     lambda source: tuple(source.node.broker.certificates.values()),
     ("listener",),
-    lambda one: (one.listener,),
+    lambda certificate: (certificate.listener,),
     each=(
         Figure(
             "odradek_certificate_expiry_timestamp_seconds",
@@ -118,7 +118,7 @@ SCRUB = Table(
         Figure(
             "odradek_scrub_finished_timestamp_seconds",
             "When the last pass of the scrub ended; 0 if that is not known.",
-            lambda one: 0 if one.state is None else one.state.finished // 1000,
+            lambda scrub: 0 if scrub.state is None else scrub.state.finished // 1000,
         ),
     ),
 )
@@ -141,7 +141,9 @@ LINKS = Table(
     lambda source: tuple(source.node.broker.links.links.values()),
     sums=(
         Figure(
-            "odradek_queued_node_requests", "Requests to other nodes that wait to be sent.", lambda one: len(one.queued)
+            "odradek_queued_node_requests",
+            "Requests to other nodes that wait to be sent.",
+            lambda link: len(link.queued),
         ),
     ),
 )
@@ -150,7 +152,7 @@ LINKS = Table(
 
 
 def noted(name: str, help: str, *texts: str, flat: str = "") -> Figure:
-    """How often any of these notes occurred."""
+    """A counter of how often any of the notes with these `texts` occurred."""
     return Figure(name, help, lambda notes: sum(notes.get(text, 0) for text in texts), Kind.COUNTER, flat)
 
 
@@ -188,8 +190,8 @@ NOTED = Table(
 NOTES = Table(
     lambda source: tuple(source.notes.items()),
     ("text",),
-    lambda one: (one[0],),
-    each=(Figure("odradek_notes_total", "Log lines of all levels, by text.", lambda one: one[1], Kind.COUNTER),),
+    lambda entry: (entry[0],),
+    each=(Figure("odradek_notes_total", "Log lines of all levels, by text.", lambda entry: entry[1], Kind.COUNTER),),
 )
 
 BUILD = Table(

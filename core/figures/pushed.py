@@ -1,7 +1,4 @@
-"""The metrics that clients push about themselves (KIP-714), and how many of them a node keeps.
-
-Knows: where they are kept.  Does not know: their names, which the clients choose.
-"""
+"""This module exposes the metrics that clients push about themselves (KIP-714), and how many of them a node keeps."""
 
 from collections.abc import Iterator
 from operator import attrgetter

@@ -1,6 +1,5 @@
-"""Whether a node is ready, and why not.
+"""This module decides whether a node is ready to serve, and gives the reason if it is not.
 
-Knows: the stage of the node, and its registration.  Does not know: how the answer is shown.
 A broker that has lost the quorum stays ready: it still serves the partitions that it leads, and a load balancer must
 not remove all brokers because the controllers are down.
 """

@@ -1,7 +1,6 @@
-"""Partitions with a replica on this node, and their logs, as Apache Kafka's metrics show them.
+"""This module defines the metrics of the replicas on this node and of their logs, under Apache Kafka's names.
 
-Knows: which attribute of a replica each figure is.  Does not know: how figures are shown.
-A partition that another node leads has no figures of its in-sync replicas here, where Apache Kafka has zeros.
+A partition that another node leads has no metrics of its in-sync replicas here, where Apache Kafka reports zeros.
 """
 
 from collections.abc import Iterable, Iterator
@@ -19,24 +18,24 @@ Replica = Leader | Follower
 
 def replicas(source: Source) -> Iterable[Replica]:
     """Every replica of this node; none before the metadata is loaded."""
-    found = getattr(source.node.broker, "replicas", None)
-    return () if found is None else tuple(found.by_partition.values())
+    all_replicas = getattr(source.node.broker, "replicas", None)
+    return () if all_replicas is None else tuple(all_replicas.by_partition.values())
 
 
 def leaders(source: Source) -> Iterator[Leader | None]:
     """The replicas that lead their partitions."""
-    return (one if isinstance(one, Leader) else None for one in replicas(source))
+    return (replica if isinstance(replica, Leader) else None for replica in replicas(source))
 
 
 def followers(source: Source) -> Iterator[Follower | None]:
     """The replicas that copy from other nodes."""
-    return (one if isinstance(one, Follower) else None for one in replicas(source))
+    return (replica if isinstance(replica, Follower) else None for replica in replicas(source))
 
 
 def context(source: Source) -> Iterable[ReplicaContext]:
     """The object that all replicas of this node share, once it exists."""
-    found = getattr(source.node.broker, "replicas", None)
-    return () if found is None else (found.member,)
+    all_replicas = getattr(source.node.broker, "replicas", None)
+    return () if all_replicas is None else (all_replicas.member,)
 
 
 def _under_replicated(leader: Leader) -> int:
@@ -60,13 +59,15 @@ LEADERS = Table(
     ("topic", "partition"),
     KEY,
     each=(
-        Figure(f"{PARTITION}_replicascount", "Replicas of a partition.", lambda one: len(one.replicas)),
+        Figure(f"{PARTITION}_replicascount", "Replicas of a partition.", lambda leader: len(leader.replicas)),
         Figure(f"{PARTITION}_underreplicated", "1 if a replica is not in sync.", _under_replicated),
-        Figure(f"{PARTITION}_underminisr", "1 if too few replicas are in sync.", lambda one: 1 if one.short else 0),
+        Figure(
+            f"{PARTITION}_underminisr", "1 if too few replicas are in sync.", lambda leader: 1 if leader.short else 0
+        ),
         Figure(f"{PARTITION}_atminisr", "1 if just enough replicas are in sync.", _at_min_isr),
     ),
     sums=(
-        Figure(f"{MANAGER}_leadercount", "Partitions that this node leads.", lambda one: 1),
+        Figure(f"{MANAGER}_leadercount", "Partitions that this node leads.", lambda leader: 1),
         Figure(f"{MANAGER}_underreplicatedpartitions", "Led partitions with a replica not in sync.", _under_replicated),
         Figure(f"{MANAGER}_underminisrpartitioncount", "Led partitions with too few in sync.", attrgetter("short")),
         Figure(f"{MANAGER}_atminisrpartitioncount", "Led partitions with just enough in sync.", _at_min_isr),
@@ -84,12 +85,20 @@ REPLICAS = Table(
         Figure("kafka_log_log_logendoffset", "The offset after the last record.", attrgetter("log.end")),
     ),
     sums=(
-        Figure(f"{MANAGER}_partitioncount", "Replicas on this node.", lambda one: 1),
+        Figure(f"{MANAGER}_partitioncount", "Replicas on this node.", lambda replica: 1),
         Figure(f"{MANAGER}_offlinereplicacount", "Replicas whose log cannot be used.", _offline),
-        Figure(f"{MANAGER}_produceridcount", "Idempotent producers remembered.", lambda one: len(one.log.producers)),
-        Figure("odradek_unsynced_records", "Records not yet synced.", lambda one: one.log.written - one.log.durable),
         Figure(
-            "odradek_quarantined_logs", "Logs that are damaged and not served.", lambda one: bool(one.log.quarantined)
+            f"{MANAGER}_produceridcount", "Idempotent producers remembered.", lambda replica: len(replica.log.producers)
+        ),
+        Figure(
+            "odradek_unsynced_records",
+            "Records not yet synced.",
+            lambda replica: replica.log.written - replica.log.durable,
+        ),
+        Figure(
+            "odradek_quarantined_logs",
+            "Logs that are damaged and not served.",
+            lambda replica: bool(replica.log.quarantined),
         ),
     ),
     role=BROKER_ROLE,
@@ -101,7 +110,7 @@ FOLLOWERS = Table(
         Figure(
             "kafka_server_replicafetchermanager_maxlag",
             "The largest lag of a follower on this node, in committed records.",
-            lambda one: max(0, one.leader_high - one.log.end),
+            lambda follower: max(0, follower.leader_high - follower.log.end),
             under=(("clientId", "Replica"),),
         ),
     ),

@@ -1,7 +1,4 @@
-"""Share groups: the sessions and the share partitions of this node.
-
-Knows: which attribute each figure is.  Does not know: how figures are shown.
-"""
+"""This module defines the metrics of share groups: the share sessions and the share partitions of this node."""
 
 from __future__ import annotations
 
@@ -20,7 +17,7 @@ _PREFIX: Final = "odradek_share"
 
 
 def used(source: Source) -> Iterator[Shares]:
-    """What this node has for share groups, once it has met one."""
+    """The share group state of this node, once the node has seen a share group."""
     broker = source.node.broker
     if SHARE_STATE_TOPIC in broker.coordinators:
         yield broker.shares
@@ -28,8 +25,8 @@ def used(source: Source) -> Iterator[Shares]:
 
 def partitions(source: Source) -> Iterator[SharePartition]:
     """The share partitions that are in use."""
-    for one in used(source):
-        yield from tuple(one.partitions.values())
+    for shares in used(source):
+        yield from tuple(shares.partitions.values())
 
 
 def _counter(name: str, text: str, read: Callable[[Shares], int]) -> Figure:
@@ -39,19 +36,33 @@ def _counter(name: str, text: str, read: Callable[[Shares], int]) -> Figure:
 TOTALS = Table(
     used,
     sums=(
-        Figure(f"{_PREFIX}_sessions", "Open share sessions.", lambda one: len(one.sessions.by_member)),
-        _counter("sessions_lost", "Share sessions that ended with their connection.", lambda one: one.sessions.evicted),
-        _counter("records_delivered", "Deliveries of records to members of share groups.", lambda one: one.delivered),
-        _counter("records_accepted", "Records that members of share groups accepted.", lambda one: one.acknowledged[1]),
-        _counter("records_released", "Records that members of share groups released.", lambda one: one.acknowledged[2]),
-        _counter("records_rejected", "Records that members of share groups rejected.", lambda one: one.acknowledged[3]),
-        _counter("locks_renewed", "Locks of records that their holders renewed.", lambda one: one.acknowledged[4]),
-        _counter("locks_expired", "Locks of records that ended without an acknowledgement.", lambda one: one.expired),
-        _counter("dead_letters", "Records written to dead-letter topics.", lambda one: one.letters["written"]),
+        Figure(f"{_PREFIX}_sessions", "Open share sessions.", lambda shares: len(shares.sessions.by_member)),
+        _counter(
+            "sessions_lost", "Share sessions that ended with their connection.", lambda shares: shares.sessions.evicted
+        ),
+        _counter(
+            "records_delivered", "Deliveries of records to members of share groups.", lambda shares: shares.delivered
+        ),
+        _counter(
+            "records_accepted", "Records that members of share groups accepted.", lambda shares: shares.acknowledged[1]
+        ),
+        _counter(
+            "records_released", "Records that members of share groups released.", lambda shares: shares.acknowledged[2]
+        ),
+        _counter(
+            "records_rejected", "Records that members of share groups rejected.", lambda shares: shares.acknowledged[3]
+        ),
+        _counter(
+            "locks_renewed", "Locks of records that their holders renewed.", lambda shares: shares.acknowledged[4]
+        ),
+        _counter(
+            "locks_expired", "Locks of records that ended without an acknowledgement.", lambda shares: shares.expired
+        ),
+        _counter("dead_letters", "Records written to dead-letter topics.", lambda shares: shares.letters["written"]),
         _counter(
             "dead_letters_lost",
             "Records that were archived without a dead letter, because its topic cannot take any.",
-            lambda one: one.letters["lost"],
+            lambda shares: shares.letters["lost"],
         ),
     ),
     role=BROKER_ROLE,
@@ -60,16 +71,18 @@ TOTALS = Table(
 PARTITIONS = Table(
     partitions,
     sums=(
-        Figure(f"{_PREFIX}_partitions", "Share partitions that this node leads, and that are in use.", lambda one: 1),
+        Figure(
+            f"{_PREFIX}_partitions", "Share partitions that this node leads, and that are in use.", lambda partition: 1
+        ),
         Figure(
             f"{_PREFIX}_records_in_flight",
             "Records that are locked, wait for another delivery, or wait for their dead letter.",
-            lambda one: 0 if one.flight is None else one.flight.unfinished,
+            lambda partition: 0 if partition.flight is None else partition.flight.unfinished,
         ),
         Figure(
             f"{_PREFIX}_partitions_stalled",
             "Share partitions whose last request to their share coordinator has failed.",
-            lambda one: int(one.trouble is not None),
+            lambda partition: int(partition.trouble is not None),
         ),
     ),
     role=BROKER_ROLE,

@@ -1,10 +1,9 @@
-"""Reads all figures of a node in short steps.
+"""A survey reads all metrics of a node in short steps.
 
-Knows: how tables are walked.  Does not know: what the figures mean, how long a walk takes.
-Invariant: between two `yield`s no more than `ITEMS_AT_ONCE` items are read; the caller decides when the node
-runs.  So the readings of one survey are not all of the same instant.
+Items are read metric by metric, not item by item: with thousands of partitions that is several times as fast.
 
-Items are read figure by figure, not item by item: with thousands of partitions that is several times as fast.
+Invariant: between two `yield`s no more than `ITEMS_AT_ONCE` items are read; the caller decides when the node runs.  So
+the values of one survey are not all of the same instant.
 """
 
 from collections.abc import Callable, Generator, Iterable
@@ -17,14 +16,15 @@ ITEMS_AT_ONCE: Final = 64
 
 GROUPS_MAX: Final = 200
 OTHERS: Final = "others"
-"""The label of all further groups."""
+"""The label value under which all groups beyond `GROUPS_MAX` are counted."""
 
 Spell = Callable[[tuple[str, ...]], Callable[[list[Key]], list[str]]]
-"""From the names of labels to a function that spells them with the values of each of several items."""
+"""Formats labels for the output. It takes the names of labels, and returns a function that formats them with the values
+of each of several items."""
 
 
 class Family:
-    """One figure with its readings: `labels`, spelled, and `values` have the same order."""
+    """One metric with its values.  `labels[i]` is the formatted label set of `values[i]`."""
 
     __slots__ = ("figure", "labels", "values")
 
@@ -43,7 +43,7 @@ Families = dict[str, Family]
 
 
 def survey(source: Any, tables: Iterable[Table], spell: Spell) -> Generator[None, None, Families]:
-    """Read every figure, by name."""
+    """Read every metric of these tables, and return them by name."""
     families: Families = {}
     for table in tables:
         if table.role and table.role not in source.node.broker.config.process_roles:
@@ -55,27 +55,27 @@ def survey(source: Any, tables: Iterable[Table], spell: Spell) -> Generator[None
 
 
 def _walk(source: Any, table: Table, families: Families, spell: Spell) -> Generator[None, None, None]:
-    spelled = spell(table.labels)
+    format_labels = spell(table.labels)
     sums = [0] * len(table.sums)
     peaks = [0] * len(table.peaks)
     groups: list[dict[Labels, int]] = [{} for _ in table.groups]
     items = iter(table.items(source))
     while taken := tuple(islice(items, ITEMS_AT_ONCE)):
-        some = [item for item in taken if item is not None]
-        for named in some if table.names_itself else ():
+        present = [item for item in taken if item is not None]
+        for named in present if table.names_itself else ():
             family = families.setdefault(named.figure.name, Family(named.figure))
             family.add(_spelled(named.labels, spell), named.value)
         if table.each:
-            labels = spelled(list(map(table.key, some)))
+            labels = format_labels(list(map(table.key, present)))
             for figure in table.each:
-                _take(families[figure.name], labels, list(map(figure.read, some)))
-        for at, figure in enumerate(table.sums):
-            sums[at] += sum(map(figure.read, some))
-        for at, figure in enumerate(table.peaks):
-            peaks[at] = max((peaks[at], *map(figure.read, some)))
-        for at, figure in enumerate(table.groups):
-            for group in map(figure.read, some):
-                _count(groups[at], group)
+                _take(families[figure.name], labels, list(map(figure.read, present)))
+        for index, figure in enumerate(table.sums):
+            sums[index] += sum(map(figure.read, present))
+        for index, figure in enumerate(table.peaks):
+            peaks[index] = max((peaks[index], *map(figure.read, present)))
+        for index, figure in enumerate(table.groups):
+            for group in map(figure.read, present):
+                _count(groups[index], group)
         yield
     for figure, value in (*zip(table.sums, sums, strict=True), *zip(table.peaks, peaks, strict=True)):
         families[figure.name].add(_spelled(figure.under, spell), value)

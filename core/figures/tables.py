@@ -1,4 +1,4 @@
-"""Every table of figures that a node has."""
+"""This module lists every table of metrics that a node has."""
 
 from odradek.core.figures import (
     bucket,

@@ -1,7 +1,5 @@
-"""Transactions: those that this node coordinates, and those that are open in its partitions.
-
-Knows: which attribute each figure is.  Does not know: how figures are shown.
-"""
+"""This module defines the metrics of transactions: those that this node coordinates, and those that are open in its
+partitions."""
 
 from __future__ import annotations
 
@@ -21,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def coordinator(source: Source) -> Iterator[Transactions]:
-    """The transactions of this node, once it has met one."""
+    """The transaction coordinator of this node, once the node has seen a transaction."""
     broker = source.node.broker
     if TRANSACTIONS_TOPIC in broker.coordinators:
         yield broker.transactions
@@ -29,23 +27,27 @@ def coordinator(source: Source) -> Iterator[Transactions]:
 
 def tables(source: Source) -> Iterator[TxnIds]:
     """The transactional ids of each shard of this node."""
-    for one in coordinator(source):
-        for host in tuple(one.shards.hosts.values()):
+    for transactions in coordinator(source):
+        for host in tuple(transactions.shards.hosts.values()):
             yield host.shard.entries
 
 
 def markings(source: Source) -> Iterator[Marking]:
     """The transactions whose markers are being written."""
-    for one in coordinator(source):
-        for host in tuple(one.shards.hosts.values()):
+    for transactions in coordinator(source):
+        for host in tuple(transactions.shards.hosts.values()):
             yield from tuple(host.shard.marking.values())
 
 
 def transacted(source: Source) -> Iterator[Leader | None]:
     """The partitions that this node leads, and that have had transactions."""
     for _ in coordinator(source):
-        for one in leaders(source):
-            yield one if one is not None and (one.log.producers.txns.open or one.log.producers.txns.ended) else None
+        for leader in leaders(source):
+            yield (
+                leader
+                if leader is not None and (leader.log.producers.txns.open or leader.log.producers.txns.ended)
+                else None
+            )
 
 
 OUTCOMES = Table(
@@ -54,19 +56,19 @@ OUTCOMES = Table(
         Figure(
             "odradek_transactions_committed_total",
             "Transactions that this node committed as their coordinator.",
-            lambda one: one.context.outcomes[True],
+            lambda transactions: transactions.context.outcomes[True],
             Kind.COUNTER,
         ),
         Figure(
             "odradek_transactions_aborted_total",
             "Transactions that this node aborted as their coordinator.",
-            lambda one: one.context.outcomes[False],
+            lambda transactions: transactions.context.outcomes[False],
             Kind.COUNTER,
         ),
         Figure(
             "odradek_transactional_ids_forgotten_total",
             "Idle transactional ids that were forgotten before they expired, to make room for others.",
-            lambda one: one.forgotten,
+            lambda transactions: transactions.forgotten,
             Kind.COUNTER,
         ),
     ),
@@ -77,14 +79,18 @@ IDS = Table(
     tables,
     sums=(
         Figure("odradek_transactional_ids", "Transactional ids that this node coordinates.", len),
-        Figure("odradek_open_transactions", "Open transactions of this coordinator.", lambda one: len(one.active)),
+        Figure("odradek_open_transactions", "Open transactions of this coordinator.", lambda ids: len(ids.active)),
     ),
     role=BROKER_ROLE,
 )
 
 MARKERS = Table(
     markings,
-    sums=(Figure("odradek_unwritten_markers", "Markers that are not acknowledged yet.", lambda one: len(one.left)),),
+    sums=(
+        Figure(
+            "odradek_unwritten_markers", "Markers that are not acknowledged yet.", lambda marking: len(marking.left)
+        ),
+    ),
     role=BROKER_ROLE,
 )
 
@@ -96,7 +102,7 @@ STABLE = Table(
         Figure(
             f"{PARTITION}_laststableoffsetlag",
             "Committed records that read_committed consumers cannot read yet.",
-            lambda one: one.high - one.log.stable(one.high),
+            lambda leader: leader.high - leader.log.stable(leader.high),
         ),
     ),
     role=BROKER_ROLE,
