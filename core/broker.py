@@ -1,7 +1,9 @@
-"""The state of one node: its machines, topics and connections, and the calls that wait.
+"""`Broker` holds the state of one node: its machines, topics and connections, and the requests that wait.
 
-Knows: how a request finds its partition or group, and how its response finds its connection.  Does not know: what any
-request means (`requests`), which event comes when (`node`).
+It lets a request find its partition or coordinator, and a response find its connection.  The meaning of each request is
+in `requests`, and the routing of events is in `node`.  A "call" is one request that is being served, and it is "parked"
+while it waits, as in Kafka's purgatory.
+
 Invariant: a parked call is answered, abandoned with its connection, or expired: exactly one of these, once.
 """
 
@@ -56,37 +58,41 @@ if TYPE_CHECKING:
     from odradek.core.tiering.tiering import Tiering
 
 RETURN_WORK = 10
+"""The units of work (see `work`) that are charged for one callback that `Broker.hand_back` has deferred."""
 
 
 class Parked(Protocol):
-    """A request that waits for something."""
+    """A parked request waits for a condition or for its timeout, like a delayed operation in Kafka."""
 
     def expire(self, now: Now, out: Out) -> None:
-        """The time is over: answer now."""
+        """Send the response now, because the timeout has passed."""
 
     def abandon(self, out: Out) -> None:
         """The connection closed: stop waiting."""
 
 
 class Clocked(Protocol):
-    """A machine with a deadline of its own."""
+    """A clocked machine keeps its own deadline, instead of an entry in `Broker.timers`."""
 
     @property
     def deadline(self) -> Instant | None:
-        """When it must be woken, None for never."""
+        """The time at which the machine must be woken, or None if it waits for no time."""
 
     def wake(self, now: Now, out: Out) -> None:
-        """The deadline has come."""
+        """Do the work that is due, now that the deadline has come."""
 
 
 class ReadFor(NamedTuple):
-    """The token of a `Read`.  A crash loses it, and a reader that no longer waits is not found by it."""
+    """This token of a `Read` effect identifies the machine that waits for the bytes (see `Broker.expect_read`).
+
+    A crash loses the token.  If the reader has stopped waiting, the ticket no longer leads to it.
+    """
 
     ticket: int
 
 
 class Topic:
-    """A topic as clients see it."""
+    """A topic as this node serves it to clients: its settings, the partitions that are led here, and its counters."""
 
     __slots__ = (
         "config",
@@ -106,14 +112,15 @@ class Topic:
         self.id = topic_id
         self.internal = internal
         self.leaders: list[Leader | None] = []
-        """One for each partition; None if another node leads it."""
+        """The leader of each partition, by partition index; None where this node is not the leader."""
         self.traffic = Traffic()
+        """The traffic of producers and consumers."""
         self.copied = Traffic()
-        """The traffic of replicas: what this node copies from others, and others from it."""
+        """The replication traffic: what this node fetches from leaders, and what followers fetch from it."""
         self.configure(config, limits)
 
     def configure(self, config: TopicConfig, limits: Limits) -> None:
-        """Use other settings from the next batch on."""
+        """Apply new settings, and derive from them the rules by which the next batches are validated."""
         self.config = config
         self.log_append_time = config.message_timestamp_type == "LogAppendTime"
         self.rules = self._rules(ZSTD_PRODUCE_VERSION, limits)
@@ -166,7 +173,7 @@ class Broker:
     )  # fmt: skip
 
     tiering: Tiering | None
-    """None on a node without a store and without tiered topics."""
+    """Tiered storage; None on a node without an object store and without tiered topics."""
 
     # Set by `Node` and by the machines that it makes.
     metadata: MetadataLog
@@ -175,14 +182,14 @@ class Broker:
     producer_ids: ProducerIds
     identity: Identity
     handlers: Mapping[int, Handler]
-    """By API, for requests that this node sends to itself as a broker: no rights are checked."""
+    """The handler of each API key, for requests that this node sends to itself as a broker. They skip authorization."""
     replicas: Replicas
 
     def __init__(self, config: BrokerConfig, limits: Limits, rng: Random, store: Store, cluster_id: str) -> None:
         self.config = config
         self.cluster_id = cluster_id
-        self.advertised = {one.name: (one.host, one.port) for one in config.advertised_listeners}
-        """The advertised address of each listener.  Without one, clients are told the one that they connected to."""
+        self.advertised = {listener.name: (listener.host, listener.port) for listener in config.advertised_listeners}
+        """The advertised address of each listener. Without one, clients get the address that they connected to."""
         self.limits = limits
         self.rng = rng
         self.store = store
@@ -190,31 +197,33 @@ class Broker:
         """The space on the disk of the data directory; -1 until the driver reports it."""
         self.certificates: dict[str, CertificateLoaded] = {}
         self.ready = False
+        """Whether this broker serves clients: it is registered, and its partitions have their roles."""
         self.outdated = False
-        """A single node that stops has committed metadata which its topics do not show: it takes no more requests."""
+        """Whether a single node has committed metadata while stopping, which its topics do not reflect. It then accepts
+        no more requests."""
         self.epoch = -1
-        """The epoch of this process's registration, which is larger than any before."""
+        """The broker epoch of this process's registration, which is larger than any earlier one; -1 until then."""
         self.coordinators: dict[str, ShardHosts[Any]] = {}
         """The coordinators that are in use, by the name of their topic."""
         self.uncreated: dict[str, Instant] = {}
-        """Since when the topic of a coordinator cannot be created, because there are too few brokers ..."""
+        """For each coordinator topic that cannot be created because there are too few brokers: since when."""
         self.uncreated_told: dict[str, None] = {}
-        """... and those of them of which the operator and the clients were told."""
+        """The topics in `uncreated` whose problem has been reported to the operator and to clients."""
         self.authenticator: Authenticator | None = None
         """None on a node without TLS, SASL and delegation tokens."""
         self.sessions: dict[ConnId, Session] = {}
         self.hosts: dict[str, int] = {}
-        """Open connections by peer address."""
+        """The number of open connections from each peer address."""
         self.accepted: dict[str, int] = {}
-        """Connections so far, by listener ..."""
+        """The number of connections that each listener has accepted since the start."""
         self.closed: dict[str, int] = {}
-        """... and those of them that are closed."""
+        """The number of those connections that have been closed, by listener."""
         self.backlog = Backlog(limits.queued_request_bytes)
         self.links = Links(limits, Random(config.node_id), f"node-{config.node_id}")
         """Connections to other nodes.  Their randomness only keeps nodes from acting at the same time, so the node's id
         is enough as a seed."""
         self.timers = Timers()
-        """For parked calls, and for everything with a method `expire`."""
+        """The deadlines of parked calls, and of all objects with a method `expire`."""
         self.pacer = Pacer(self.timers, limits.shard_work_per_step)
         self.cleans = False
         """Whether this node compacts its logs."""
@@ -225,22 +234,22 @@ class Broker:
         self.clocked: list[Clocked] = [store.committer, self.links]
         """Machines that are so often busy that they have a deadline of their own."""
         self.turns = Turns(limits, self.clocked)
-        """Requests that take too long for one step."""
+        """The scheduler for work that takes too long for one step."""
         self.topics: dict[str, Topic] = {}
         self.topics_by_id: dict[TopicId, Topic] = {}
         self.fetch_sessions, self.replica_sessions = _fetch_sessions(limits, Random(rng.getrandbits(64)))
         self.read_ahead = ReadAhead(self)
         self.tiering = None
         self.deleted = Traffic()
-        """The traffic of deleted topics."""
+        """The client traffic of deleted topics, kept so that the node's totals never fall."""
         self.copied = Traffic()
-        """The same for their replicas."""
+        """The replication traffic of deleted topics."""
         self.telemetry: Telemetry | None = None
         """None until a client asks which metrics to push."""
         self.replica_fetches: dict[int, int] = {}
         """Number of fetches by replicas so far, by the version of the API."""
         self.served: tuple[Handlers, ...] = ()
-        """What is served to clients, and to controllers."""
+        """The request handlers for the listeners of clients, and those for the listeners of controllers."""
         self.log_level = ""
         """The level that a client has set, by Kafka's name for it; empty while `logger.level` is in force."""
         self.parked: dict[Call, Parked] = {}
@@ -251,28 +260,29 @@ class Broker:
 
     @cached_property
     def transactions(self) -> Transactions:
-        """Loaded at the first use: a node without transactions starts faster."""
+        """The transaction coordinator. It is imported at its first use, so a node without transactions starts
+        faster."""
         from odradek.core.coordinator.txns.hosting import Transactions  # noqa: PLC0415
 
-        made = Transactions(self)
-        self.coordinators[TRANSACTIONS_TOPIC] = made.shards
-        return made
+        transactions = Transactions(self)
+        self.coordinators[TRANSACTIONS_TOPIC] = transactions.shards
+        return transactions
 
     @cached_property
     def mirrored(self) -> MirroredReplicas:
-        """Loaded with the first mirrored topic."""
+        """The replicas of mirrored topics. The module is imported with the first mirrored topic."""
         from odradek.core.mirrored.replicas import MirroredReplicas  # noqa: PLC0415
 
         return MirroredReplicas(self)
 
     @cached_property
     def shares(self) -> Shares:
-        """Loaded at the first use, like `transactions`."""
+        """The share groups' machines. Like `transactions`, they are imported at their first use."""
         from odradek.core.shares.hosting import Shares  # noqa: PLC0415
 
-        made = Shares(self)
-        self.coordinators[SHARE_STATE_TOPIC] = made.shards
-        return made
+        shares = Shares(self)
+        self.coordinators[SHARE_STATE_TOPIC] = shares.shards
+        return shares
 
     def use_tiering(self) -> Tiering:
         """Tiered storage, which is loaded at its first use."""
@@ -289,7 +299,7 @@ class Broker:
         return self.transactions.shards if topic == TRANSACTIONS_TOPIC else self.coordinators.get(topic)
 
     def host_at(self, leader: Leader) -> ShardHost[Any] | None:
-        """The shard whose state is in this partition, if there is one."""
+        """Return the host of the coordinator shard whose state is in this partition, or None if there is none."""
         hosts = self.coordinators.get(leader.name)
         return None if hosts is None else hosts.host_at(leader)
 
@@ -298,8 +308,10 @@ class Broker:
         return self.topics_by_id.get(topic_id) if by_id else self.topics.get(name)
 
     def leader_at(self, topic: Topic, index: int) -> Leader:
-        """The leader of a partition, if that is this node.  Refuses with UNKNOWN_TOPIC_OR_PARTITION,
-        NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR."""
+        """Return the leader of a partition, which must be on this node.
+
+        Raises `Refused` with UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR.
+        """
         if not 0 <= index < len(topic.leaders):
             raise Refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         leader = topic.leaders[index]
@@ -310,7 +322,7 @@ class Broker:
         return leader
 
     def leader_of(self, name: str, index: int) -> Leader:
-        """As `leader_at`, by the topic's name."""
+        """Return the leader of a partition by its topic's name. Raises the same errors as `leader_at`."""
         topic = self.topics.get(name)
         if topic is None:
             raise Refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
@@ -322,7 +334,7 @@ class Broker:
         return topic.leaders[index] if topic is not None and 0 <= index < len(topic.leaders) else None
 
     def replica_at(self, topic: Topic, index: int) -> Leader | Follower:
-        """The replica of a partition on this node, leader or follower.  Refuses as `leader_at` does."""
+        """Return this node's replica of a partition, leader or follower. Raises the same errors as `leader_at`."""
         if 0 <= index < len(topic.leaders) and topic.leaders[index] is None:
             follower = self.replicas.by_partition.get(TopicPartition(topic.id, index))
             if isinstance(follower, Follower) and follower.failure is None:
@@ -330,8 +342,10 @@ class Broker:
         return self.leader_at(topic, index)
 
     def leader_by_key(self, key: Key) -> Leader:
-        """The leader of a partition as a fetch names it.  Refuses as `leader_at` does, and with UNKNOWN_TOPIC_ID for an
-        unknown id (KIP-516)."""
+        """Return the leader of a partition that a fetch identifies by topic name or topic id.
+
+        Raises the same errors as `leader_at`, and UNKNOWN_TOPIC_ID for an unknown id (KIP-516).
+        """
         name, topic_id, index = key
         topic = self.topics.get(name) if name else self.topics_by_id.get(topic_id)
         if topic is None:
@@ -339,7 +353,7 @@ class Broker:
         return self.leader_at(topic, index)
 
     def replica_by_key(self, key: Key) -> Leader | Follower:
-        """As `leader_by_key`, but a follower is enough (KIP-392)."""
+        """Like `leader_by_key`, but also return a follower, from which consumers may fetch (KIP-392)."""
         name, topic_id, index = key
         topic = self.topics.get(name) if name else self.topics_by_id.get(topic_id)
         return self.leader_by_key(key) if topic is None else self.replica_at(topic, index)
@@ -347,35 +361,38 @@ class Broker:
     def listener_at(self, local: tuple[str, int]) -> tuple[str, bool]:
         """The name of the listener with this address, and whether it is a listener of the controllers."""
         config = self.config
-        for one in (*config.listeners, *config.controller_listeners):
-            if one.port == local[1]:
-                return one.name, one in config.controller_listeners
+        for listener in (*config.listeners, *config.controller_listeners):
+            if listener.port == local[1]:
+                return listener.name, listener in config.controller_listeners
         return "", False
 
     def reachable(self, session: Session, fenced_too: bool = False) -> list[tuple[NodeId, str, int, str | None]]:
-        """The live brokers, or all, with their addresses for clients of this connection: (node, host, port, rack).
+        """Return (node, host, port, rack) of each unfenced broker, or of every broker with `fenced_too`.
 
-        Another broker has its address of the listener with the same name.  A broker without such a listener is left
-        out.
+        The address of another broker is that of its listener with the same name as the listener of `session`.  A broker
+        without such a listener is left out.
         """
-        found = []
-        for node, known in sorted(self.metadata.image.brokers.items()):
+        addresses = []
+        for node, registration in sorted(self.metadata.image.brokers.items()):
             if node == self.config.node_id:
-                found.append((node, *self.address_for(session), known.rack))
-            elif fenced_too or not known.fenced:
-                for one in known.endpoints:
-                    if one.name == session.listener:
-                        found.append((node, one.host, one.port, known.rack))
+                addresses.append((node, *self.address_for(session), registration.rack))
+            elif fenced_too or not registration.fenced:
+                for listener in registration.endpoints:
+                    if listener.name == session.listener:
+                        addresses.append((node, listener.host, listener.port, registration.rack))
                         break
-        return found
+        return addresses
 
     @property
     def shown_controller(self) -> int:
-        """The node that clients are told is the controller: the leader of the quorum if it is a broker too, else this
-        node, which forwards requests to it."""
+        """The node that responses to clients name as the controller.
+
+        That is the leader of the quorum if it is also a live broker.  Otherwise it is this node, which forwards
+        requests to the leader.
+        """
         leader = self.metadata.raft.leader if self.metadata.raft is not None else NodeId(-1)
-        known = self.metadata.image.brokers.get(leader)
-        return leader if known is not None and not known.fenced else self.config.node_id
+        registration = self.metadata.image.brokers.get(leader)
+        return leader if registration is not None and not registration.fenced else self.config.node_id
 
     def address_for(self, session: Session) -> tuple[str, int]:
         """The address of this node for clients of this connection: the advertised one, else the one that they connected
@@ -391,8 +408,10 @@ class Broker:
         call.session.finish(call, encode_response(call.api_key, call.version, call.correlation_id, body), out)
 
     def park(self, call: Call, parked: Parked, until: Instant | None) -> bool:
-        """Let a call wait, at most until an instant.  Returns False if too many calls wait already: then answer it
-        now."""
+        """Let a call wait, at most until the instant `until`.
+
+        Returns False if too many calls wait already.  The caller must then respond at once.
+        """
         if call not in self.parked and len(self.parked) >= self.limits.parked_requests:
             return False
         self.parked[call] = parked
@@ -402,7 +421,7 @@ class Broker:
 
     @property
     def crowded(self) -> bool:
-        """Whether there is no room to `park` another call."""
+        """Whether the limit of parked calls is reached, so that `park` would reject another one."""
         return len(self.parked) >= self.limits.parked_requests
 
     def unpark(self, call: Call) -> None:
@@ -412,8 +431,12 @@ class Broker:
             call.session.waited = True
 
     def hand_back(self, asker: Any, body: Any, out: Out) -> None:
-        """Tell `Returned`; or, if this step has many facts already, call `asker.answered` in a later turn.  It is for
-        askers of which one event may continue any number: too many facts halt the node."""
+        """Pass `body` to the machine `asker`, which waits for it.
+
+        Normally this emits the fact `Returned`.  If the step has many facts already, `asker.answered` is called in a
+        later turn instead.  Use this where one event may resume any number of machines, because too many facts in one
+        step halt the node.
+        """
         if len(out.facts) < self.limits.facts_per_step // 10:
             out.tell(Returned(asker, body))
         else:
@@ -422,13 +445,13 @@ class Broker:
     # Reading files -----------------------------------------------------------------------------------------------
 
     def expect_read(self, reader: FileReader) -> ReadFor:
-        """A token for a `Read` whose bytes go to `reader`."""
+        """Return the token for a `Read` effect whose bytes are to go to `reader`."""
         self._tickets += 1
         self._readers[self._tickets] = reader
         return made(ReadFor, (self._tickets,))
 
     def forget_reads(self, tickets: Iterable[int]) -> None:
-        """The readers no longer wait for these reads."""
+        """Stop waiting for these reads: their completions will be ignored."""
         for ticket in tickets:
             self._readers.pop(ticket, None)
 
@@ -438,13 +461,13 @@ class Broker:
 
 
 Handler = Callable[[Broker, Call, Now, Out], None]
-"""A function of `requests`: it answers a call, at once or later."""
+"""A request handler from `requests`. It responds to a call at once, or parks it and responds later."""
 
 
-def _fetch_sessions(limits: Limits, chance: Random) -> tuple[FetchSessions, FetchSessions]:
-    """The sessions of clients and those of other brokers, kept apart so that clients cannot use up all room."""
-    most, total = limits.fetch_partitions_max, limits.fetch_session_partitions
+def _fetch_sessions(limits: Limits, randomness: Random) -> tuple[FetchSessions, FetchSessions]:
+    """Create the fetch session caches for clients and for followers, separate so that clients cannot fill both."""
+    per_session_max, total_max = limits.fetch_partitions_max, limits.fetch_session_partitions
     return (
-        FetchSessions(limits.fetch_sessions, most, total, chance),
-        FetchSessions(limits.replica_fetch_sessions, most, total, chance),
+        FetchSessions(limits.fetch_sessions, per_session_max, total_max, randomness),
+        FetchSessions(limits.replica_fetch_sessions, per_session_max, total_max, randomness),
     )

@@ -1,6 +1,8 @@
-"""Applies committed metadata to this node: topics, partitions with their roles, logs and settings.
+"""The catalog applies committed metadata to this node: its topics, the roles of its replicas, logs and settings.
 
-Knows: which logs must exist, with which settings, and the topic of each.  Does not know: why this was decided.
+The controller decides, and this module carries the decisions out: it creates and deletes logs, makes replicas leaders
+or followers, and passes changed settings on.  It corresponds to Kafka's `BrokerMetadataPublisher`.
+
 Invariant: every topic of the image is in `broker.topics`, and every partition that has a replica here has its role.
 """
 
@@ -49,25 +51,35 @@ if TYPE_CHECKING:
     from odradek.core.replica.set_aside import SetAside
 
 REPLICATION: Final = "replica"
-"""The lane for the fetches of followers."""
+"""The lane (a separate connection to another node, see `cluster.links`) for the fetches of followers."""
 
 LEADERSHIP: Final = "leadership"
-"""The lane on which leaders ask whether they still lead."""
+"""The lane for the requests with which leaders confirm that they still lead."""
 
 NOT_ABOUT_BROKERS: Final = AccessRecord | CredentialRecord | IncarnationRecord | MirroringRecord | ProducerIdsRecord
-"""After any other record that is not about a topic, every leader checks its ISR."""
+"""Records that cannot affect an ISR. After any other record that is not about a topic, every leader checks its ISR."""
 
 CONFIGS_MAX: Final = 64
-"""How many different settings of topics are remembered."""
+"""The largest number of distinct topic configurations that are cached."""
 
 OWN_SETTINGS_WORK: Final = 15
+"""The extra units of work (see `work`) for reconfiguring a topic that has overrides."""
 
 
 class Catalog:
-    """Keeps `broker.topics` and `broker.replicas` equal to the committed image."""
+    """The catalog keeps `broker.topics` and `broker.replicas` equal to the committed metadata image."""
 
     __slots__ = (
-        "_broker", "_coordinator", "_dynamic", "_image", "_known", "_made", "_member", "_shared", "_static", "compacts",
+        "_broker",
+        "_coordinator",
+        "_dynamic",
+        "_image",
+        "_known",
+        "_last_log_config",
+        "_made",
+        "_member",
+        "_static",
+        "compacts",
     )  # fmt: skip
 
     def __init__(self, broker: Broker, image: Image, coordinator: GroupCoordinator) -> None:
@@ -75,16 +87,18 @@ class Catalog:
         self._image = image
         self._coordinator = coordinator
         self._static = broker.config
+        """The broker's configuration at the start, without dynamic settings."""
         self._dynamic: object = None
-        """The settings of the image from which `broker.config` was made."""
+        """The dynamic broker settings from which `broker.config` was last derived."""
         self._member = ReplicaContext(
             NodeId(broker.config.node_id), image.brokers, replica_config(broker.config, broker.limits)
         )
         self._made: dict[tuple[tuple[str, str], ...], TopicConfig] = {}
-        """The settings of topics by their overrides, under the broker's settings in force."""
-        self._shared = LogConfig()
+        """A cache of topic configurations by their overrides, valid for the current broker settings."""
+        self._last_log_config = LogConfig()
+        """The latest log configuration, which is reused while the next ones are equal to it."""
         self.compacts = False
-        """Whether a topic has been compacted since the start."""
+        """Whether any topic has had the cleanup policy `compact` since the start."""
         self._known: dict[TopicId, str] = {}
         """Topics in the metadata log on this disk, kept until the logs of deleted ones are removed."""
         replication, leadership = (partial(Neighbour, broker, lane=lane) for lane in (REPLICATION, LEADERSHIP))
@@ -101,7 +115,7 @@ class Catalog:
         expected = broker.metadata.expected(elections=False)
         self._known = known_topics(broker.metadata)
         configs: dict[str, LogConfig] = {}
-        found = []
+        logs = []
         for name in broker.store.directory.names:
             partition = partition_of(name)
             topic = None if partition is None else self._known.get(partition.topic_id)
@@ -110,8 +124,8 @@ class Catalog:
             if topic not in configs:
                 settings = self._with(expected.settings(TOPIC_RESOURCE, topic))
                 configs[topic] = self._log_config(settings, topic)
-            found.append((name, configs[topic]))
-        return found
+            logs.append((name, configs[topic]))
+        return logs
 
     def load_losses(self, out: Out) -> None:
         """Read what earlier runs recorded about records that were lost in elections."""
@@ -133,7 +147,7 @@ class Catalog:
         self._set_aside().keep(follower, now, out)
 
     def delete_strays(self, now: Now, out: Out) -> None:
-        """Remove the logs of deleted topics.  For logs of unknown topics only write a note."""
+        """Remove the logs of deleted topics. A log of an unknown topic is only reported, and stays on the disk."""
         store = self._broker.store
         for name in (*store.strays, *store.logs):
             partition = partition_of(name)
@@ -148,7 +162,7 @@ class Catalog:
         self._known.clear()
 
     def _content_of(self, name: str) -> dict[str, object]:
-        """The fields of a note that say what is given up with a log."""
+        """Return the fields for a note that describe which records are lost when this log is deleted."""
         log = self._broker.store.logs.get(name)
         return {"log": name} if log is None else {"log": name, "start": log.start, "end": log.end, "bytes": log.size}
 
@@ -158,10 +172,12 @@ class Catalog:
         """Apply the whole image: after a start, or when a snapshot replaced it."""
         self._member.epoch = self._broker.epoch
         self.reconfigure_broker()
-        for topic_id in [one for one in self._broker.topics_by_id if one not in self._image.topics_by_id]:
-            self._take_down(topic_id, now, out)
+        for topic_id in [
+            known_id for known_id in self._broker.topics_by_id if known_id not in self._image.topics_by_id
+        ]:
+            self._remove_topic(topic_id, now, out)
         for name in sorted(self._image.topics):
-            self._bring_up(self._image.topics[name], None, now, out)
+            self._apply_topic(self._image.topics[name], None, now, out)
         self._broker.replicas.following.settle(now, out)
 
     def publish(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
@@ -169,11 +185,11 @@ class Catalog:
         touched: dict[TopicId, dict[int, None]] = {}
         configured: dict[tuple[int, str], None] = {}
         tiers: list[TopicPartition] = []
-        brokers = False
+        brokers_changed = False
         for record in records:
             if isinstance(record, RemoveTopicRecord):
                 touched.pop(bytes(record.topic_id), None)
-                self._take_down(bytes(record.topic_id), now, out)
+                self._remove_topic(bytes(record.topic_id), now, out)
             elif isinstance(record, (PartitionChangeRecord, PartitionRecord)):
                 touched.setdefault(bytes(record.topic_id), {})[record.partition_id] = None
             elif isinstance(record, TopicRecord):
@@ -181,49 +197,51 @@ class Catalog:
             elif isinstance(record, MirrorPartitionRecord):
                 touched.setdefault(bytes(record.topic_id), {})[record.partition_index] = None
             elif isinstance(record, MirrorRecord):
-                described = self._image.topics_by_id.get(bytes(record.topic_id))
-                touched[bytes(record.topic_id)] = dict.fromkeys(range(len(described.partitions) if described else 0))
+                topic_image = self._image.topics_by_id.get(bytes(record.topic_id))
+                touched[bytes(record.topic_id)] = dict.fromkeys(
+                    range(len(topic_image.partitions) if topic_image else 0)
+                )
             elif isinstance(record, ConfigRecord):
                 configured[record.resource_type, record.resource_name] = None
             elif isinstance(record, TierRecord):
                 tiers.append(TopicPartition(bytes(record.topic_id), record.partition_id))
             elif not isinstance(record, NOT_ABOUT_BROKERS):
-                brokers = True
+                brokers_changed = True
         if (BROKER_RESOURCE, "") in configured:
             self.reconfigure_broker()  # A leader needs the default min.insync.replicas before its new ISR.
         for topic_id, changed in touched.items():
-            described = self._image.topics_by_id.get(topic_id)
-            if described is not None:
-                self._bring_up(described, changed, now, out)
+            topic_image = self._image.topics_by_id.get(topic_id)
+            if topic_image is not None:
+                self._apply_topic(topic_image, changed, now, out)
         for kind, name in configured:
             self._configured(kind, name, now, out)
         for partition in tiers:
             self._broker.use_tiering().changed(partition, now, out)
-        if brokers:
+        if brokers_changed:
             self._broker.replicas.review(now, out)
         self._broker.replicas.following.settle(now, out)
 
-    def _bring_up(self, described: Described, changed: Iterable[int] | None, now: Now, out: Out) -> None:
+    def _apply_topic(self, topic_image: Described, changed: Iterable[int] | None, now: Now, out: Out) -> None:
         """Give the changed partitions, or all, their roles here, then make the topic visible to clients."""
         broker = self._broker
-        config = self.config_of(described.name)
-        topic = broker.topics_by_id.get(described.topic_id)
+        config = self.config_of(topic_image.name)
+        topic = broker.topics_by_id.get(topic_image.topic_id)
         if topic is None:
-            internal = described.name in INTERNAL_TOPICS
-            topic = Topic(described.name, described.topic_id, internal, config, broker.limits)
+            internal = topic_image.name in INTERNAL_TOPICS
+            topic = Topic(topic_image.name, topic_image.topic_id, internal, config, broker.limits)
         self.compacts |= topic.rules.keys_required
-        topic.leaders += [None] * (len(described.partitions) - len(topic.leaders))
-        of_logs = self._log_config(config, described.name)
-        for index in range(len(described.partitions)) if changed is None else sorted(changed):
-            state = described.partitions[index]
+        topic.leaders += [None] * (len(topic_image.partitions) - len(topic.leaders))
+        log_settings = self._log_config(config, topic_image.name)
+        for index in range(len(topic_image.partitions)) if changed is None else sorted(changed):
+            state = topic_image.partitions[index]
             before = topic.leaders[index]
             if self._member.id in state.replicas:
-                leads = self._assign(described, index, topic, config.min_insync_replicas, of_logs, now, out)
+                leads = self._assign(topic_image, index, topic, config.min_insync_replicas, log_settings, now, out)
             else:
-                self._leave(TopicPartition(described.topic_id, index), now, out)
+                self._leave(TopicPartition(topic_image.topic_id, index), now, out)
                 leads = None
             topic.leaders[index] = leads
-            if leads is not before and (hosts := broker.coordinator_of(described.name)) is not None:
+            if leads is not before and (hosts := broker.coordinator_of(topic_image.name)) is not None:
                 if leads is None:
                     hosts.leaderless(index, now, out)
                 else:
@@ -236,25 +254,36 @@ class Catalog:
         broker.topics_by_id[topic.id] = topic
 
     def _assign(
-        self, described: Described, index: int, topic: Topic, min_isr: int, of_logs: LogConfig, now: Now, out: Out
+        self,
+        topic_image: Described,
+        index: int,
+        topic: Topic,
+        min_isr: int,
+        log_settings: LogConfig,
+        now: Now,
+        out: Out,
     ) -> Leader | None:
         """Give one replica its role.  Returns the leader, if it is one."""
         broker = self._broker
-        partition = TopicPartition(described.topic_id, index)
+        partition = TopicPartition(topic_image.topic_id, index)
         name = log_name(partition)
         log = broker.store.logs.get(name)
         if log is None:
-            log = broker.store.create(name, of_logs, now)
-        elif log.config is not of_logs and log.config != of_logs:
-            self._configure_log(log, of_logs, now)  # It was opened before this node had caught up with the metadata.
-        mirrored = described.topic_id in self._image.mirrors.topics
+            log = broker.store.create(name, log_settings, now)
+        elif log.config is not log_settings and log.config != log_settings:
+            self._configure_log(
+                log, log_settings, now
+            )  # It was opened before this node had caught up with the metadata.
+        mirrored = topic_image.topic_id in self._image.mirrors.topics
         if mirrored:
-            broker.mirrored.prepare(partition, log, described.partitions[index].leader_epoch, now, out)
+            broker.mirrored.prepare(partition, log, topic_image.partitions[index].leader_epoch, now, out)
         is_tiered = log.config.tiered or log.tier is not None
-        known, state = broker.replicas.by_partition.get(partition), described.partitions[index]
+        previous, state = broker.replicas.by_partition.get(partition), topic_image.partitions[index]
         leads = state.leader == self._member.id
-        has_waited = leads and known is not None and known.epoch == state.leader_epoch and not isinstance(known, Leader)
-        if has_waited or (is_tiered and (known is None or known.epoch != state.leader_epoch)):
+        has_waited = (
+            leads and previous is not None and previous.epoch == state.leader_epoch and not isinstance(previous, Leader)
+        )
+        if has_waited or (is_tiered and (previous is None or previous.epoch != state.leader_epoch)):
             if not broker.use_tiering().prepare(
                 partition, log, leads, partial(self._assign_again, partition), now, out
             ):
@@ -263,7 +292,7 @@ class Catalog:
                 broker.replicas.drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         replica = broker.replicas.assign(
             partition,
-            described.name,
+            topic_image.name,
             log,
             state,
             now,
@@ -284,20 +313,20 @@ class Catalog:
             replica.unclean_epoch = state.leader_epoch if unmarked else state.unclean_epoch
             replica.keep_records = self._keep_records
             return None
-        if state.recovering and state.unclean_epoch >= 0 and replica is not known:
+        if state.recovering and state.unclean_epoch >= 0 and replica is not previous:
             self._set_aside().elected(replica, state.unclean_epoch, now, out)
         log.traffic = topic.traffic
         return replica
 
     def _assign_again(self, partition: TopicPartition, now: Now, out: Out) -> None:
         """An elected replica that has waited for its bucket may be able to lead now (see `Tiering.prepare`)."""
-        described = self._image.topics_by_id.get(partition.topic_id)
-        if described is not None:
-            self._bring_up(described, (partition.partition,), now, out)
+        topic_image = self._image.topics_by_id.get(partition.topic_id)
+        if topic_image is not None:
+            self._apply_topic(topic_image, (partition.partition,), now, out)
             self._broker.replicas.following.settle(now, out)
 
     def _leave(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """The replica of this partition moved to another node."""
+        """Drop the replica of a partition that is not assigned to this node, and delete its log if there is one."""
         name = log_name(partition)
         self._drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         if name in self._broker.store.logs:
@@ -310,8 +339,8 @@ class Catalog:
         if self._image.mirrors.cluster is not None:
             self._broker.mirrored.forget(partition)
 
-    def _take_down(self, topic_id: TopicId, now: Now, out: Out) -> None:
-        """A topic is deleted: answer the calls that wait for it, then remove its files."""
+    def _remove_topic(self, topic_id: TopicId, now: Now, out: Out) -> None:
+        """Remove a deleted topic: fail the requests that wait for it, then delete its files."""
         broker = self._broker
         topic = broker.topics_by_id.pop(topic_id, None)
         if topic is None:
@@ -334,7 +363,7 @@ class Catalog:
     # Settings ----------------------------------------------------------------------------------------------------
 
     def _configured(self, kind: int, name: str, now: Now, out: Out) -> None:
-        """Settings changed: apply them."""
+        """Apply the changed settings of a broker or of a topic."""
         if kind == BROKER_RESOURCE:
             self.reconfigure_broker()
             self.compacts |= "compact" in self._with({}).cleanup_policy
@@ -350,7 +379,7 @@ class Catalog:
                 self._broker.use_tiering().changed(TopicPartition(topic.id, index), now, out)
 
     def _revisit(self, name: str, now: Now, out: Out) -> int:
-        """Give one topic the broker's new defaults.  Returns the work: on a node with many topics this takes turns."""
+        """Apply the broker's new defaults to one topic. Returns the units of work, as `Sweep` requires."""
         topic = self._broker.topics.get(name)
         if topic is None:
             return 1
@@ -360,7 +389,7 @@ class Catalog:
         return work + (OWN_SETTINGS_WORK if self._image.settings(TOPIC_RESOURCE, name) else 0)
 
     def reconfigure_broker(self) -> None:
-        """Take the broker's settings from the image."""
+        """Apply the dynamic broker settings of the image to `broker.config` and to the replication throttles."""
         own = str(self._static.node_id)
         dynamic = dict(self._image.settings(BROKER_RESOURCE, "")), dict(self._image.settings(BROKER_RESOURCE, own))
         if dynamic != self._dynamic:
@@ -376,12 +405,12 @@ class Catalog:
         if config == topic.config:
             return
         topic.configure(config, self._broker.limits)
-        of_logs = self._log_config(config, topic.name)
+        log_settings = self._log_config(config, topic.name)
         self.compacts |= topic.rules.keys_required
         for index in range(len(topic.leaders)):
             replica = self._broker.replicas.by_partition.get(TopicPartition(topic.id, index))
             if replica is not None:
-                self._configure_log(replica.log, of_logs, now)
+                self._configure_log(replica.log, log_settings, now)
             if isinstance(replica, Leader):
                 replica.configure(config.min_insync_replicas, out)
         self._throttle(topic)
@@ -408,16 +437,17 @@ class Catalog:
 
     def _log_config(self, config: TopicConfig, topic: str) -> LogConfig:
         """The settings of a topic's logs.  Consecutive logs with equal settings share one object."""
-        made = log_config(config, self._broker.config, topic)
-        if made != self._shared:
-            self._shared = made
-        return self._shared
+        settings = log_config(config, self._broker.config, topic)
+        if settings != self._last_log_config:
+            self._last_log_config = settings
+        return self._last_log_config
 
     def config_of(self, name: str) -> TopicConfig:
         """The settings of a topic that are in force."""
         return self._with(self._image.settings(TOPIC_RESOURCE, name))
 
     def _with(self, overrides: Mapping[str, str]) -> TopicConfig:
+        """Return the configuration of a topic with these overrides, from the cache if possible."""
         key = tuple(overrides.items())
         if key not in self._made:
             if len(self._made) >= CONFIGS_MAX:

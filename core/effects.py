@@ -1,18 +1,20 @@
-"""What a node asks for.  A driver performs these effects after `Node.step` returned them.
+"""Effects are the output of a node: the I/O that a driver performs after `Node.step` has returned them.
+
+The field `then` of an effect is a token, which comes back in the event that reports its completion.
 
 The contract of both drivers (`tests/test_disk_contract.py` runs against each):
 
 1. Effects on one file happen in the order emitted; across files, in any order.
 2. `Done(append.then)`: the bytes are visible to later reads.  They survive `kill -9`, but not a power cut.
-3. `Done(sync.then)`: everything asked of that file before, and its directory entry, survives a power cut.
+3. `Done(sync.then)`: all earlier effects on that file, and its directory entry, survive a power cut.
 4. A completion never arrives inside the step that emitted the effect.  For one file, completions of appends, reads and
-   truncates keep their order, and so do those of syncs.  A sync never overtakes what was asked before it, and delays
-   nothing that is asked after it.
+   truncates keep their order, and so do those of syncs.  A sync never overtakes an earlier effect, and delays
+   no later effect.
 5. The driver may merge k appends into one `writev` and k syncs into one `fdatasync`.  It may not merge their `Done`s,
    except those of `cumulative` appends.
 6. A buffer that was handed to the driver is never changed again.
 7. `Failed(then, reason)` comes at most once for each effect.  ENOSPC on `Append` leaves the file as it was before that
-   append, and fails the appends asked of the same file before the node could know of it; ENOSPC on `Replace` keeps the
+   append, and fails the appends emitted for the same file before the node could know of it; ENOSPC on `Replace` keeps the
    old content.  A failed `Read` means that these bytes cannot be read.  Any other failure means that the data directory
    cannot be used any more.  A failed fsync is never retried.
 8. After a crash a file is its synced prefix plus some, possibly torn, part of the rest.
@@ -61,7 +63,7 @@ Chunks = tuple[Chunk, ...]
 class Append(NamedTuple):
     """Write the chunks, in order, after the last byte of the file.
 
-    `Done` or `Failed` of a `cumulative` append also counts for all cumulative appends asked of the file directly before
+    `Done` or `Failed` of a `cumulative` append also counts for all cumulative appends to the file directly before
     it: the driver may perform them as one, and report only the last.
     """
 
@@ -80,7 +82,7 @@ class Sync(NamedTuple):
 
 
 class Read(NamedTuple):
-    """`Done.value` is bytes: at most `size` from byte `at`, fewer only where the file ends."""
+    """Read a range of a file. `Done.value` has at most `size` bytes from byte `at`, fewer only where the file ends."""
 
     file: FileName
     at: int
@@ -112,17 +114,17 @@ class Remove(NamedTuple):
 
 
 class List(NamedTuple):
-    """`Done.value` is a sorted tuple of (file name, size in bytes) for every file in the data directory."""
+    """List the data directory. `Done.value` is a sorted tuple of (file name, size in bytes) for every file."""
 
     then: Any
 
 
 class Clean(NamedTuple):
-    """Run `compaction.copying.clean(job, files)` beside the node; `Done.value` is its result.
+    """Run the compaction `compaction.copying.clean(job, files)` in the background; `Done.value` is its result.
 
-    Asked only of a driver that sets `Started.cleans`, one at a time.  Its inputs may be removed meanwhile.  After the
-    completion, or the end of the node's process, nothing more is written for it.  `Failed` says nothing about the data
-    directory, and some finished files may remain.
+    The node emits this only for a driver that sets `Started.cleans`, and only one at a time.  The input files may be
+    removed meanwhile.  After the completion, or the end of the node's process, nothing more is written for the job.
+    `Failed` does not mean that the data directory has failed, and some finished files may remain.
     """
 
     job: Any
@@ -144,8 +146,11 @@ class PutObject(NamedTuple):
 
 
 class GetObject(NamedTuple):
-    """`ObjectDone.value` is a `Buffer`: at most `size` bytes from byte `at`, fewer only where the object ends.  `size`
-    is positive, and `at` is less than the size of the object that was put."""
+    """Read a range of an object.
+
+    `ObjectDone.value` is a `Buffer` with at most `size` bytes from byte `at`, fewer only where the object ends.  `size`
+    is positive, and `at` is less than the size of the object that was put.
+    """
 
     name: str
     at: int
@@ -161,8 +166,10 @@ class DeleteObject(NamedTuple):
 
 
 class ListObjects(NamedTuple):
-    """`ObjectDone.value` is a sorted tuple of (name, size in bytes): the first `most` objects anywhere below `folder`
-    whose names are greater than `after`.  `folder` has no slash at its end."""
+    """List the first `most` objects anywhere below `folder` whose names are greater than `after`.
+
+    `ObjectDone.value` is a sorted tuple of (name, size in bytes).  `folder` has no slash at its end.
+    """
 
     folder: str
     after: str
@@ -171,7 +178,7 @@ class ListObjects(NamedTuple):
 
 
 class Send(NamedTuple):
-    """One whole frame, with its length bytes first: a response, or a request on a connection that the node opened.
+    """Send one whole frame, with its length bytes first: a response, or a request on an outgoing connection.
 
     Frames of one connection leave in the order emitted.
     """
@@ -217,14 +224,16 @@ class Resume(NamedTuple):
 
 
 class Taken(NamedTuple):
-    """The answer to `Offered`, in the same step: how many frames of each connection the node took, in the order of the
-    offer.  Without this effect it took none."""
+    """The node reports how many frames of each connection it took from `Offered`, in the order of the offer.
+
+    The effect comes in the same step as the offer.  Without it, the node took no frame.
+    """
 
     counts: list[int]
 
 
 class Note(NamedTuple):
-    """A noteworthy event: log line, metric and coverage mark in one.
+    """Report a noteworthy event. A note is a log line, a metric and a coverage mark in one.
 
     `text` is a constant of the code (never a client's bytes); `fields` carry the details.
     """

@@ -1,7 +1,11 @@
-"""The protocol's error codes, and the three kinds of error in this code.
+"""This module defines the protocol's error codes, and the exceptions for rejected requests and for bugs.
 
-A refusal is a response (`Refused`): a handler raises it before it has changed anything, and one place turns it into a
-response.  A fault is an event (`events.Failed`).  A bug halts the node (`assert`, `Broken`).
+The code distinguishes three kinds of error:
+
+* A refusal is an error response.  A handler raises `Refused` before it has changed anything, and the exception is
+  turned into a response in one place.
+* A fault is a failure outside of the node.  It arrives as an event (`events.Failed`).
+* A bug halts the node (`assert`, `Broken`).
 """
 
 from enum import IntEnum
@@ -185,9 +189,10 @@ RETRIABLE = frozenset(
 
 
 class Refused(Exception):
-    """The request is answered with an error.  Nothing was changed before this was raised.
+    """The request is rejected with an error code. Nothing was changed before this was raised.
 
-    `message` is for people: what is wrong, with the value, and what to do.  None if the protocol has no field for it.
+    `message` is for people: what is wrong, with the value, and what to do.  It is None if the response has no field for
+    it.
     """
 
     def __init__(self, code: ErrorCode, message: str | None = None) -> None:
@@ -197,7 +202,7 @@ class Refused(Exception):
 
 
 class RecordError(NamedTuple):
-    """One refused record: `batch_index` counts records from 0 (KIP-467)."""
+    """This is the error of one rejected record. `batch_index` is its position in the batch, from 0 (KIP-467)."""
 
     batch_index: int
     message: str

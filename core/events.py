@@ -1,4 +1,7 @@
-"""The events that a driver feeds to `Node.step`, one at a time.
+"""Events are the input of a node: a driver feeds them to `Node.step`, one at a time.
+
+The driver is the code that does the real or simulated I/O.  "The contract" is the numbered list at the head of
+`effects`.
 
 Invariant: an event is a value; it holds no callback and no handle of the driver.
 """
@@ -21,30 +24,33 @@ class Started(NamedTuple):
 
 
 class Opened(NamedTuple):
-    """A client connected, or a connection that the node asked for is made (then `conn` is the negative number of its
-    `Dial`).  `peer` and `local` are (host, port) of the two ends of the socket."""
+    """A client has connected, or a connection that the node requested with `Dial` is established."""
 
     conn: ConnId
+    """The id of the connection. For an outgoing connection it is the negative number from its `Dial`."""
     peer: tuple[str, int]
+    """The host and port of the remote end of the socket."""
     local: tuple[str, int]
+    """The host and port of this node's end of the socket."""
     subject: str | None = None
-    """That of the client's certificate, which TLS has verified, in the form of RFC 2253."""
+    """The subject of the client's certificate, which TLS has verified, in the form of RFC 2253."""
 
 
 class Provided(NamedTuple):
-    """For OAUTHBEARER on a listener: the `keys` of the issuer as a valid JSON Web Key Set, or the `token` with which
-    this node logs in to others."""
+    """The driver has obtained keys or a token for OAUTHBEARER on a listener."""
 
     listener: str
     keys: str = ""
+    """The keys of the issuer, as a valid JSON Web Key Set."""
     token: str = ""
+    """The token with which this node authenticates to other nodes."""
 
     def __repr__(self) -> str:
         return f"Provided({self.listener!r})"
 
 
 class Received(NamedTuple):
-    """One whole frame, without its four length bytes.
+    """One whole frame has arrived. `frame` lacks the four length bytes.
 
     The buffer is writable and belongs to the node from now on: the driver neither reads nor changes it again.
     """
@@ -54,11 +60,11 @@ class Received(NamedTuple):
 
 
 class Offered(NamedTuple):
-    """Whole frames that wait on several connections, or several on one.  A driver need not use this event: it lets
-    requests share work.
+    """The driver offers several whole frames at once, from one connection or from several.
 
-    The node takes the first frames of each connection, possibly none, as if they were `Received`, and says with `Taken`
-    how many.  The driver feeds the others as `Received`.
+    The node takes the first frames of each connection, possibly none, as if they were `Received`, and reports their
+    number with `Taken`.  The driver feeds the others as `Received`.  The event is optional: it lets requests share
+    work.
     """
 
     frames: dict[ConnId, list[memoryview]]
@@ -79,8 +85,10 @@ class Done(NamedTuple):
 
 
 class AllDone(NamedTuple):
-    """The completions of several cumulative appends, in order.  A driver need not use this event: it lets the logs of
-    one request share a commit round, and a response to a follower."""
+    """Several cumulative appends are complete; `dones` has their completions in order.
+
+    The event is optional: it lets the logs of one request share a commit round, and a response to a follower.
+    """
 
     dones: list[Done]
 
@@ -93,28 +101,29 @@ class Failed(NamedTuple):
 
 
 class ObjectDone(NamedTuple):
-    """An effect on objects is complete.  `value` is the result of `GetObject` or `ListObjects`."""
+    """An operation on the object store is complete. `value` is the result of `GetObject` or `ListObjects`."""
 
     then: Any
     value: Any = None
 
 
 class ObjectFailed(NamedTuple):
-    """An effect on objects failed (contract, clauses 12 and 14).  `why` is one of the words below.  `detail` is
-    one short line for the log, without keys."""
+    """An operation on the object store failed (contract, clauses 12 and 14)."""
 
     then: Any
     why: str
+    """The kind of failure: one of the constants below, such as `MISSING`."""
     detail: str = ""
+    """One short line for the log, without keys."""
 
 
 MISSING: Final = "missing"
 """A get found no such object."""
 TIMED_OUT: Final = "timeout"
 DENIED: Final = "denied"
-"""The store refuses the keys, or this operation."""
+"""The store rejects the credentials, or does not permit this operation."""
 UNAVAILABLE: Final = "unavailable"
-"""Any other failure of the store or of the way to it."""
+"""The store, or the network path to it, failed in any other way."""
 DAMAGED: Final = "damaged"
 """The store accepted a put, and then returned other bytes for the object, or none."""
 ARCHIVED: Final = "archived"
@@ -135,11 +144,12 @@ class Unreadable(NamedTuple):
 
 
 class SpaceMeasured(NamedTuple):
-    """The size of the file system with the data directory, and the space on it that the node may still use, in bytes.
-    A driver reports this from time to time, or never."""
+    """The driver has measured the file system of the data directory. It does so periodically, or never."""
 
     total: int
+    """The size of the file system, in bytes."""
     usable: int
+    """The bytes that the node may still use."""
 
 
 class CertificateLoaded(NamedTuple):
@@ -151,8 +161,10 @@ class CertificateLoaded(NamedTuple):
 
 
 class Spent(NamedTuple):
-    """The driver and the node have worked this long for a connection.  A driver reports this after the note `request
-    time is measured`, or never."""
+    """The driver and the node have spent this much time on the requests of a connection.
+
+    A driver reports this after the note `request time is measured`, or never.
+    """
 
     conn: ConnId
     nanoseconds: int
@@ -163,7 +175,7 @@ class Woke(NamedTuple):
 
 
 class Stopping(NamedTuple):
-    """Stop in order: make everything durable, write the clean-shutdown marker, then emit `Halt`."""
+    """The node is to shut down cleanly: make everything durable, write the clean-shutdown marker, then emit `Halt`."""
 
 
 _OnConnections = Opened | Received | Offered | Closed | Spent

@@ -1,6 +1,9 @@
-"""What a partition's leader tells the node.  (`log.facts` has what logs tell.)
+"""These facts are what replicas, and requests that a node sends to itself, report to the rest of the node.
 
-Invariant: a fact states what is already true for the machine that tells it.
+A fact is a notification within one step: a machine emits it with `Out.tell`, and `Node` routes it to the machines that
+it concerns.  The facts of logs are in `log.facts`.
+
+Invariant: a fact states what is already true for the machine that emits it.
 """
 
 from typing import Any, NamedTuple
@@ -16,18 +19,18 @@ class HighMoved(NamedTuple):
 
 
 class InSync(NamedTuple):
-    """A replica, with its broker epoch as the leader last learned it; -1 if the replica has not fetched yet
-    (KIP-903)."""
+    """This is one member of a proposed ISR."""
 
     node: NodeId
     broker_epoch: int
+    """The replica's broker epoch as the leader last learned it; -1 if it has not fetched yet (KIP-903)."""
 
 
 class IsrWanted(NamedTuple):
-    """The leader asks the controller for these in-sync replicas: one AlterPartition.
+    """The leader proposes a new ISR, which is to be sent to the controller in an AlterPartition request.
 
-    Answer with `Leader.isr_settled` or `Leader.isr_refused`, and pass this value back.  Until then, or until newer
-    metadata arrives, the leader asks for nothing else.
+    Report the result with `Leader.isr_settled` or `Leader.isr_refused`, and pass this value back.  Until then, or until
+    newer metadata arrives, the leader proposes no other change.
     """
 
     partition: TopicPartition
@@ -37,15 +40,21 @@ class IsrWanted(NamedTuple):
 
 
 class ReplicaDamaged(NamedTuple):
-    """The log of this node's replica is quarantined.  Told again with each change of the partition's metadata, while it
-    is."""
+    """The log of this node's replica is quarantined.
+
+    While it stays so, the fact is emitted again with each change of the partition's metadata.
+    """
 
     partition: TopicPartition
 
 
 class Returned(NamedTuple):
-    """A request that `asker` sent to this node itself has ended: `body` is the response, or a `links.Unanswered`.
-    Also the way to continue `asker` later in the same step."""
+    """A request that this node sent to itself has completed.
+
+    The fact also serves to resume a machine later in the same step.
+    """
 
     asker: Any
+    """The machine that sent the request. Its method `answered` or `unanswered` is called."""
     body: Any
+    """The response, or a `links.Unanswered` if there is none."""

@@ -1,11 +1,12 @@
-"""The stages of a node's life, from the first look at its directory to the last sync.
-
-Knows: which stage the node is in, and what begins the next.  Does not know: events and facts that may come at any time
-(`node`), how any of the stages does its work.
-Invariant: the node serves clients only between the note `ready` and the end of its controlled shutdown, when other
-brokers lead its partitions.
+"""`Life` leads a node through its stages, from opening the data directory to the last sync of a shutdown.
 
     NEW ─▶ OPENING ─▶ LOADING ─▶ RECOVERING ─▶ JOINING ─▶ SERVING ─▶ STOPPING ─▶ HALTED
+
+Other machines do the work of each stage.  They report its end with a fact or a callback, and `Life` then begins the
+next stage.  Events that may come at any time are handled by `node`.
+
+Invariant: the node serves clients only between the note `ready` and the end of its controlled shutdown, when other
+brokers lead its partitions.
 """
 
 from enum import Enum
@@ -48,8 +49,11 @@ class Stage(Enum):
 
 
 class Life:
-    """`identity` is that of the data directory.  This is the node's `Publisher`, and the `BrokerHost` of its
-    registration."""
+    """This state machine starts and stops a node.
+
+    It receives the callbacks of the metadata log (as its `Publisher`) and of the broker's registration (as its
+    `BrokerHost`).  `identity` is the identity of the data directory.
+    """
 
     __slots__ = (
         "_broker",
@@ -72,18 +76,19 @@ class Life:
         self._identity = identity
         self._rng = rng
         self.clean = True
-        """Whether the last run ended in order."""
+        """Whether the last run ended with a clean shutdown."""
         self.logs_intact = True
         """True if no log lost records before this start.  A loss that the cluster already knows does not count."""
         self._unopened: dict[str, None] = {}
+        """The names of the logs that are still being opened."""
         self._catalog: Catalog
         self._broker_registration: BrokerRegistration | None = None
-        """None before the node joins, and always on a node that is only a controller."""
+        """The registration as a broker; None before the node joins, and on a node that is only a controller."""
         self._controller_registration: ControllerRegistration | None = None
         """The registration of a node that is only a controller."""
         self.scrub = Scrub(broker)
         self.cleaner: Cleaner | None = None
-        """None until a topic is compacted."""
+        """The log cleaner; None until a topic is compacted."""
         self.stage = Stage.NEW
         self.halted = False
 
@@ -102,7 +107,7 @@ class Life:
     # The disk ----------------------------------------------------------------------------------------------------
 
     def started(self, event: ev.Started, now: Now, out: Out) -> None:
-        """The process has started."""
+        """Begin to open the data directory, now that the process has started."""
         assert self.stage is Stage.NEW, self.stage
         self.stage = Stage.OPENING
         self._broker.cleans = event.cleans and self._broker.config.log_cleaner_enable
@@ -119,7 +124,7 @@ class Life:
         store.open(METADATA_LOG, metadata_log_config(), now, out)
 
     def log_opened(self, fact: log_facts.LogOpened, now: Now, out: Out) -> None:
-        """One of the logs is open."""
+        """Count a log as open, and go to the next stage if it was the last one that this stage waits for."""
         self._unopened.pop(fact.name, None)
         if self.stage is Stage.LOADING:
             self._load(now, out)
@@ -236,7 +241,7 @@ class Life:
                 out.note("metadata committed while stopping, no more requests are taken")
 
     def replaced(self, now: Now, out: Out) -> None:
-        """Another image is in use (see `Publisher`)."""
+        """Apply the whole image, because a snapshot has replaced it (see `Publisher`)."""
         if self._broker.ready:
             self._catalog.open_all(now, out)
             self.scrub.configure(now)
@@ -245,8 +250,8 @@ class Life:
     # The end -----------------------------------------------------------------------------------------------------
 
     def stopping(self, event: ev.Stopping, now: Now, out: Out) -> None:
-        """Hand over what others can lead, make everything durable, and close connections once their responses are
-        sent."""
+        """Begin the shutdown: hand over the leadership of partitions, make everything durable, and close connections
+        once their responses are sent."""
         if self.stage is Stage.STOPPING:
             return
         if self.stage not in (Stage.JOINING, Stage.SERVING):
@@ -261,7 +266,7 @@ class Life:
             self.left(now, out)
 
     def left(self, now: Now, out: Out) -> None:
-        """Others lead what this broker led (see `BrokerHost`)."""
+        """Leave the quorum and close the store, now that the controlled shutdown is over (see `BrokerHost`)."""
         broker = self._broker
         if broker.ready:
             broker.ready = False
@@ -272,21 +277,21 @@ class Life:
         broker.store.close(now, out, intact)
 
     def directory_closed(self, fact: log_facts.DirectoryClosed, now: Now, out: Out) -> None:
-        """Everything is durable."""
+        """Close all client connections and halt, now that everything is durable."""
         for session in list(self._broker.sessions.values()):
             session.close(out)
         self.halt("", out)
 
     def directory_failed(self, fact: log_facts.DirectoryFailed, now: Now, out: Out) -> None:
-        """The only data directory failed: stop, so that no client is told of records that may be lost."""
+        """Halt because the only data directory failed, so that no record is acknowledged that may be lost."""
         self.halt(f"the data directory failed: {fact.why}", out)
 
     def refused(self, why: str, out: Out) -> None:
-        """The cluster does not accept this broker (see `BrokerHost`)."""
+        """Halt because the cluster has rejected this broker (see `BrokerHost`)."""
         self.halt(why, out)
 
     def halt(self, why: str, out: Out) -> None:
-        """End for good.  `why` is empty after an orderly end."""
+        """Halt the node permanently. `why` is empty after a clean shutdown."""
         if not self.halted:
             self.halted = True
             self.stage = Stage.HALTED

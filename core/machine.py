@@ -1,4 +1,4 @@
-"""The output of a machine: effects for the driver, facts for the rest of the node.
+"""`Out` collects the output of the node's machines: effects for the driver, and facts for the rest of the node.
 
 Invariant: a machine only adds to an `Out`; it never reads one.
 """
@@ -10,7 +10,7 @@ from odradek.core.types import Now, made
 
 
 class Out:
-    """Collects the effects that one step asks for, and the facts that it found, each in order."""
+    """An `Out` collects the effects and the facts that one step emits, each in order."""
 
     __slots__ = ("effects", "facts")
 
@@ -19,11 +19,11 @@ class Out:
         self.facts: list[Any] = []
 
     def do(self, effect: Effect) -> None:
-        """Ask the driver for an effect."""
+        """Emit an effect, which the driver performs after the step."""
         self.effects.append(effect)
 
     def tell(self, fact: Any) -> None:
-        """Tell the node a fact.  Before the step ends, it is routed to the machines that it concerns."""
+        """Emit a fact. Before the step ends, it is routed to the machines that it concerns."""
         self.facts.append(fact)
 
     def note(self, text: str, **fields: Any) -> None:
@@ -32,7 +32,7 @@ class Out:
 
 
 class FileReader(Protocol):
-    """A machine that asked for a range of a file."""
+    """A file reader is a machine that has emitted a `Read` and waits for its result."""
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """The bytes were read."""

@@ -1,7 +1,4 @@
-"""The settings of each machine, made from the node's configuration.
-
-Knows: which of Kafka's settings belongs to which machine.  Does not know: what the machines do with them.
-"""
+"""These functions derive the settings of each machine from the node's configuration, which has Kafka's names."""
 
 from typing import Final
 
@@ -54,23 +51,27 @@ def raft_config(config: BrokerConfig) -> RaftConfig:
 
 def own_voter(config: BrokerConfig, directory_id: bytes) -> Voter:
     """This node as a voter of the quorum, with the addresses that it gives to the others."""
-    ends = config.advertised_controller_listeners or config.controller_listeners
+    listeners = config.advertised_controller_listeners or config.controller_listeners
     return Voter(
-        ReplicaKey(NodeId(config.node_id), directory_id), tuple(Endpoint(one.name, one.host, one.port) for one in ends)
+        ReplicaKey(NodeId(config.node_id), directory_id),
+        tuple(Endpoint(listener.name, listener.host, listener.port) for listener in listeners),
     )
 
 
 def first_voters(config: BrokerConfig, me: Voter) -> VoterHistory:
-    """The voters until the log names others: those in the settings, or this node alone.  If the settings name none, the
-    node must ask other nodes."""
+    """Return the voters that apply until the metadata log names others.
+
+    They are the voters in the settings, or this node alone.  If the settings name none, the node must discover them
+    from other nodes.
+    """
     if config.alone:
         return VoterHistory(voter_set(me), DYNAMIC_VOTERS)
     name = config.controller_listener_names[0]
-    named = [
-        Voter(ReplicaKey(NodeId(one.id)), (Endpoint(name, one.host, one.port),))
-        for one in config.controller_quorum_voters
+    voters = [
+        Voter(ReplicaKey(NodeId(voter.id)), (Endpoint(name, voter.host, voter.port),))
+        for voter in config.controller_quorum_voters
     ]
-    return VoterHistory(voter_set(*named))
+    return VoterHistory(voter_set(*voters))
 
 
 def group_config(config: BrokerConfig) -> GroupConfig:

@@ -1,7 +1,10 @@
-"""The whole broker as one machine: events in, effects out.
+"""`Node` is the whole broker as one pure state machine: events go in, and effects come out.
 
-Knows: which machine each event, completion and fact belongs to.  Does not know: clocks, sockets, files, what any
-request means, the order of a node's stages (`life`).
+The node has no clock, sockets or files.  A driver feeds it one event at a time, and performs the effects that it
+returns.  This module only routes: it passes each event to the machine that it belongs to, and then each fact that the
+machines emit, until none is left.  The meaning of requests is in `requests`, and the order of starting and stopping is
+in `life`.
+
 Invariant: the result of `step` depends only on the node's state, the event and the time.
 """
 
@@ -44,9 +47,11 @@ from odradek.core.types import Instant, Now
 from odradek.core.work import Chore
 
 SCANNED_BYTES_PER_WORK = 100
+"""Scanning this many bytes of a log for producer state counts as one unit of work (see `work`)."""
 
 FACTS_PER_LOG = 8
-"""One step may concern the log of every partition: a start, a commit round."""
+"""The bound on the facts of one step grows by this number for each log, because a start or a commit round may concern
+the log of every partition."""
 
 
 def _is_known(file: str) -> bool:
@@ -55,11 +60,11 @@ def _is_known(file: str) -> bool:
 
 
 class Node:
-    """One broker, controller, or both.
+    """A node is one broker, one controller, or both.
 
-    `config` has been validated; `limits` bound every table; `rng` is the only source of randomness; `identity` is that
-    of the data directory.  Outside of tests, a node with SASL needs `secret`: 32 bytes from the operating system, for
-    what no client may predict.
+    `config` has been validated.  `limits` bound every table.  `rng` is the only source of randomness.  `identity` is
+    the identity of the data directory.  Outside of tests, a node with SASL needs `secret`: 32 bytes from the operating
+    system, for values that no client may predict.
     """
 
     def __init__(
@@ -75,11 +80,11 @@ class Node:
         self.broker.producer_ids = ProducerIds(self.broker)
         as_controller = partial(serve_own_request, for_own_requests(CONTROLLER_APIS), self.broker)
         self.broker.controllers = Controllers(self.broker, as_controller)
-        self._wishes = IsrChanges(self.broker)
+        self._isr_changes = IsrChanges(self.broker)
         self._damaged = DamagedReplicas(self.broker)
         self.broker.served = for_clients(CLIENT_APIS, config), for_controllers(CONTROLLER_APIS, config)
         self.broker.handlers = for_own_requests(CLIENT_APIS)
-        self._door = Acceptor(self.broker, *self.broker.served)
+        self._acceptor = Acceptor(self.broker, *self.broker.served)
         self.life = life = Life(self.broker, identity, rng)
         self.broker.authorizer.is_current = life.is_current
         self._events: dict[type, Callable[[Any, Now, Out], None]] = {
@@ -107,7 +112,7 @@ class Node:
             HighMoved: self._high_moved,
             Returned: self._returned,
             ItsTurn: self._its_turn,
-            IsrWanted: self._wishes.want,
+            IsrWanted: self._isr_changes.want,
             ReplicaDamaged: self._damaged.found,
             log_facts.AppendsUndone: self._appends_undone,
             log_facts.LogQuarantined: self._log_quarantined,
@@ -116,7 +121,7 @@ class Node:
             log_facts.DirectoryReady: life.directory_ready,
             log_facts.DirectoryFailed: life.directory_failed,
             log_facts.DirectoryClosed: life.directory_closed,
-            **dict.fromkeys(FACTS, self._quorum_told),
+            **dict.fromkeys(FACTS, self._quorum_fact),
         }
         self.broker.identity = identity
         if config.secured or "delegation.token.secret.key" in config.properties:
@@ -164,11 +169,11 @@ class Node:
 
     def _route(self, now: Now, out: Out) -> None:
         """Pass every fact to the machines that it concerns, until none is left."""
-        facts, rules = out.facts, self._facts
+        facts, handlers = out.facts, self._facts
         for routed, fact in enumerate(facts):  # Facts that are told meanwhile are appended, and routed too.
             if routed >= self.limits.facts_per_step and routed >= FACTS_PER_LOG * (len(self.store.logs) - 1):
                 raise Broken(f"{routed} facts in one step")
-            rules[type(fact)](fact, now, out)
+            handlers[type(fact)](fact, now, out)
         facts.clear()
 
     # Connections: those that this node opened have negative numbers -----------------------------------------------
@@ -177,7 +182,7 @@ class Node:
         if event.conn < 0:
             self.broker.links.opened(event.conn, now, out)
         else:
-            self._door.opened(event, now, out)
+            self._acceptor.opened(event, now, out)
 
     def _received(self, event: ev.Received, now: Now, out: Out) -> None:
         conn, frame = event
@@ -197,7 +202,7 @@ class Node:
         if event.conn < 0:
             self.broker.links.closed(event.conn, now, out)
         else:
-            self._door.closed(event, now, out)
+            self._acceptor.closed(event, now, out)
 
     # Time --------------------------------------------------------------------------------------------------------
 
@@ -233,10 +238,10 @@ class Node:
             self.broker.metadata.done(token, now, out)
         elif type(token) is ProducersRead:
             # Each of these reads asks for the next, through a whole log.
-            chore = Chore(
+            task = Chore(
                 self.broker.turns, len(value) // SCANNED_BYTES_PER_WORK, partial(self.store.done, token, value)
             )
-            self.broker.turns.run(self.store, chore, now, out)
+            self.broker.turns.run(self.store, task, now, out)
         else:
             self.store.done(token, value, now, out)
 
@@ -296,7 +301,7 @@ class Node:
         if fact.full and self.broker.tiering is not None:
             self.broker.tiering.cache.clear(out)
 
-    def _quorum_told(self, fact: Any, now: Now, out: Out) -> None:
+    def _quorum_fact(self, fact: Any, now: Now, out: Out) -> None:
         self.broker.metadata.told(fact, now, out)
 
     def _returned(self, fact: Returned, now: Now, out: Out) -> None:

@@ -1,6 +1,7 @@
-"""Lets every log remove records that are too old or too many, at regular intervals.
+"""Periodic checks apply retention by time and by size to every log, and expire idle producers.
 
-Knows: when to check.  Does not know: what a log keeps (`log.retention`).
+This module only schedules the checks.  The rules for what a log keeps are in `log.retention`.
+
 Invariant: nothing above the high watermark is removed (KAFKA-5634).
 """
 
@@ -15,7 +16,7 @@ LOG_WORK, EFFECT_WORK = 2, 20
 
 
 class Retention:
-    """Checks every `log.retention.check.interval.ms`."""
+    """This timer applies retention to the log of every replica, every `log.retention.check.interval.ms`."""
 
     __slots__ = ("_broker",)
 
@@ -34,10 +35,10 @@ class Retention:
         self._broker.timers.set(self, now.mono + self._broker.config.log_retention_check_interval_ms * MS)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Let every replica's log remove what it can, in turns."""
+        """Apply retention to every replica's log, spread over several turns if necessary."""
         turns = self._broker.turns
-        logs = Sweep(turns, self._broker.replicas.by_partition, self._visit, lambda now, out: self._schedule(now))
-        turns.run(self, logs, now, out)
+        sweep = Sweep(turns, self._broker.replicas.by_partition, self._visit, lambda now, out: self._schedule(now))
+        turns.run(self, sweep, now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
         replica, effects = self._broker.replicas.by_partition.get(partition), len(out.effects)
@@ -47,7 +48,7 @@ class Retention:
 
 
 class ProducerExpiry:
-    """Lets every log forget its idle producers, every `producer.id.expiration.check.interval.ms`."""
+    """This timer removes idle producers from every log, every `producer.id.expiration.check.interval.ms`."""
 
     __slots__ = ("_broker",)
 
@@ -59,10 +60,10 @@ class ProducerExpiry:
         self._broker.timers.set(self, now.mono + self._broker.config.producer_id_expiration_check_interval_ms * MS)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Visit every replica, in turns."""
+        """Expire the idle producers of every replica, spread over several turns if necessary."""
         turns = self._broker.turns
-        logs = Sweep(turns, self._broker.replicas.by_partition, self._visit, lambda now, out: self.schedule(now))
-        turns.run(self, logs, now, out)
+        sweep = Sweep(turns, self._broker.replicas.by_partition, self._visit, lambda now, out: self.schedule(now))
+        turns.run(self, sweep, now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
         replica = self._broker.replicas.by_partition.get(partition)
@@ -73,7 +74,7 @@ class ProducerExpiry:
 
 
 def retain(replica: Leader | Follower, now: Now, out: Out) -> None:
-    """Let one log remove what it can, and tell its readers."""
+    """Apply retention to one log, and notify its readers if the log start offset has moved."""
     if replica.failure is None:
         start = replica.log.start
         replica.log.retain(now, replica.high, out)

@@ -1,7 +1,9 @@
-"""Reads every replica's log in the background, once a period, to find damage before a second replica has some too.
+"""The scrub reads every replica's log in the background, to find damage before a second replica is damaged too.
 
-Knows: how far the pass has come, and how fast it must go.  Does not know: how bytes are checked (`log.checked`), or how
-a quarantined log is copied again (`replica`).
+One pass over all logs runs in each `log.scrub.interval.ms`.  Its reads are paced, and its position is saved in a file,
+so that a restart continues the pass.  The bytes are checked by `log.checked`, and a quarantined log is copied again by
+`replica`.
+
 Invariant: a pass checks every record that was in a log when the pass began and is still there, across restarts too.  At
 most one read is in flight.
 """
@@ -30,7 +32,7 @@ STEP_BYTES_MIN: Final = 4 * KIB
 """A step that reads less is paced as if it had read this much."""
 
 BYTES_PER_S_MIN: Final = MIB
-"""A node with little data ends its pass early, and is idle for the rest of the period."""
+"""The lowest rate that a pass aims at. A node with little data ends its pass early, and is then idle."""
 
 INTERVAL_MS_MIN: Final = 1_000
 SAVES_PER_PERIOD: Final = 1_000
@@ -44,17 +46,20 @@ _MAGIC: Final = b"OSC1"
 
 
 class ScrubState(NamedTuple):
-    """The last pass `began` then, and stands at `offset` of the log `name`; the name is empty between two passes.
-    `finished` is the end of the last complete pass.  A time of 0 means never."""
+    """This is the progress of the scrub, as it is saved in `SCRUB_FILE`."""
 
     began: WallMs = 0
+    """When the latest pass began; 0 means never."""
     finished: WallMs = 0
+    """When the last complete pass ended; 0 means never."""
     offset: Offset = 0
+    """The next offset to check in the log `name`."""
     name: str = ""
+    """The log that is being checked; empty between two passes."""
 
 
 class Scrub:
-    """Goes through the logs in the order of their names."""
+    """This machine checks the logs in the order of their names, with one read for each expiry of its timer."""
 
     __slots__ = (
         "_asked",
@@ -73,17 +78,20 @@ class Scrub:
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
         self.state: ScrubState | None = None
-        """None until the file is read."""
+        """The progress of the scrub; None until the state file has been read."""
         self.bytes = 0
         """Bytes of batches that this process has read."""
         self._interval_ms = 0
         self._left: deque[str] = deque()
+        """The names of the logs that this pass has not reached yet."""
         self._total = 0
         """Bytes of all logs when the pass began."""
         self._log: Log | None = None
+        """The log that is being checked."""
         self._end: Offset = 0
-        """The end of that log when the pass came to it: producers cannot keep the pass there."""
+        """The end of that log when the pass reached it. The pass stops there, so that producers cannot hold it up."""
         self._asked: Probe | Unchecked | None = None
+        """The latest range of a log that the scrub has begun to read."""
         self._reading = False
         self._save_at: Instant = 0
 
@@ -99,7 +107,7 @@ class Scrub:
 
     @property
     def _save_ms(self) -> int:
-        """The work that a restart may lose."""
+        """The interval at which the progress is saved, and so the most work that a restart can lose."""
         return max(SAVE_MS_MIN, self._interval_ms // SAVES_PER_PERIOD)
 
     def expire(self, now: Now, out: Out) -> None:
@@ -145,14 +153,14 @@ class Scrub:
             self._log = None
             self._pause(0, now)
             return
-        most = min(READ_BYTES, self._broker.limits.recovery_read_bytes)
-        found = checked.read(log, offset, most, log.written, True, now.mono + 1)
-        if isinstance(found, Slice):  # Nothing counts as checked, so it is empty.
+        bytes_max = min(READ_BYTES, self._broker.limits.recovery_read_bytes)
+        to_read = checked.read(log, offset, bytes_max, log.written, True, now.mono + 1)
+        if isinstance(to_read, Slice):  # Nothing counts as checked, so it is empty.
             self._log = None
             self._pause(0, now)
             return
-        self._asked = found
-        self._read(found.file, found.at, found.size, out)
+        self._asked = to_read
+        self._read(to_read.file, to_read.at, to_read.size, out)
 
     def _finish(self, state: ScrubState, now: Now, out: Out) -> None:
         self.state = ScrubState(state.began, now.wall)
@@ -175,7 +183,7 @@ class Scrub:
     # Files -------------------------------------------------------------------------------------------------------
 
     def _save(self, state: ScrubState, now: Now, out: Out) -> None:
-        """As with an index file, a failure on a full disk costs only time."""
+        """Write the state file. As with an index file, a failure on a full disk costs only time."""
         self._save_at = now.mono + self._save_ms * MS
         out.do(Replace(SCRUB_FILE, encode(state), Stored("", SCRUB_FILE)))
 
@@ -184,20 +192,20 @@ class Scrub:
         out.do(Read(file, at, size, self._broker.expect_read(self)))
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """The bytes were read (see `FileReader`)."""
+        """Load the state file, or check the bytes of a log, and schedule the next step (see `FileReader`)."""
         self._reading = False
-        log, asked = self._log, self._asked
+        log, pending = self._log, self._asked
         if self.state is None:
             self.state = decode(data)
             if self.state.name:
                 self._begin(self.state, now)
-        elif log is not None and asked is not None and self._is_served(log):
-            log.learn(asked, data, now, out)
-            if isinstance(asked, Unchecked) and asked.generation == log.generation and asked.offset >= log.start:
+        elif log is not None and pending is not None and self._is_served(log):
+            log.learn(pending, data, now, out)
+            if isinstance(pending, Unchecked) and pending.generation == log.generation and pending.offset >= log.start:
                 self.bytes += len(data)
-                self.state = self.state._replace(offset=asked.next)
+                self.state = self.state._replace(offset=pending.next)
         # Probes of a segment without an index overlap, and their bytes are counted when they are checked.
-        self._pause(0 if isinstance(asked, Probe) and not asked.is_index else len(data), now)
+        self._pause(0 if isinstance(pending, Probe) and not pending.is_index else len(data), now)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """The bytes cannot be read (see `FileReader`)."""

@@ -1,6 +1,5 @@
-"""Keys, and the instants at which they must be woken, in order.
+"""`Timers` is a priority queue of keys, ordered by the instants at which they must be woken.
 
-Knows: keys and their instants.  Does not know: what happens then, or what time it is.
 Invariant: a key has at most one instant; `first` is never later than the earliest valid one; a key that does not wait
 is not kept alive here.
 """
@@ -13,14 +12,16 @@ from odradek.core.types import Instant
 
 
 class Timers:
-    """A heap with lazy insertion and deletion.  A key that is cancelled before the next read of `first` costs two steps
-    in a dictionary, as nearly every request's timeout does; any other costs O(log n).
+    """The timers are kept in a heap with lazy insertion and deletion.
+
+    A key that is cancelled before the next read of `first` costs two dictionary operations, and that is the case for
+    the timeout of nearly every request.  Any other key costs O(log n).
 
     The heap never holds more than twice the live keys plus 64 entries.  The entries are numbers only, because a key may
     be the last reference to something large.
     """
 
-    __slots__ = ("_fresh", "_heap", "_live", "_order", "_whose")
+    __slots__ = ("_fresh", "_heap", "_key_by_order", "_live", "_order")
 
     def __init__(self) -> None:
         self._fresh: dict[Hashable, Instant] = {}
@@ -29,7 +30,7 @@ class Timers:
         """Instants, each with a unique number."""
         self._live: dict[Hashable, int] = {}
         """The number of each key that is in the heap."""
-        self._whose: dict[int, Hashable] = {}
+        self._key_by_order: dict[int, Hashable] = {}
         """The key of each number, for the entries of the heap that are still valid."""
         self._order = count()
 
@@ -53,7 +54,7 @@ class Timers:
 
     def _withdraw(self, key: Hashable) -> None:
         """Make the key's entry in the heap invalid."""
-        del self._whose[self._live.pop(key)]
+        del self._key_by_order[self._live.pop(key)]
 
     @property
     def first(self) -> Instant | None:
@@ -63,21 +64,21 @@ class Timers:
         heap = self._heap
         while heap:
             when, order = heap[0]
-            if order in self._whose:
+            if order in self._key_by_order:
                 return when
             heappop(heap)
         return None
 
     def _insert(self) -> None:
         """Put the keys set since the last call into the heap, and remove the invalid entries if most of them are."""
-        live, whose, heap = self._live, self._whose, self._heap
+        live, key_by_order, heap = self._live, self._key_by_order, self._heap
         for key, when in self._fresh.items():
             order = live[key] = next(self._order)
-            whose[order] = key
+            key_by_order[order] = key
             heappush(heap, (when, order))
         self._fresh.clear()
         if len(heap) > 2 * len(live) + 64:
-            self._heap = [entry for entry in heap if entry[1] in whose]
+            self._heap = [entry for entry in heap if entry[1] in key_by_order]
             heapify(self._heap)
 
     def pop_due(self, now: Instant) -> Hashable | None:
@@ -85,6 +86,6 @@ class Timers:
         first = self.first
         if first is None or first > now:
             return None
-        key = self._whose.pop(heappop(self._heap)[1])
+        key = self._key_by_order.pop(heappop(self._heap)[1])
         del self._live[key]
         return key

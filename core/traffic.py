@@ -1,12 +1,13 @@
-"""Counters of the traffic of a topic: that of its clients, or that of its replicas.
+"""These counters measure the traffic of a topic: with clients, between replicas, and with the object store.
 
-Knows: sums since the process started.  Does not know: rates, or who reads them.
-Invariant: a counter never falls.  Batches are counted when they are written, a whole round at a time.
+They are sums since the process started.  Batches are counted when they are written, a whole round at a time.
+
+Invariant: a counter never falls.
 """
 
 
 class Traffic:
-    """Of one topic, or of all that were deleted."""
+    """These are the client or replication counters of one topic, or their sums over all deleted topics."""
 
     __slots__ = (
         "bytes_in",
@@ -40,7 +41,7 @@ class Traffic:
 
 
 class TierTraffic:
-    """Between this node and the object store, for one topic."""
+    """These counters measure the traffic between this node and the object store, for one topic."""
 
     __slots__ = ("copied_bytes", "copies", "copy_errors", "fetch_errors", "fetched_bytes", "fetches")
 

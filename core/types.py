@@ -1,7 +1,4 @@
-"""The types that all parts of the core share: plain names for plain values.
-
-Knows: how the protocol names its numbers.  Does not know: any machine, message or file.
-"""
+"""This module defines the basic types and constants that all parts of the core share."""
 
 from typing import NamedTuple, NewType
 
@@ -56,14 +53,15 @@ the few places that every small request runs through."""
 
 @attrs.frozen
 class Now:
-    """The time of one step: `mono` orders and measures, `wall` labels records."""
+    """A `Now` is the time of one step. `mono` serves for order and timeouts, and `wall` for the timestamps of
+    records."""
 
     mono: Instant
     wall: WallMs
 
 
 class TopicPartition(NamedTuple):
-    """One partition by the topic's id: names can be used again, ids cannot (KIP-516)."""
+    """A partition is identified by its topic's id and its index: names can be used again, ids cannot (KIP-516)."""
 
     topic_id: TopicId
     partition: int

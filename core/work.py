@@ -1,11 +1,13 @@
-"""Long work, done in turns, so that other clients are served in between.
+"""This cooperative scheduler splits long work into turns, so that other clients are served in between.
 
-Knows: how much work is left in this turn, and which tasks wait for the next.  Does not know: what a task does.
-Invariant: the tasks of one lane, as a rule a connection, run in their order.  At most
-`Limits.computations_max` interrupted computations hold their memory at a time.
+A node runs on one thread, so a long step delays every client.  Work is counted, never timed, which keeps the node
+deterministic: one unit is about a microsecond.  A turn consists of all steps with the same `now`, which a driver reads
+anew whenever it has polled its sockets.  Each turn has a budget of `Limits.work_per_turn`, and work that does not fit
+waits as a task.  Tasks are queued in lanes, as a rule one lane for each connection, and the lanes are served
+round-robin.
 
-Work is counted, never timed: one unit is about a microsecond.  A turn is all steps with the same `now`, which a driver
-takes anew whenever it has looked at its sockets.
+Invariant: the tasks of one lane run in their order.  At most `Limits.computations_max` interrupted computations hold
+their memory at a time.
 """
 
 from collections import deque
@@ -24,13 +26,14 @@ Sliced = Generator[int, None, T]
 slice; it may raise `Refused`."""
 
 REFUSAL_WORK: Final = 500
-"""For the slice that ended in a refusal, which could not yield its work."""
+"""The work that is charged for a slice that raised `Refused`, and so could not yield its own count."""
 
 SWEEP_WORK_MIN: Final = 500
+"""The work that a `Sweep` may do each time it advances, even if the budget of the turn is used up."""
 
 
 def finished(computation: Sliced[T]) -> T:
-    """The result of a computation, in one piece."""
+    """Run a computation to its end without interruption, and return its result."""
     try:
         while True:
             next(computation)
@@ -39,21 +42,22 @@ def finished(computation: Sliced[T]) -> T:
 
 
 class Interrupted(Exception):
-    """The turn is over, and the computation is not."""
+    """The budget of the turn is used up, and the computation is not finished."""
 
 
 class Task(Protocol):
-    """`partial` is the computation that was interrupted, if any.  If too many hold their memory, `Turns` sets it to
-    None, and the task begins it again later."""
+    """A task is a piece of work that the scheduler advances in one or more turns."""
 
     partial: Sliced[Any] | None
+    """The computation that was interrupted, if any. If too many of them hold their memory, `Turns` sets this to None,
+    and the task begins the computation again later."""
 
     def advance(self, now: Now, out: Out) -> bool:
         """Make progress, and more while `Turns.left` is above 0.  Returns whether the task is done."""
 
 
 class Turns:
-    """The tasks of one node.  While some wait it is in the list `clocked`, and wants to be woken at once."""
+    """This is the scheduler of one node. While tasks wait, it is in the list `clocked`, with a deadline that is due."""
 
     __slots__ = ("_clocked", "_holding", "_limits", "_ready", "_starved", "_turn", "deadline", "lanes", "left", "spent")
 
@@ -61,26 +65,31 @@ class Turns:
         self._limits = limits
         self._clocked = clocked
         self._turn: Instant = -1
+        """The monotonic time that identifies the current turn."""
         self.left = limits.work_per_turn
+        """The units of work that remain in the budget of this turn. It can become negative."""
         self.spent = 0
         """The work of all computations so far."""
         self.deadline: Instant | None = None
         self.lanes: dict[Hashable, deque[Task]] = {}
         """The unfinished tasks by their key: a connection, or a machine of the node."""
         self._ready: dict[Hashable, None] = {}
-        """The lanes that take turns, the next one first."""
+        """The lanes that can run, in round-robin order."""
         self._holding: dict[Hashable, None] = {}
-        """Those of them that may keep an interrupted computation."""
+        """The lanes that are allowed to keep an interrupted computation in memory."""
         self._starved: dict[Hashable, None] = {}
-        """The other lanes: they wait until they may."""
+        """The lanes whose computation was dropped. They wait until they can enter `_holding`."""
 
     def begin(self, now: Now) -> None:
-        """Call this before `left` is used outside of a task."""
+        """Renew the budget if a new turn has begun. Call this before `left` is used outside of a task."""
         if now.mono != self._turn:
             self._turn, self.left = now.mono, self._limits.work_per_turn
 
     def compute(self, computation: Sliced[T]) -> T:
-        """The result of a computation.  Raises `Interrupted` when the turn is over; it can then be continued."""
+        """Run a computation and return its result.
+
+        Raises `Interrupted` when the budget of the turn is used up.  The computation can then be continued.
+        """
         try:
             while self.left > 0:
                 work = next(computation)
@@ -165,7 +174,7 @@ class Turns:
 
 
 class Computation(Generic[T]):
-    """A task that passes the result of one computation, which must not refuse, to `then`."""
+    """This task runs one computation, which must not raise `Refused`, and passes its result to `then`."""
 
     __slots__ = ("_begin", "_then", "_turns", "partial")
 
@@ -190,8 +199,11 @@ class Computation(Generic[T]):
 
 
 class Sweep(Generic[T]):
-    """A task that visits items, and then calls `then`.  `visit` returns its work; it must expect that the item has
-    changed, or is gone.  The first `SWEEP_WORK_MIN` are done even if the turn is over, so a small node never waits."""
+    """This task calls `visit` for each item, and finally `then`.
+
+    `visit` returns its units of work, and must expect that the item has changed or is gone.  The first `SWEEP_WORK_MIN`
+    units are done even if the turn is over, so a small node never waits.
+    """
 
     __slots__ = ("_items", "_then", "_turns", "_visit", "partial")
 
@@ -220,7 +232,7 @@ class Sweep(Generic[T]):
 
 
 class Chore:
-    """A task of one step, whose work is known."""
+    """This task calls one function, whose units of work are known in advance, as soon as a turn has budget left."""
 
     __slots__ = ("_act", "_turns", "_work", "partial")
 
