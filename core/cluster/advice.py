@@ -1,7 +1,9 @@
-"""Warns the operator of what works today and will hurt later: too few replicas, settings in the wrong file, totals
-near their limits.
+"""This module warns the operator of conditions that work today and will cause trouble later.
 
-Knows: the committed metadata, and this node's settings.  Does not know: how anything is mended.
+These are internal topics with too few replicas, settings in the file of a node that does not read them, cluster
+settings that are weaker than the broker's own, and totals near their limits.  The checks read the committed metadata
+and this node's settings.
+
 Invariant: a warning is written when its cause appears, and not again while the cause lasts.  Nothing else changes.
 """
 
@@ -38,37 +40,47 @@ OF_BROKERS: Final = ("auto.create.topics.enable", "offsets.topic.", "transaction
 """Settings, and prefixes of settings, that are about the creation of topics and yet are read by brokers."""
 
 _STRENGTH: Final = ("interval", "replicated", "sync")
+"""The values of the setting `durability`, from the weakest to the strongest."""
 
 Finding = tuple[str, tuple[tuple[str, Any], ...]]
+"""A finding is the text of a warning together with its fields."""
 
 
 class Advice:
-    """One for each node."""
+    """Each node has one `Advice`, which checks every new metadata image and logs the warnings that are new."""
 
     __slots__ = ("_broker", "_misplaced", "_told", "shortfalls")
 
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
         self._misplaced = list(_misplaced(broker.config))
+        """The findings about settings that have no effect on this node. They never change."""
         self._told: list[Finding] = []
+        """The findings of the last review, which have been logged already."""
         self.shortfalls: list[ReplicaShortfall] = []
+        """The internal topics that had too few replicas at the last review."""
 
     def review(self, image: Image, out: Out) -> None:
-        """The image has changed.  The work does not grow with the number of topics."""
+        """Check a changed image, and log the new findings. The work does not grow with the number of topics."""
         config = self._broker.config
-        found = self._misplaced.copy()
+        findings = self._misplaced.copy()
         if BROKER_ROLE in config.process_roles:
             self.shortfalls = _shortfalls(image, config)
-            found += [_finding(TOO_FEW_REPLICAS, **one._asdict(), run=one.command) for one in self.shortfalls]
-            found += _weakened(image, config)
+            findings += [
+                _finding(TOO_FEW_REPLICAS, **shortfall._asdict(), run=shortfall.command)
+                for shortfall in self.shortfalls
+            ]
+            findings += _weakened(image, config)
         if CONTROLLER_ROLE in config.process_roles:
             totals = of_cluster(image, self._broker.limits)
-            found += [_finding(NEARLY_FULL, setting=one.setting, bound=one.bound) for one in totals if one.nearly_full]
+            findings += [
+                _finding(NEARLY_FULL, setting=total.setting, bound=total.bound) for total in totals if total.nearly_full
+            ]
 
-        for text, fields in found:
+        for text, fields in findings:
             if (text, fields) not in self._told:
                 out.note(text, level="warning", **dict(fields))
-        self._told = found
+        self._told = findings
 
 
 def _finding(text: str, **fields: Any) -> Finding:
@@ -77,12 +89,15 @@ def _finding(text: str, **fields: Any) -> Finding:
 
 def _shortfalls(image: Image, config: BrokerConfig) -> list[ReplicaShortfall]:
     topics = [image.topics[name] for name in FACTOR_SETTINGS if name in image.topics]
-    replicas = {topic.name: [len(one.replicas) for one in topic.partitions] for topic in topics}
+    replicas = {topic.name: [len(partition.replicas) for partition in topic.partitions] for topic in topics}
     return shortfalls(replicas, config.properties, machine_count(image)) if replicas else []
 
 
 def _misplaced(config: BrokerConfig) -> Iterator[Finding]:
-    """The nodes of `odradek cluster serve` share one file, whatever their roles."""
+    """Yield a finding for each setting that only nodes of another role read.
+
+    The nodes of `odradek cluster serve` are exempt, because they share one file, whatever their roles.
+    """
     if config.broker_machine is not None:
         return
     for name, text in config.properties.items():
@@ -95,9 +110,14 @@ def _misplaced(config: BrokerConfig) -> Iterator[Finding]:
 
 
 def _weakened(image: Image, config: BrokerConfig) -> Iterator[Finding]:
-    """These two settings have one value for the cluster, at first the controller's (`quorum.agreed`)."""
+    """Yield a finding if the cluster's `min.insync.replicas` or `durability` is weaker than in this broker's file.
+
+    These two settings have one value for the whole cluster, which at first is the controller's (`quorum.agreed`).
+    """
     agreed = image.settings(BROKER_RESOURCE, "")
     for name, strength in (("min.insync.replicas", int), ("durability", _STRENGTH.index)):
-        own, theirs = config.properties.get(name, "").strip(), agreed.get(name, "").strip()
-        if own and theirs and strength(theirs) < strength(own):
-            yield _finding(WEAKENED, name=name, in_force=theirs, run=f"odradek broker alter --defaults -c {name}={own}")
+        own, in_force = config.properties.get(name, "").strip(), agreed.get(name, "").strip()
+        if own and in_force and strength(in_force) < strength(own):
+            yield _finding(
+                WEAKENED, name=name, in_force=in_force, run=f"odradek broker alter --defaults -c {name}={own}"
+            )

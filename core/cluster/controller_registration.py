@@ -1,9 +1,6 @@
-"""Registers a controller that is not a broker with the active controller: its listeners and supported features
-(KIP-919).
+"""A controller that is not a broker registers its listeners and features with the active controller (KIP-919).
 
-Knows: whether the registration was committed since this process started.  Does not know: how the active controller
-decides.
-Invariant: the request is repeated until it succeeds or is rejected for good; one request is in flight at a time.
+Invariant: the request is repeated until it succeeds or is rejected permanently; one request is in flight at a time.
 """
 
 from __future__ import annotations
@@ -31,14 +28,14 @@ RETRY_MS: Final = 1_000
 
 
 class ControllerHost(Protocol):
-    """The node of this controller."""
+    """The host is the node of this controller. It is notified if the registration is rejected permanently."""
 
     def refused(self, why: str, out: Out) -> None:
         """The cluster will never accept this node."""
 
 
 class ControllerRegistration:
-    """One for each start of a node."""
+    """This machine sends the ControllerRegistration request of one process, until it succeeds."""
 
     __slots__ = ("_asked", "_broker", "_host", "_request", "done")
 
@@ -47,25 +44,29 @@ class ControllerRegistration:
         self._broker = broker
         self._host = host
         self._asked = False
+        """Whether the request is in flight or has succeeded."""
         self.done = False
+        """Whether the active controller has accepted the registration."""
         self._request = ControllerRegistrationRequest(
             controller_id=config.node_id,
             incarnation_id=rng.randbytes(16),
             listeners=tuple(
-                ControllerRegistrationRequestListener(name=one.name, host=one.host, port=one.port)
-                for one in config.advertised_controller_listeners or config.controller_listeners
+                ControllerRegistrationRequestListener(name=listener.name, host=listener.host, port=listener.port)
+                for listener in config.advertised_controller_listeners or config.controller_listeners
             ),
             features=tuple(
-                ControllerRegistrationRequestFeature(name=name, min_supported_version=low, max_supported_version=high)
-                for name, low, high in supported(broker.limits)
+                ControllerRegistrationRequestFeature(
+                    name=name, min_supported_version=version_min, max_supported_version=version_max
+                )
+                for name, version_min, version_max in supported(broker.limits)
             ),
         )
 
     @property
     def is_in_image(self) -> bool:
         """Whether this node has applied the registration of this process."""
-        known = self._broker.metadata.image.controllers.get(NodeId(self._request.controller_id))
-        return known is not None and known.incarnation == self._request.incarnation_id
+        registered = self._broker.metadata.image.controllers.get(NodeId(self._request.controller_id))
+        return registered is not None and registered.incarnation == self._request.incarnation_id
 
     def poke(self, now: Now, out: Out) -> None:
         """There is an active controller: register, unless a request is in flight or has succeeded."""
@@ -75,11 +76,11 @@ class ControllerRegistration:
             self._broker.controllers.ask(self._request, timeout_ms, self, now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Try again."""
+        """Send the request again, now that the retry backoff is over."""
         self.poke(now, out)
 
     def answered(self, body: ControllerRegistrationResponse, now: Now, out: Out) -> None:
-        """The active controller has answered (see `Asker`)."""
+        """Handle the active controller's response (see `Asker`)."""
         if body.error_code in UNWELCOME:
             self._host.refused(unwelcome("controller", ErrorCode(body.error_code)), out)
         elif body.error_code:
@@ -89,7 +90,7 @@ class ControllerRegistration:
             self.done = True
 
     def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """The active controller did not answer (see `Asker`)."""
+        """Schedule a retry, because the active controller did not respond (see `Asker`)."""
         self._again(now)
 
     def _again(self, now: Now) -> None:

@@ -1,7 +1,8 @@
-"""Sends requests to the active controller, on this node or another.
+"""`Controllers` sends requests to the active controller, whether that is this node or another.
 
-Knows: whether this node is the active controller, and otherwise the address of the one that is.  Does not know: what a
-request means.
+If this node is the active controller, the request goes directly to its handler, on an internal session.  Otherwise it
+goes over the network, through `links`.
+
 Invariant: every request ends exactly once, and never inside `ask`, as with `links`.
 """
 
@@ -23,24 +24,26 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 LANE: Final = "control"
-"""For requests that are answered at once, or when their decision is committed."""
+"""The lane (see `links`) for requests whose response comes at once, or when their decision is committed."""
 
 INSIDE: Final = ConnId(0)
+"""The connection id of internal sessions, which have no socket."""
 
 
 class InternalSession(Session):
-    """The session of a request that this node sends to itself: the answer goes to `asker`, through `hand_back` if
-    there is one (see `Broker.hand_back`)."""
+    """An internal session carries one request that this node sends to itself."""
 
     __slots__ = ("asker", "hand_back")
 
     def __init__(self, asker: Asker, broker: Broker, hand_back: Callable[[Any, Any, Out], None] | None = None) -> None:
         super().__init__(INSIDE, ("", 0), ("", 0), in_flight_max=1, backlog=broker.backlog)
         self.asker = asker
+        """The sender of the request, which receives the decoded response."""
         self.hand_back = hand_back
+        """If set, the response is passed on through this function (see `Broker.hand_back`)."""
 
     def finish(self, call: Call, answer: Chunks, out: Out) -> None:
-        """Report the answer as a fact: the step of the asker may not have ended yet."""
+        """Pass the response on as a fact, not by a direct call: the sender may still be running."""
         call.answer = answer
         _, body = decode_response(call.api_key, call.version, memoryview(payload(answer)))
         if self.hand_back is None:
@@ -50,7 +53,7 @@ class InternalSession(Session):
 
 
 class Controllers:
-    """`serve` answers a request on this node."""
+    """This is the node's client of the active controller. `serve` handles a request on this node itself."""
 
     __slots__ = ("_broker", "_serve")
 
@@ -59,8 +62,10 @@ class Controllers:
         self._serve = serve
 
     def ask(self, body: Any, timeout_ms: int, asker: Asker, now: Now, out: Out) -> None:
-        """Send a request to the active controller; it ends within `timeout_ms`.  The answer may be NOT_CONTROLLER: ask
-        again a little later."""
+        """Send a request to the active controller, and report the result to `asker` within `timeout_ms`.
+
+        The response may have the error NOT_CONTROLLER.  In that case, retry a little later.
+        """
         broker = self._broker
         if broker.metadata.controller is not None:
             key: int = type(body).__wire__.key
@@ -68,8 +73,8 @@ class Controllers:
                 Call(InternalSession(asker, broker), key, APIS[key].settled, 0, None, body, 0, now.mono), now, out
             )
             return
-        where = broker.metadata.controller_at
-        if where is None:
+        address = broker.metadata.controller_at
+        if address is None:
             out.tell(Returned(asker, Unanswered.UNREACHABLE))
         else:
-            broker.links.ask(LANE, where.host, where.port, body, timeout_ms, asker, now, out)
+            broker.links.ask(LANE, address.host, address.port, body, timeout_ms, asker, now, out)

@@ -1,12 +1,11 @@
-"""Reports damaged replicas of this node to the controller, as long as the controller would elect them.
-
-Knows: which replicas may need a report, and which are being reported.  Does not know: how a log is repaired
-(`replica`), how the controller decides (`quorum.damage`).
-Invariant: a log is reported as lost only while it is quarantined, and only if another replica is eligible.
+"""This module reports damaged replicas of this node to the controller, so that it does not elect them.
 
 A leader removes a damaged follower from the ISR, and itself if the ISR has other members.  If the ISR is then smaller
 than `min.insync.replicas`, the removed replica stays eligible (KIP-966), and only this node knows that its log is
-damaged.
+damaged.  So the node sends AssignReplicasToDirs, which assigns the replica to the directory `LOST`.  The controller's
+side is in `quorum.damage`, and the repair of the log is in `replica`.
+
+Invariant: a log is reported as lost only while it is quarantined, and only if another replica is eligible.
 """
 
 from __future__ import annotations
@@ -42,13 +41,14 @@ RETRY_MS: Final = 500
 
 
 class DamagedReplicas:
-    """The damaged replicas that the controller does not know of yet."""
+    """This machine collects the damaged replicas that the controller does not know of yet, and reports them."""
 
     __slots__ = ("_broker", "_noted", "_told", "_waiting")
 
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
         self._waiting: dict[TopicPartition, None] = {}
+        """The replicas that are to be considered for the next request."""
         self._told: dict[TopicPartition, None] = {}
         """The replicas in the request that is in flight."""
         self._noted: dict[TopicPartition, int] = {}
@@ -63,13 +63,13 @@ class DamagedReplicas:
 
     def expire(self, now: Now, out: Out) -> None:
         """Report all replicas that the controller would still elect."""
-        self._told = {one: None for one in self._waiting if self._is_in_vain(one)}
+        self._told = {partition: None for partition in self._waiting if self._needs_report(partition)}
         self._waiting = {}
         if not self._told:
             return
         topics: dict[bytes, list[AssignReplicasToDirsRequestPartitionData]] = {}
-        for topic_id, number in self._told:
-            topics.setdefault(topic_id, []).append(AssignReplicasToDirsRequestPartitionData(partition_index=number))
+        for topic_id, index in self._told:
+            topics.setdefault(topic_id, []).append(AssignReplicasToDirsRequestPartitionData(partition_index=index))
         request = AssignReplicasToDirsRequest(
             broker_id=self._broker.config.node_id,
             broker_epoch=self._broker.epoch,
@@ -77,8 +77,8 @@ class DamagedReplicas:
                 AssignReplicasToDirsRequestDirectoryData(
                     id=LOST,
                     topics=tuple(
-                        AssignReplicasToDirsRequestTopicData(topic_id=topic_id, partitions=tuple(numbers))
-                        for topic_id, numbers in topics.items()
+                        AssignReplicasToDirsRequestTopicData(topic_id=topic_id, partitions=tuple(partitions))
+                        for topic_id, partitions in topics.items()
                     ),
                 ),
             ),
@@ -92,14 +92,15 @@ class DamagedReplicas:
         log, state = logs.get(log_name(partition)), image.partition(partition)
         if log is None or state is None or self._noted.get(partition) == log.generation:
             return
-        self._noted = {one: number for one, number in self._noted.items() if log_name(one) in logs}
+        self._noted = {noted: generation for noted, generation in self._noted.items() if log_name(noted) in logs}
         self._noted[partition] = log.generation
         me, topic = self._broker.config.node_id, image.topics_by_id[partition.topic_id].name
         text = COPIED if any(node != me for node in (*state.isr, *state.elr)) else ALONE
         out.note(text, level="error", topic=topic, partition=partition.partition, log=log.name, why=log.quarantined)
 
-    def _is_in_vain(self, partition: TopicPartition) -> bool:
-        """Whether the log is still quarantined, and only this node can report that it is lost."""
+    def _needs_report(self, partition: TopicPartition) -> bool:
+        """Return whether the replica needs a report: its log is still quarantined, the controller could still elect it,
+        and the partition can do without it."""
         log = self._broker.store.logs.get(log_name(partition))
         state = self._broker.metadata.image.partition(partition)
         me = NodeId(self._broker.config.node_id)
@@ -108,7 +109,7 @@ class DamagedReplicas:
         return can_do_without(state, me) and (me in state.elr or state.isr == (me,))
 
     def answered(self, body: AssignReplicasToDirsResponse, now: Now, out: Out) -> None:
-        """The controller has answered (see `Asker`).  The metadata will say what it decided for each partition."""
+        """Handle the controller's response (see `Asker`). Its decision for each partition arrives with the metadata."""
         if body.error_code:
             out.note("damaged replicas not given up yet", code=ErrorCode(body.error_code).name)
             self._again(now)
@@ -118,7 +119,7 @@ class DamagedReplicas:
             self._broker.timers.set(self, now.mono)
 
     def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """The controller did not answer (see `Asker`)."""
+        """Schedule a retry, because the controller did not respond (see `Asker`)."""
         self._again(now)
 
     def _again(self, now: Now) -> None:

@@ -1,7 +1,8 @@
-"""How many replicas the topics of the coordinators should have, and whether they have them.
+"""These functions say how many replicas the coordinators' internal topics should have, and which have too few.
 
-Knows: a broker's settings for these topics.  Does not know: any node; a tool can give it what Metadata tells.
-Invariant: a shortfall is reported only if the cluster has the brokers to mend it.
+They need no node, so a tool can call them with the data of a Metadata response.
+
+Invariant: a shortfall is reported only if the cluster has enough brokers to fix it.
 """
 
 from collections.abc import Iterable, Mapping
@@ -17,15 +18,17 @@ FACTOR_SETTINGS: Final = {
     TRANSACTIONS_TOPIC: ("transaction.state.log.replication.factor", _OFFSETS_FACTOR),
     SHARE_STATE_TOPIC: ("share.coordinator.state.topic.replication.factor", _OFFSETS_FACTOR),
 }
-"""For each topic the settings of its replicas; the first that is set counts."""
+"""For each internal topic, the settings that give its replication factor. The first one that is set applies."""
 
 
 class ReplicaShortfall(NamedTuple):
-    """A partition of `topic` has only `replicas`, and should have `wanted`."""
+    """A shortfall is an internal topic with too few replicas."""
 
     topic: str
     replicas: int
+    """The smallest number of replicas that any partition of the topic has."""
     wanted: int
+    """The number of replicas that every partition should have."""
 
     @property
     def command(self) -> str:
@@ -34,7 +37,7 @@ class ReplicaShortfall(NamedTuple):
 
 
 def set_factor(topic: str, settings: Mapping[str, str]) -> int | None:
-    """The replicas that these valid settings of a broker ask for; None if they are silent."""
+    """Return the replication factor that a broker's validated settings give this topic; None if they give none."""
     return next((int(settings[name]) for name in FACTOR_SETTINGS[topic] if name in settings), None)
 
 
@@ -46,10 +49,10 @@ def shortfalls(
     `replicas`: for each topic that exists, the number of replicas of each partition.  `settings`: those that are set in
     a broker's file.  `brokers`: how many are registered; those with one `broker.machine` count as one.
     """
-    found = []
+    result = []
     for topic in FACTOR_SETTINGS:
         wanted = min(set_factor(topic, settings) or USUAL_FACTOR, brokers)
         fewest = min(replicas.get(topic, ()), default=wanted)
         if fewest < wanted:
-            found.append(ReplicaShortfall(topic, fewest, wanted))
-    return found
+            result.append(ReplicaShortfall(topic, fewest, wanted))
+    return result

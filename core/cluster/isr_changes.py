@@ -1,9 +1,10 @@
-"""Sends the ISR changes that the leaders of this node request to the controller.
+"""This module sends the ISR changes that this node's leaders propose to the controller, in AlterPartition requests.
 
-Knows: which requests are in flight, and which wait.  Does not know: why a leader requests a change (`replica`), how the
-controller decides (`quorum.in_sync`).
-Invariant: one AlterPartition is in flight at a time, with all changes that waited when it was sent.  Each change is
-answered, or sent again.
+It corresponds to Kafka's `AlterPartitionManager`.  The reasons for a change are in `replica`, and the controller's
+decision is in `quorum.in_sync`.
+
+Invariant: one AlterPartition is in flight at a time, with all changes that waited when it was sent.  Each change gets a
+response, or is sent again.
 """
 
 from __future__ import annotations
@@ -32,19 +33,22 @@ RETRY_MS: Final = 50
 
 
 class IsrChanges:
-    """The requested changes of all leaders of this node, by partition; a newer one replaces an older one."""
+    """This machine batches the proposed changes of all leaders. A newer change of a partition replaces an older one."""
 
     __slots__ = ("_broker", "_rests_until", "_under_way", "_waiting")
 
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
         self._waiting: dict[TopicPartition, IsrWanted] = {}
+        """The changes for the next request."""
         self._under_way: dict[TopicPartition, IsrWanted] = {}
+        """The changes in the request that is in flight."""
         self._rests_until: Instant = 0
-        """A pause after an error: a leader may request the same change again at once."""
+        """The end of the backoff after an error. It is needed because a leader may propose the same change again at
+        once."""
 
     def want(self, wanted: IsrWanted, now: Now, out: Out) -> None:
-        """A leader requests this change."""
+        """Queue a change that a leader proposes."""
         self._waiting[wanted.partition] = wanted
         self._go_on(now)
 
@@ -62,7 +66,7 @@ class IsrChanges:
                     partition_index=partition.partition,
                     leader_epoch=wanted.leader_epoch,
                     new_isr_with_epochs=tuple(
-                        BrokerState(broker_id=one.node, broker_epoch=one.broker_epoch) for one in wanted.isr
+                        BrokerState(broker_id=replica.node, broker_epoch=replica.broker_epoch) for replica in wanted.isr
                     ),
                     partition_epoch=wanted.partition_epoch,
                 )
@@ -79,31 +83,31 @@ class IsrChanges:
         broker.controllers.ask(request, ANSWER_MS, self, now, out)
 
     def answered(self, body: AlterPartitionResponse, now: Now, out: Out) -> None:
-        """The controller has answered (see `Asker`)."""
+        """Pass the controller's result for each partition to its leader (see `Asker`)."""
         if body.error_code:
             out.note("no change of in-sync replicas", code=ErrorCode(body.error_code).name)
         for topic in body.topics:
-            for told in topic.partitions:
-                partition = TopicPartition(bytes(topic.topic_id), told.partition_index)
+            for result in topic.partitions:
+                partition = TopicPartition(bytes(topic.topic_id), result.partition_index)
                 wanted = self._under_way.pop(partition, None)
                 leader = self._broker.replicas.by_partition.get(partition)
-                if told.error_code:
+                if result.error_code:
                     self._rest(now)
                 if wanted is None or not isinstance(leader, Leader):
                     continue
-                if told.error_code:
-                    leader.isr_refused(wanted, ErrorCode(told.error_code), now, out)
-                elif told.leader_epoch == wanted.leader_epoch:  # Otherwise the metadata brings a new epoch.
-                    isr = tuple(NodeId(node) for node in told.isr)
-                    leader.isr_settled(wanted, isr, told.partition_epoch, now, out)
+                if result.error_code:
+                    leader.isr_refused(wanted, ErrorCode(result.error_code), now, out)
+                elif result.leader_epoch == wanted.leader_epoch:  # Otherwise the metadata brings a new epoch.
+                    isr = tuple(NodeId(node) for node in result.isr)
+                    leader.isr_settled(wanted, isr, result.partition_epoch, now, out)
         self._ask_again(now)
 
     def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """The controller did not answer (see `Asker`)."""
+        """Schedule a retry, because the controller did not respond (see `Asker`)."""
         self._ask_again(now)
 
     def _ask_again(self, now: Now) -> None:
-        """Send changes without an answer again, unless there is a newer one for the partition."""
+        """Queue the changes that got no result again, unless there is a newer one for the partition."""
         if self._under_way:
             self._rest(now)
             self._waiting = self._under_way | self._waiting

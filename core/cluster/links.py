@@ -1,18 +1,18 @@
-"""Sends requests from this node to other nodes, and returns their answers.
+"""`Links` is the node's network client: it sends requests to other nodes, and returns their responses.
 
-Knows: a connection for each lane and address, the API versions that both ends support, timeouts.  Does not know: what a
-request means, which node it concerns.
-Invariant: every request ends exactly once, with its answer or with the reason why there is none, and never inside
-`ask`.
-
-A lane separates requests that may take long from others: the responses of one connection arrive in the order of its
-requests (Kafka's guarantee), so a long poll would delay everything behind it.
+It opens connections on demand, negotiates API versions, enforces timeouts, and backs off after failures.  There is one
+connection, a link, for each lane and address.  A lane is a name for a class of requests, such as "replica" or
+"control".  Lanes separate requests that may take long from others: the responses of one connection arrive in the order
+of its requests (Kafka's guarantee), so a long poll would delay everything behind it.
 
     AWAY ──ask──▶ DIALLING ──opened──▶ GREETING ──versions known──▶ READY
       ▲               │                    │                          │
       └──── lost ─────┴─────── lost ───────┴───── lost, or unused ────┘
 
-With SASL, a lane that is ready logs in before its first request, and again before its session ends.
+With SASL, a link that is ready logs in before its first request, and again before its session ends.
+
+Invariant: every request ends exactly once, with its response or with the reason why there is none, and never inside
+`ask`.
 """
 
 from collections import deque
@@ -39,13 +39,13 @@ if TYPE_CHECKING:
     from odradek.core.security.sasl.proving import LoginAttempt, OwnCredentials
 
 GREETING_VERSION: Final = 4
-"""Of ApiVersions: every release serves it, and later ones add nothing for nodes."""
+"""The version of ApiVersions that is sent first. Every release serves it, and later ones add nothing for nodes."""
 
 SOFTWARE: Final = "odradek"
 
 
 class Unanswered(Enum):
-    """Why a request has no answer."""
+    """These are the reasons for which a request can end without a response."""
 
     UNREACHABLE = "the other node cannot be reached"
     CROWDED = "too many requests wait before it"
@@ -61,11 +61,14 @@ class Unanswered(Enum):
 
 
 class Asker(Protocol):
-    """The sender of a request.  Exactly one of these methods is called, once.  After `unanswered`, wait a little before
-    sending another request: one that is sent at once only wakes the node in vain."""
+    """An asker is the sender of a request, and receives its result.
+
+    Exactly one of its two methods is called, once.  After `unanswered`, back off before sending another request: an
+    immediate retry only wakes the node in vain.
+    """
 
     def answered(self, body: Any, now: Now, out: Out) -> None:
-        """The response, an object of the API's response class."""
+        """Handle the response. `body` is an object of the API's response class."""
 
     def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
         """There is no response, and none will arrive."""
@@ -81,7 +84,7 @@ class LinkStage(Enum):
 
 
 class LinkKey(NamedTuple):
-    """The lane, and the node that it connects to."""
+    """A link is identified by its lane, and by the address of the node that it connects to."""
 
     lane: str
     host: str
@@ -89,30 +92,26 @@ class LinkKey(NamedTuple):
 
 
 class LinkRequest:
-    """One request.  `body` is dropped after it was sent.  `why` is set when the request is refused here: it then ends
-    at the next wake-up."""
+    """This is one outgoing request, from when it is queued until it ends."""
 
     __slots__ = ("asker", "body", "correlation_id", "key", "link", "version", "why")
 
     def __init__(self, body: Any, asker: Asker) -> None:
         self.body = body
+        """The request message. It is dropped after it was sent."""
         self.asker = asker
         self.key: int = type(body).__wire__.key
+        """The API key of the request."""
         self.version = -1
+        """The API version in which the request was sent; -1 until it is sent."""
         self.correlation_id = -1
         self.link: Link | None = None
         self.why: Unanswered | None = None
+        """The reason, if the request was rejected without being sent. It then ends at the next wake-up."""
 
 
 class Link:
-    """One lane to one address.
-
-    `queued`: requests that wait to be sent.  `sent`: requests that wait for their response.  Both are in order.
-    `ranges`: the versions of each API that the other node supports.  `greeting`: the version, and `correlation_id` the
-    number, of the ApiVersions in flight.  `failures`: connections in a row that brought no response; the next one is
-    not opened before `retry`.  `listener` is named if it has TLS or SASL.  From `login_at` on, the queued requests wait
-    for a login; None without SASL, or if the session has no end.
-    """
+    """A link is the connection of one lane to one address, with its queues. It outlives a lost connection."""
 
     __slots__ = (
         "address",
@@ -133,21 +132,32 @@ class Link:
     def __init__(self, address: LinkKey, listener: str) -> None:
         self.address = address
         self.listener = listener
+        """The name of the listener at the other node if that has TLS or SASL; otherwise empty."""
         self.login_at: Instant | None = None
+        """From this time on, queued requests wait for a SASL login. None without SASL, or if the session never
+        expires."""
         self.stage = LinkStage.AWAY
         self.conn = ConnId(0)
         self.queued: deque[LinkRequest] = deque()
+        """The requests that wait to be sent, in order."""
         self.sent: deque[LinkRequest] = deque()
+        """The requests that wait for their responses, in order."""
         self.ranges: dict[int, tuple[int, int]] = {}
+        """The lowest and highest version of each API that the other node supports."""
         self.greeting = 0
+        """The version of the ApiVersions request that is in flight."""
         self.correlation_id = 0
+        """The correlation id of the ApiVersions request that is in flight."""
         self.failures = 0
+        """The number of consecutive connections that brought no response."""
         self.retry: Instant = 0
+        """The end of the reconnect backoff. No connection is opened before this time."""
         self.used: Instant = 0
+        """When the link was last active. The idle timeout counts from this time."""
 
 
 class LinkLogin(NamedTuple):
-    """The `Asker` of the requests of a login."""
+    """This `Asker` receives the responses to the SASL requests of one login."""
 
     links: "Links"
     link: Link
@@ -161,7 +171,7 @@ class LinkLogin(NamedTuple):
 
 
 class Links:
-    """All lanes of one node.  `client_id` is what other nodes see in their logs."""
+    """This is the node's network client, which owns all links. `client_id` is what other nodes see in their logs."""
 
     def __init__(self, limits: Limits, rng: Random, client_id: str) -> None:
         self.limits = limits
@@ -173,9 +183,11 @@ class Links:
         self.deadline: Instant | None = None
         """When `wake` must be called next; None for never.  It is read far more often than it changes."""
         self._conns = 0
+        """The number of connections dialled so far. The id of a connection is the negative of its number."""
         self._correlation_id = 0
         self._secured: Mapping[str, str] = {}
         self._of_controllers = ""
+        """The name of the first controller listener, which is the default listener for a request."""
         self._credentials: Mapping[str, OwnCredentials] = {}
         self._refusals = Repeats()
 
@@ -184,7 +196,7 @@ class Links:
         self._secured, self._credentials = config.secured, credentials
         self._of_controllers = next(iter(config.controller_listener_names), "")
 
-    # Asking ------------------------------------------------------------------------------------------------------
+    # Sending -----------------------------------------------------------------------------------------------------
 
     def ask(
         self,
@@ -200,22 +212,22 @@ class Links:
     ) -> None:
         """Send one request, in the highest version that both nodes support, and report the result to `asker`.
 
-        `lane` is a constant of the code.  `timeout_ms` counts from now, connecting included.  If a request was sent and
-        not answered in time, its connection is closed.  Requests of a lane are sent and answered in order.  `at` is the
-        name of the listener, unless that is the first of the controllers.
+        `lane` is a constant of the code.  The requests of a lane are sent and answered in order.  `timeout_ms` counts
+        from now, and includes connecting.  If a request was sent and times out, its connection is closed.  `at` is the
+        name of the listener at the other node; the default is the first controller listener.
         """
-        ask = LinkRequest(body, asker)
+        request = LinkRequest(body, asker)
         link = self._link_to(made(LinkKey, (lane, host, port)), at or self._of_controllers, out)
         if link is None or len(link.queued) >= self.limits.link_requests_waiting:
-            self._refuse(ask, Unanswered.CROWDED, now)
+            self._refuse(request, Unanswered.CROWDED, now)
             return
         if now.mono < link.retry and link.stage is LinkStage.AWAY:
-            self._refuse(ask, Unanswered.UNREACHABLE, now)
+            self._refuse(request, Unanswered.UNREACHABLE, now)
             return
 
-        ask.link = link
-        link.queued.append(ask)
-        self._wake_at(ask, now.mono + timeout_ms * MS)
+        request.link = link
+        link.queued.append(request)
+        self._wake_at(request, now.mono + timeout_ms * MS)
 
         if link.stage is LinkStage.READY:
             self._send(link, now, out)
@@ -237,10 +249,10 @@ class Links:
             link = self.links[address] = Link(address, listener if listener in self._secured else "")
         return link
 
-    def _refuse(self, ask: LinkRequest, why: Unanswered, now: Now) -> None:
+    def _refuse(self, request: LinkRequest, why: Unanswered, now: Now) -> None:
         """End the request without sending it, as soon as the node is woken."""
-        ask.why = why
-        self._wake_at(ask, now.mono)
+        request.why = why
+        self._wake_at(request, now.mono)
 
     def _dial(self, link: Link, out: Out) -> None:
         self._conns += 1
@@ -260,21 +272,21 @@ class Links:
     def _transmit(self, link: Link, queued: deque[LinkRequest], now: Now, out: Out) -> None:
         sent = link.sent
         while queued and len(sent) < self.limits.link_requests_in_flight:
-            ask = queued.popleft()
-            version = APIS[ask.key].agreed(*link.ranges.get(ask.key, (0, -1)))
+            request = queued.popleft()
+            version = APIS[request.key].agreed(*link.ranges.get(request.key, (0, -1)))
             if version is None:
-                out.note("another node does not know a request", conn=link.conn, key=ask.key)
-                self._refuse(ask, Unanswered.UNSUPPORTED, now)
+                out.note("another node does not know a request", conn=link.conn, key=request.key)
+                self._refuse(request, Unanswered.UNSUPPORTED, now)
                 continue
             correlation_id = self._next_id()
             try:
-                frame = encode_request(ask.key, version, correlation_id, self._client_id, ask.body)
+                frame = encode_request(request.key, version, correlation_id, self._client_id, request.body)
             except EncodeError as error:
-                out.note("a request cannot be encoded in a version", conn=link.conn, key=ask.key, why=str(error))
-                self._refuse(ask, Unanswered.UNSUPPORTED, now)
+                out.note("a request cannot be encoded in a version", conn=link.conn, key=request.key, why=str(error))
+                self._refuse(request, Unanswered.UNSUPPORTED, now)
                 continue
-            ask.body, ask.version, ask.correlation_id = None, version, correlation_id
-            sent.append(ask)
+            request.body, request.version, request.correlation_id = None, version, correlation_id
+            sent.append(request)
             out.do(made(Send, (link.conn, frame)))
 
     def _next_id(self) -> int:
@@ -285,10 +297,10 @@ class Links:
 
     def _log_in(self, login: LinkLogin, now: Now, out: Out) -> None:
         """Send the next request of a login.  No other is in flight."""
-        ask = LinkRequest(login.attempt.request, login)
-        ask.link = login.link
-        self._wake_at(ask, now.mono + self.limits.dial_ms_max * MS)
-        self._transmit(login.link, deque((ask,)), now, out)
+        request = LinkRequest(login.attempt.request, login)
+        request.link = login.link
+        self._wake_at(request, now.mono + self.limits.dial_ms_max * MS)
+        self._transmit(login.link, deque((request,)), now, out)
 
     def login_answered(self, login: LinkLogin, body: Any, now: Now, out: Out) -> None:
         """Continue a login, or send what has waited for it."""
@@ -306,7 +318,7 @@ class Links:
             link.login_at = now.mono + attempt.renew_ms * MS if attempt.renew_ms else None
             self._transmit(link, link.queued, now, out)
 
-    # What comes back ---------------------------------------------------------------------------------------------
+    # Responses ---------------------------------------------------------------------------------------------------
 
     def opened(self, conn: ConnId, now: Now, out: Out) -> None:
         """A connection is open: request the API versions of the other node, in the newest form (KIP-511)."""
@@ -334,12 +346,17 @@ class Links:
             self._answered(link, frame, now, out)
 
     def _greeted(self, link: Link, frame: memoryview, now: Now, out: Out) -> None:
-        """The versions of the other node.  A node that does not support the version of the request answers in version
-        0, with the versions that it supports (KIP-511): then it is asked again."""
-        asked = link.greeting
-        older = asked > 0 and int.from_bytes(frame[4:6], "big", signed=True) == ErrorCode.UNSUPPORTED_VERSION
+        """Handle the ApiVersions response of the other node.
+
+        A node that does not support the version of the request responds in version 0, with the versions that it
+        supports (KIP-511).  The request is then sent again in a lower version.
+        """
+        requested_version = link.greeting
+        older = (
+            requested_version > 0 and int.from_bytes(frame[4:6], "big", signed=True) == ErrorCode.UNSUPPORTED_VERSION
+        )
         try:
-            correlation_id, body = decode_response(API_VERSIONS, 0 if older else asked, frame)
+            correlation_id, body = decode_response(API_VERSIONS, 0 if older else requested_version, frame)
             if correlation_id != link.correlation_id:
                 raise WireError(f"API versions for request {correlation_id}, not {link.correlation_id}")
             if body.error_code and not older:
@@ -347,10 +364,10 @@ class Links:
         except WireError as error:
             self._garbled(link, error, now, out)
             return
-        ranges = {row.api_key: (row.min_version, row.max_version) for row in body.api_keys}
+        ranges = {api.api_key: (api.min_version, api.max_version) for api in body.api_keys}
         if older:
-            out.note("another node is older", conn=link.conn, asked=asked)
-            self._greet(link, min(asked - 1, max(0, ranges.get(API_VERSIONS, (0, 0))[1])), out)
+            out.note("another node is older", conn=link.conn, asked=requested_version)
+            self._greet(link, min(requested_version - 1, max(0, ranges.get(API_VERSIONS, (0, 0))[1])), out)
             return
 
         link.ranges = ranges
@@ -365,23 +382,23 @@ class Links:
         try:
             if not link.sent:
                 raise WireError("a response without a request")
-            ask = link.sent[0]
-            correlation_id, body = decode_response(ask.key, ask.version, frame)
-            if correlation_id != ask.correlation_id:
-                raise WireError(f"a response to request {correlation_id}, not {ask.correlation_id}")
+            request = link.sent[0]
+            correlation_id, body = decode_response(request.key, request.version, frame)
+            if correlation_id != request.correlation_id:
+                raise WireError(f"a response to request {correlation_id}, not {request.correlation_id}")
         except WireError as error:
             self._garbled(link, error, now, out)
             return
 
         link.sent.popleft()
         link.used = now.mono
-        self._cancel(ask)
+        self._cancel(request)
 
-        if type(ask.asker) is not LinkLogin:
+        if type(request.asker) is not LinkLogin:
             link.failures = 0
             if link.queued:
                 self._send(link, now, out)
-        ask.asker.answered(body, now, out)
+        request.asker.answered(body, now, out)
 
     def closed(self, conn: ConnId, now: Now, out: Out) -> None:
         """A connection closed, or could not be opened.  A connection that this node closed itself is ignored."""
@@ -391,10 +408,11 @@ class Links:
 
     # Giving up ---------------------------------------------------------------------------------------------------
 
-    def _drop(self, link: Link, ask: LinkRequest | None, why: Unanswered, now: Now, out: Out) -> None:
-        """Close the connection, because of one request (`ask`) or of none."""
+    def _drop(self, link: Link, request: LinkRequest | None, why: Unanswered, now: Now, out: Out) -> None:
+        """Close the connection. `request` is the request that caused this, if any, and it ends with the reason
+        `why`."""
         out.do(Close(link.conn))
-        self._lost(link, ask, why, now, out)
+        self._lost(link, request, why, now, out)
 
     def _garbled(self, link: Link, error: WireError, now: Now, out: Out) -> None:
         out.note("another node sent a response that cannot be decoded", level="warning", conn=link.conn, why=str(error))
@@ -412,10 +430,10 @@ class Links:
         link.sent, link.queued = deque(), deque()
         self._leave(link)
 
-        for ask in sent:
-            self._end(ask, why if ask is culprit else Unanswered.BROKEN, now, out)
-        for ask in queued:
-            self._end(ask, Unanswered.UNREACHABLE, now, out)
+        for request in sent:
+            self._end(request, why if request is culprit else Unanswered.BROKEN, now, out)
+        for request in queued:
+            self._end(request, Unanswered.UNREACHABLE, now, out)
 
     def _leave(self, link: Link) -> None:
         del self._by_conn[link.conn]
@@ -423,14 +441,15 @@ class Links:
         link.ranges = {}
 
     def _pause(self, failures: int) -> int:
-        """Nanoseconds until the next connection attempt."""
+        """Return the reconnect backoff in nanoseconds. It doubles with each failure up to a limit, with 20% of
+        jitter."""
         limits = self.limits
-        whole = min(limits.link_retry_ms_first << min(failures - 1, 20), limits.link_retry_ms_max) * MS
-        return whole * 4 // 5 + self._rng.randrange(whole * 2 // 5 + 1)
+        backoff = min(limits.link_retry_ms_first << min(failures - 1, 20), limits.link_retry_ms_max) * MS
+        return backoff * 4 // 5 + self._rng.randrange(backoff * 2 // 5 + 1)
 
-    def _end(self, ask: LinkRequest, why: Unanswered, now: Now, out: Out) -> None:
-        self._cancel(ask)
-        ask.asker.unanswered(why, now, out)
+    def _end(self, request: LinkRequest, why: Unanswered, now: Now, out: Out) -> None:
+        self._cancel(request)
+        request.asker.unanswered(why, now, out)
 
     # Time --------------------------------------------------------------------------------------------------------
 
@@ -443,7 +462,7 @@ class Links:
         self.deadline = self._timers.first
 
     def wake(self, now: Now, out: Out) -> None:
-        """End requests that are late or were refused, and close connections that are not used."""
+        """End the requests that have timed out or were rejected, and close idle connections."""
         for _ in range(len(self._timers)):  # Requests that are sent meanwhile wait for the next wake-up.
             due = self._timers.pop_due(now.mono)
             self.deadline = self._timers.first
@@ -455,24 +474,23 @@ class Links:
                 assert isinstance(due, Link)
                 self._unused(due, now, out)
 
-    def _overdue(self, ask: LinkRequest, now: Now, out: Out) -> None:
-        if ask.why is not None:
-            ask.asker.unanswered(ask.why, now, out)
+    def _overdue(self, request: LinkRequest, now: Now, out: Out) -> None:
+        if request.why is not None:
+            request.asker.unanswered(request.why, now, out)
             return
-        link = ask.link
+        link = request.link
         assert link is not None
-        if ask.version < 0:
-            link.queued.remove(ask)
-            ask.asker.unanswered(
+        if request.version < 0:
+            link.queued.remove(request)
+            request.asker.unanswered(
                 Unanswered.CROWDED if link.stage is LinkStage.READY else Unanswered.UNREACHABLE, now, out
             )
         else:
-            out.note("another node did not answer in time", conn=link.conn, key=ask.key)
-            self._drop(link, ask, Unanswered.LATE, now, out)
+            out.note("another node did not answer in time", conn=link.conn, key=request.key)
+            self._drop(link, request, Unanswered.LATE, now, out)
 
     def _unused(self, link: Link, now: Now, out: Out) -> None:
-        """The timer of a lane: the other node did not report its versions in time, or the lane may have been unused for
-        long."""
+        """Handle the timer of a link: either the ApiVersions response is overdue, or the link may have become idle."""
         if link.stage is LinkStage.GREETING:
             out.note("another node did not report its versions", conn=link.conn)
             self._drop(link, None, Unanswered.LATE, now, out)

@@ -1,6 +1,5 @@
-"""Sends requests to another broker, at the address that the metadata has for it.
+"""`Neighbour` sends requests to another broker, at the inter-broker listener that the metadata has for it.
 
-Knows: the listener that brokers use among themselves.  Does not know: what a request means.
 Invariant: every request ends exactly once, and never inside `ask`, as with `links`.
 """
 
@@ -19,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Neighbour:
-    """Another broker, on one lane (see `links`)."""
+    """A neighbour is another broker, reached on one lane (see `links`)."""
 
     __slots__ = ("_broker", "_lane", "_node")
 
@@ -30,19 +29,24 @@ class Neighbour:
 
     @property
     def address(self) -> ListenerAddress | None:
-        """Its address for other brokers; None if it is not registered, or has no such listener."""
+        """The broker's inter-broker address; None if it is not registered, or has no such listener."""
         broker = self._broker
-        known = broker.metadata.image.brokers.get(self._node)
-        between = broker.config.inter_broker_listener_name
-        for one in () if known is None else known.endpoints:
-            if one.name == between:
-                return one
+        registration = broker.metadata.image.brokers.get(self._node)
+        listener_name = broker.config.inter_broker_listener_name
+        for endpoint in () if registration is None else registration.endpoints:
+            if endpoint.name == listener_name:
+                return endpoint
         return None
 
     def ask(self, body: Any, timeout_ms: int, asker: Asker, now: Now, out: Out) -> None:
-        """Send a request to it; the request ends within `timeout_ms`.  A broker without an address is unreachable."""
-        to = self.address
-        if to is None:
+        """Send a request to the broker, and report the result to `asker` within `timeout_ms`.
+
+        A broker without an address counts as unreachable.
+        """
+        address = self.address
+        if address is None:
             out.tell(Returned(asker, Unanswered.UNREACHABLE))
         else:
-            self._broker.links.ask(self._lane, to.host, to.port, body, timeout_ms, asker, now, out, to.name)
+            self._broker.links.ask(
+                self._lane, address.host, address.port, body, timeout_ms, asker, now, out, address.name
+            )

@@ -1,7 +1,4 @@
-"""The topics that a broker asks the controller for, because a request needs them.
-
-Knows: the broker's settings, and the number of machines.  Does not know: who needs the topic.
-"""
+"""This module describes the topics that a broker has the controller create automatically, when a request needs them."""
 
 from __future__ import annotations
 
@@ -16,12 +13,15 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 CREATE_MS: Final = 5_000
-"""The time after which a topic that is created automatically is answered, even if not every broker knows of it."""
+"""The timeout of an automatic creation. The response then comes even if not every broker knows of the topic."""
 
 
 def wanted_topic(broker: Broker, name: str) -> CreatableTopic:
-    """As in Kafka, the broker that is asked decides the shape of an internal topic, and of any other as far as its file
-    names it.  -1 leaves a number to the controller."""
+    """Return the entry of a CreateTopics request for a topic that is created automatically.
+
+    As in Kafka, the broker that needs an internal topic decides its number of partitions and its replication factor.
+    For any other topic it does so only where its file sets them.  -1 leaves a number to the controller.
+    """
     config = broker.config
     count, factor = default_shape(name, config)
     if name not in FACTOR_SETTINGS:

@@ -1,6 +1,5 @@
-"""Hands out producer ids from blocks that the metadata log has reserved.
+"""A broker hands out producer ids from blocks that the controller has reserved for it in the metadata log.
 
-Knows: the current block, and the requests that wait for the next one.  Does not know: what a producer writes.
 Invariant: a cluster hands out each id at most once.  A block is used only after its record is committed; the unused
 rest of a block is lost in a restart (KIP-730).
 """
@@ -24,7 +23,7 @@ ALLOCATE_MS = 5_000
 
 
 class ProducerIdWaiter(Protocol):
-    """Waits for a producer id."""
+    """A waiter has requested a producer id, and receives the result."""
 
     def given(self, producer_id: int, out: Out) -> None:
         """Take this producer id."""
@@ -34,22 +33,24 @@ class ProducerIdWaiter(Protocol):
 
 
 class ProducerIds:
-    """The producer ids of this broker."""
+    """This machine holds the broker's current block of producer ids, and requests the next when it is used up."""
 
     __slots__ = ("_block", "_broker", "_coming", "_waiting")
 
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
         self._block = ProducerIdBlock(0, 0)
+        """The ids of the current block that have not been handed out yet."""
         self._coming = False
+        """Whether an AllocateProducerIds request is in flight."""
         self._waiting: deque[ProducerIdWaiter] = deque()
 
-    def want(self, wanting: ProducerIdWaiter, now: Now, out: Out) -> None:
+    def want(self, waiter: ProducerIdWaiter, now: Now, out: Out) -> None:
         """Give a producer id, at once or when a new block is committed."""
         if self._block.size:
-            self._give(wanting, out)
+            self._give(waiter, out)
             return
-        self._waiting.append(wanting)
+        self._waiting.append(waiter)
         if self._coming:
             return
         self._coming = True
@@ -57,10 +58,10 @@ class ProducerIds:
         request = AllocateProducerIdsRequest(broker_id=broker.config.node_id, broker_epoch=broker.epoch)
         broker.controllers.ask(request, ALLOCATE_MS, self, now, out)
 
-    def _give(self, wanting: ProducerIdWaiter, out: Out) -> None:
+    def _give(self, waiter: ProducerIdWaiter, out: Out) -> None:
         first, size = self._block
         self._block = ProducerIdBlock(first + 1, size - 1)
-        wanting.given(first, out)
+        waiter.given(first, out)
 
     def answered(self, body: AllocateProducerIdsResponse, now: Now, out: Out) -> None:
         """The controller has committed a block, or rejected the request (see `Asker`)."""
@@ -75,7 +76,7 @@ class ProducerIds:
             self.want(self._waiting.popleft(), now, out)
 
     def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """The controller did not answer (see `Asker`)."""
+        """Fail all waiters, because the controller did not respond (see `Asker`)."""
         self._coming = False
         self._deny(out)
 

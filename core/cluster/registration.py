@@ -1,11 +1,13 @@
-"""This broker's membership in the cluster: it registers, sends heartbeats, and shuts down in an orderly way.
+"""This module manages the broker's membership in the cluster: registration, heartbeats and controlled shutdown.
 
-Knows: its registration, and when it last sent a request to the controller.  Does not know: partitions, how the
-controller decides.
-Invariant: `broker.epoch` is the epoch of the last registration that the controller confirmed.  A broker whose
-registration was removed or replaced registers again.
+It corresponds to Kafka's `BrokerLifecycleManager`.  A broker registers and gets a broker epoch.  It stays fenced until
+its heartbeats show that it has caught up with the metadata.  To shut down, it says so in its heartbeats, and waits
+until the controller has moved the leadership of its partitions.
 
     AWAY ──registered──▶ FENCED ──caught up──▶ IN ──leave──▶ LEAVING ──▶ GONE
+
+Invariant: `broker.epoch` is the epoch of the last registration that the controller confirmed.  A broker whose
+registration was removed or replaced registers again.
 """
 
 from __future__ import annotations
@@ -42,6 +44,7 @@ ALONE_MS: Final = 2_000
 """A broker that shuts down and finds no active controller for this long stops: the whole cluster may be stopping."""
 
 FORGOTTEN: Final = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_REGISTERED)
+"""These errors mean that the controller no longer has this broker's registration."""
 
 
 class RegistrationState(Enum):
@@ -55,40 +58,58 @@ class RegistrationState(Enum):
 
 
 class BrokerHost(Protocol):
-    """The node of this broker."""
+    """The host is the node of this broker. It is notified when the broker's membership changes."""
 
     def joined(self, now: Now, out: Out) -> None:
         """The controller has unfenced this broker, for the first time since it registered."""
 
     def left(self, now: Now, out: Out) -> None:
-        """The broker may stop: the controller allowed it, or no controller answers."""
+        """The broker may stop: the controller has allowed it, or no controller responds."""
 
     def refused(self, why: str, out: Out) -> None:
         """The cluster will never accept this broker."""
 
 
 class BrokerRegistration:
-    """`request` is the registration of this process (see `registration`)."""
+    """This state machine registers the broker and sends its heartbeats, one request at a time."""
 
-    __slots__ = ("_asked", "_asked_at", "_broker", "_heard_at", "_host", "_leave_by", "_unheard", "place", "request")
+    __slots__ = (
+        "_asked",
+        "_asked_at",
+        "_broker",
+        "_heard_at",
+        "_host",
+        "_leave_by",
+        "_no_response_since",
+        "place",
+        "request",
+    )
 
     def __init__(self, broker: Broker, request: BrokerRegistrationRequest, host: BrokerHost) -> None:
         self._broker = broker
         self._host = host
         self._asked = False
+        """Whether a registration or a heartbeat is in flight."""
         self._leave_by: Instant = 0
-        self._unheard: Instant = 0
-        """Since when no controller has answered this broker, which wants to stop."""
+        """The time at which a controlled shutdown ends even without the controller's permission."""
+        self._no_response_since: Instant = 0
+        """During a controlled shutdown: since when no controller has responded without an error."""
         self.request = request
+        """The registration request of this process (see the function `registration`)."""
         self.place = RegistrationState.AWAY
+        """The current state of the membership."""
         self._asked_at: Instant = 0
+        """When the latest request was sent."""
         self._heard_at: Instant | None = None
-        """When the last heartbeat was sent after which this broker was caught up and not fenced."""
+        """When the last answered heartbeat was sent; None unless it found the broker caught up and not fenced."""
         broker.replicas.leadership.session = self
 
     def in_session(self, since: Instant, now: Now) -> bool:
-        """Whether this broker knows of every time that it was fenced before `since`: the controller has answered a
-        later heartbeat.  An active controller knows when a majority has fetched from it later."""
+        """Return whether this broker knows of every time that it was fenced before `since`.
+
+        That is so if the controller has responded to a later heartbeat.  If this node is the active controller, it is
+        so if a majority has fetched from it later.
+        """
         heard, raft = self._heard_at, self._broker.metadata.raft
         if self._broker.metadata.controller is not None and raft is not None and isinstance(raft.role, RaftLeader):
             heard = raft.role.majority_heard(raft.voters, raft.key, now.mono) or now.mono
@@ -96,7 +117,10 @@ class BrokerRegistration:
 
     def expire(self, now: Now, out: Out) -> None:
         """A heartbeat, a retry or the end of the shutdown is due."""
-        if self.place is RegistrationState.LEAVING and min(self._leave_by, self._unheard + ALONE_MS * MS) <= now.mono:
+        if (
+            self.place is RegistrationState.LEAVING
+            and min(self._leave_by, self._no_response_since + ALONE_MS * MS) <= now.mono
+        ):
             out.note("stopped without the controller's permission", level="warning")
             self._go(now, out)
         elif self.place is RegistrationState.LEAVING and self._asked:
@@ -105,8 +129,11 @@ class BrokerRegistration:
             self._say(now, out)
 
     def poke(self, now: Now, out: Out) -> None:
-        """There is a new controller, this broker was fenced, or a request waits for its session: do not wait for the
-        next heartbeat."""
+        """Send the next request now, without waiting for the heartbeat interval.
+
+        This is called when there is a new controller, when this broker was fenced, or when a request waits for
+        `in_session`.
+        """
         if self.place is not RegistrationState.GONE and not self._asked:
             self._say(now, out)
 
@@ -118,7 +145,7 @@ class BrokerRegistration:
             return
         self.place = RegistrationState.LEAVING
         self._leave_by = now.mono + within_ms * MS
-        self._unheard = now.mono
+        self._no_response_since = now.mono
         self.poke(now, out)
 
     def _go(self, now: Now, out: Out) -> None:
@@ -147,28 +174,28 @@ class BrokerRegistration:
         self._broker.timers.set(self, min(when, self._leave_by) if self.place is RegistrationState.LEAVING else when)
 
     def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """The controller did not answer (see `Asker`)."""
+        """Schedule a retry, because the controller did not respond (see `Asker`)."""
         self._asked = False
         if self.place is not RegistrationState.GONE:
             self._again(RETRY_MS, now)
 
     def answered(self, body: Any, now: Now, out: Out) -> None:
-        """The controller has answered (see `Asker`)."""
+        """Handle the controller's response to a registration or a heartbeat (see `Asker`)."""
         self._asked = False
         if self.place is RegistrationState.GONE:
             return
         code = ErrorCode(body.error_code)
         if code != ErrorCode.NONE:
-            self._turned_away(code, now, out)
+            self._rejected(code, now, out)
             return
-        self._unheard = now.mono
+        self._no_response_since = now.mono
         if isinstance(body, BrokerRegistrationResponse):
             self._registered(body.broker_epoch, now, out)
         else:
             assert isinstance(body, BrokerHeartbeatResponse)
             self._heard(body, now, out)
 
-    def _turned_away(self, code: ErrorCode, now: Now, out: Out) -> None:
+    def _rejected(self, code: ErrorCode, now: Now, out: Out) -> None:
         if code in UNWELCOME:
             self._host.refused(unwelcome("broker", code), out)
             return
@@ -183,8 +210,8 @@ class BrokerRegistration:
         self._broker.epoch = epoch
         self.place = RegistrationState.FENCED
         out.note("registered", broker_epoch=epoch)
-        known = self._broker.metadata.image.brokers.get(NodeId(self.request.broker_id))
-        if known is not None and known.epoch == epoch and not known.fenced:
+        registered = self._broker.metadata.image.brokers.get(NodeId(self.request.broker_id))
+        if registered is not None and registered.epoch == epoch and not registered.fenced:
             self._enter(now, out)
         else:
             self._again(RETRY_MS, now)
@@ -216,18 +243,21 @@ class BrokerRegistration:
 
 
 def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) -> BrokerRegistrationRequest:
-    """The registration request of this process.  If its logs are `whole`, it contains the last broker epoch, which says
-    that the logs have everything that they ever promised (KIP-966): after an orderly stop, and after a kill that the
-    page cache has survived.  A directory that was never registered has promised nothing: then the last epoch belongs to
-    a directory that it replaced, and is left out."""
+    """Build the BrokerRegistration request of this process.
+
+    If `whole` is true, the request contains the previous broker epoch, which asserts that the logs still have every
+    record that they acknowledged (KIP-966).  That holds after a clean shutdown, and after a kill that the page cache
+    has survived.  If this directory was never registered, the previous epoch belongs to a directory that it replaced,
+    and is left out.
+    """
     config = broker.config
-    told = {one.name: one for one in config.advertised_listeners}
-    before = broker.metadata.expected(elections=False).brokers.get(NodeId(config.node_id))
-    kept = before is not None and whole and before.log_dirs in ((), (directory_id,))
-    previous_epoch = before.epoch if before is not None and kept else NO_OFFSET
+    advertised = {one.name: one for one in config.advertised_listeners}
+    previous = broker.metadata.expected(elections=False).brokers.get(NodeId(config.node_id))
+    kept = previous is not None and whole and previous.log_dirs in ((), (directory_id,))
+    previous_epoch = previous.epoch if previous is not None and kept else NO_OFFSET
     directory = broker.store.directory
     if (
-        before is None
+        previous is None
         and directory is not None
         and {*directory.names, *broker.store.logs} <= {broker.metadata.log.name}
     ):
@@ -238,11 +268,13 @@ def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) 
         incarnation_id=rng.randbytes(16),
         listeners=tuple(
             BrokerRegistrationRequestListener(**one._asdict(), security_protocol=protocol_code(config.secured, one))
-            for one in (told.get(one.name, one) for one in config.listeners)
+            for one in (advertised.get(one.name, one) for one in config.listeners)
         ),
         features=tuple(
-            BrokerRegistrationRequestFeature(name=name, min_supported_version=low, max_supported_version=high)
-            for name, low, high in supported(broker.limits) + machine_feature(config.broker_machine)
+            BrokerRegistrationRequestFeature(
+                name=name, min_supported_version=version_min, max_supported_version=version_max
+            )
+            for name, version_min, version_max in supported(broker.limits) + machine_feature(config.broker_machine)
         ),
         rack=config.broker_rack,
         log_dirs=(directory_id,),

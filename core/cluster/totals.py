@@ -1,7 +1,4 @@
-"""How much of each total is used: the limits that all clients of a node or of a cluster share.
-
-Knows: where each is counted, and its setting.  Does not know: what happens at a limit.
-"""
+"""These functions measure the use of totals: the limits that all clients of a node, or of a cluster, share."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Total(NamedTuple):
-    """`used` and `bound` are in the unit of the setting."""
+    """A total is one shared limit with its current use. `used` and `bound` are in the unit of the setting."""
 
     setting: str
     used: int

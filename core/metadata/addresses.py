@@ -1,6 +1,7 @@
-"""Chooses the address of a controller that has several listeners.
+"""This module chooses the address at which to connect to a controller that has several listeners.
 
-Knows: that this node speaks the protocol of the first of `controller.listener.names`.  Does not know: connections.
+A node speaks the protocol of the first listener in its `controller.listener.names`.
+
 Invariant: while the quorum moves to another listener, a node connects to the one that its own settings name.
 """
 
@@ -9,11 +10,19 @@ from odradek.core.raft.voters import Endpoint, Endpoints, VoterSet
 from odradek.core.types import NodeId
 
 
-def address_of(node: NodeId, told: Endpoints, voters: VoterSet, config: BrokerConfig) -> Endpoint:
-    """`told` is what the quorum knows: responses give an address without its listener, and a snapshot may have those of
-    earlier settings."""
+def address_of(node: NodeId, reported: Endpoints, voters: VoterSet, config: BrokerConfig) -> Endpoint:
+    """Return the address of controller `node` for this node's listener, or else the first of `reported`.
+
+    `reported` are the endpoints that the quorum has learned.  They are not enough, because responses give an address
+    without its listener, and a snapshot may have the endpoints of earlier settings.
+    """
     names = config.controller_listener_names
     if not names or (len(names) == 1 and not config.secured):
-        return told[0]
-    fixed = [Endpoint(names[0], one.host, one.port) for one in config.controller_quorum_voters if one.id == node]
-    return next((one for one in (*fixed, *told, *voters.endpoints_of(node)) if one.name == names[0]), told[0])
+        return reported[0]
+    configured = [
+        Endpoint(names[0], voter.host, voter.port) for voter in config.controller_quorum_voters if voter.id == node
+    ]
+    return next(
+        (endpoint for endpoint in (*configured, *reported, *voters.endpoints_of(node)) if endpoint.name == names[0]),
+        reported[0],
+    )

@@ -1,6 +1,7 @@
-"""The files of the metadata log, behind the interface that the quorum uses.
+"""`Backing` adapts the metadata log on disk (`log.Log`) to the interface that Raft uses (`raft.ports.Log`).
 
-Knows: the interface `raft.ports.Log`, and `log.Log`.  Does not know: elections, what the records mean.
+It also repeats each append and truncation on the tail, which holds the decoded uncommitted records.
+
 Invariant: whenever the quorum reads, the tail has the same records as the log.
 """
 
@@ -23,7 +24,7 @@ from odradek.core.wire.schema import Records
 
 
 class Backing:
-    """See `raft.ports.Log`.  `moved` is a method of the quorum: it is called when a look-up has finished."""
+    """This class implements `raft.ports.Log`, where its methods are documented."""
 
     __slots__ = ("_broker", "_probe", "_snapshots", "log", "moved", "tail")
 
@@ -31,9 +32,11 @@ class Backing:
         self._broker = broker
         self._snapshots = snapshots
         self._probe: Probe | Unchecked | None = None
+        """The read that is in flight to locate or to check batches, if any."""
         self.log = log
         self.tail = tail
         self.moved: Callable[[Now, Out], None] | None = None
+        """The callback `Raft.moved`. It is called when a look-up has finished, so that Raft tries again."""
 
     @property
     def start(self) -> Offset:
@@ -71,9 +74,9 @@ class Backing:
         return self.log.end
 
     def replicate(self, batches: memoryview, now: Now, out: Out) -> None:
-        found = read(batches)
+        decoded = read(batches)
         self.log.append_as_follower(batches, now, out)
-        self.tail.add(found)
+        self.tail.add(decoded)
 
     def truncate(self, to: Offset, now: Now, out: Out) -> bool:
         if self.log.closed:
@@ -95,19 +98,19 @@ class Backing:
         try:
             since = now.mono - self._broker.limits.fetch_trust_ms * MS
             # A follower that is far behind causes one check for each fetch; the first may expire before the last.
-            found = checked.read(self.log, offset, size, self.log.written, True, since, whole=False)
+            result = checked.read(self.log, offset, size, self.log.written, True, since, whole=False)
         except Refused as refused:
             out.note("metadata log cannot be read", level="error", at=offset, why=str(refused))
             return None
-        if not isinstance(found, Slice):
-            self._look_up(found, out)
+        if not isinstance(result, Slice):
+            self._look_up(result, out)
             return None
-        return found.slices, found.size
+        return result.slices, result.size
 
     # Finding where batches begin ---------------------------------------------------------------------------------
 
     def _look_up(self, probe: Probe | Unchecked, out: Out) -> None:
-        """One look-up at a time: a caller that needs another one asks again after this one."""
+        """Begin to read a range of the log, unless a look-up is in flight. The caller tries again after that one."""
         if self._probe is None:
             self._probe = probe
             out.do(Read(probe.file, probe.at, probe.size, self._broker.expect_read(self)))

@@ -1,7 +1,11 @@
-"""What the active controller does without a request: it fences brokers whose sessions expire, and moves leadership back
-to the preferred replicas.
+"""This module runs the background tasks of the active controller.
 
-Knows: which brokers are alive, and how much of the metadata each node knows.  Does not know: requests.
+* It fences brokers whose sessions expire.  A killed broker is detected sooner: its connections close, and it either
+  does not fetch metadata again in time, or its address refuses connections (`process_probe`).
+* It periodically moves leadership back to the preferred replicas.
+* It tracks how much of the metadata each broker knows, so that a response or a controlled shutdown can wait until all
+  live brokers know a decision.
+
 Invariant: the state here belongs to one term of the active controller, and ends with it.  The broker in the same
 process needs no session.
 """
@@ -26,20 +30,23 @@ if TYPE_CHECKING:
 MORE_MS: Final = 100
 """Pause between two batches of leader elections, when one batch is not enough."""
 
-COME_BACK: Final = 2
+REFETCH_DIVISOR: Final = 2
 """A node whose connection closed must fetch again within the heartbeat interval divided by this."""
 
 
 class MetadataSpread(NamedTuple):
-    """`waiter` waits until all live brokers know the metadata below `upto`, but not longer than until `due`."""
+    """This is a wait for committed metadata to reach all live brokers."""
 
     upto: Offset
+    """The brokers must know the metadata below this offset."""
     due: Instant
+    """The time at which the waiter is notified even if some brokers still lag behind."""
     waiter: DecisionWaiter
 
 
 class ControllerDuties:
-    """Created when this node becomes the active controller."""
+    """This machine runs the background tasks of one term. It is created when this node becomes the active
+    controller."""
 
     __slots__ = (
         "_balance_at",
@@ -60,7 +67,9 @@ class ControllerDuties:
         self._broker = broker
         self._metadata = metadata
         self._spreads: deque[MetadataSpread] = deque()
+        """The waits for metadata to reach all live brokers, in order."""
         self._balance_at: Instant = now.mono + config.leader_imbalance_check_interval_seconds * 1000 * MS
+        """The time of the next check for leaders that are not the preferred replicas."""
         self._liveness = Liveness(config.broker_session_timeout_ms)
         self._leaving: dict[NodeId, tuple[int, Offset]] = {}
         """For each broker that shuts down: its epoch, and the end of the records that give its partitions to other
@@ -70,11 +79,12 @@ class ControllerDuties:
         self._heard_on: dict[NodeId, ConnId] = {}
         """The newest connection on which each broker registered or sent a heartbeat."""
         self._begun_at = metadata.log.end
+        """The end of the metadata log when this term began."""
         self._fenced_below: dict[NodeId, Offset] = {}
         """For each broker whose session expired in this term: the end of the records that last fenced it."""
         self._missing: dict[NodeId, Instant] = {}
-        """Nodes that have no connection here, because it closed or none was opened yet, and until when they must fetch
-        again.  A killed process does not: its kernel closes its connections at once."""
+        """For each node whose connection has closed or was not opened yet: the time by which it must fetch again. A
+        killed process misses this time, and its kernel closes its connections at once."""
         for node in metadata.image.live_brokers():
             if node != config.node_id:
                 self._miss(node, config.broker_heartbeat_interval_ms, now)
@@ -87,8 +97,8 @@ class ControllerDuties:
         self._broker.timers.set(self, min(dues) if session is None else min(session, *dues))
 
     def expire(self, now: Now, out: Out) -> None:
-        """Do what is due."""
-        self._give_up_spreading(now, out)
+        """End the waits that have timed out, fence brokers, and balance leaders, as far as each is due."""
+        self._expire_spreads(now, out)
         try:
             self._fence(now, out)
             if self._balance_at <= now.mono:
@@ -99,8 +109,10 @@ class ControllerDuties:
         self._rest()
 
     def close(self, now: Now, out: Out) -> None:
-        """This node is no longer the active controller.  Everything that waits to be known by all brokers is committed:
-        report it as such."""
+        """End the term, because this node is no longer the active controller.
+
+        The decisions that still wait to reach all brokers are committed, so their waiters are notified of success.
+        """
         self._broker.timers.cancel(self)
         self._missing.clear()
         spreads, self._spreads = self._spreads, deque()
@@ -112,9 +124,13 @@ class ControllerDuties:
     def watch(self, now: Now) -> None:
         """Give a session to every other broker that is not fenced: at the beginning of the term, and after a decision
         was lost that may have fenced one."""
-        for one in self._metadata.image.brokers.values():
-            if one.node_id != self._broker.config.node_id and not one.fenced and not self.alive(one.node_id):
-                self._liveness.heard(one.node_id, one.epoch, now.mono)
+        for registration in self._metadata.image.brokers.values():
+            if (
+                registration.node_id != self._broker.config.node_id
+                and not registration.fenced
+                and not self.alive(registration.node_id)
+            ):
+                self._liveness.heard(registration.node_id, registration.epoch, now.mono)
         self._rest()
 
     def alive(self, node: NodeId) -> bool:
@@ -139,17 +155,19 @@ class ControllerDuties:
         return conn < newest and (self.alive(node) or newest in self._broker.sessions)
 
     def forget(self, node: NodeId) -> None:
-        """A broker was unregistered."""
+        """Forget the connection of a broker that was unregistered."""
         self._heard_on.pop(node, None)
 
     def closed(self, conn: ConnId, now: Now) -> None:
-        """A connection closed."""
+        """Handle a closed connection. If it was a node's last one for metadata fetches, the node must fetch again
+        soon."""
         node = self._conns.pop(conn, None)
         if node is not None and node not in self._conns.values():
-            self._miss(node, self._broker.config.broker_heartbeat_interval_ms // COME_BACK, now)
+            self._miss(node, self._broker.config.broker_heartbeat_interval_ms // REFETCH_DIVISOR, now)
 
     def _miss(self, node: NodeId, ms: int, now: Now) -> None:
-        """The node must fetch within `ms`, or at once if its address refuses connections."""
+        """Expect a fetch from the node within `ms`, and probe its address. If that refuses connections, the wait
+        ends."""
         self._missing[node] = now.mono + ms * MS
         self._broker.timers.set(ProcessProbe(self._broker, node, self._gone), now.mono)
         self._rest()
@@ -203,25 +221,30 @@ class ControllerDuties:
             self._leaving[node] = (broker_epoch, upto)
 
     def followed(self, node: NodeId, broker_epoch: int) -> bool:
-        """Whether all live brokers know the new leaders of the partitions of a broker that shuts down.  A decision
-        depends on this, so a broker counts before its unfencing is committed."""
+        """Return whether all live brokers know the new leaders of the partitions of a broker that shuts down.
+
+        The controller's next decision depends on this, so a broker counts as live even before its unfencing is
+        committed.
+        """
         controller = self._metadata.controller
         assert controller is not None
         epoch, upto = self._leaving.get(node, (-1, 0))
         return epoch == broker_epoch and self._known(upto, *controller.image.live_brokers())
 
     def _known(self, upto: Offset, *more: NodeId) -> bool:
-        """Whether all live brokers, and `more`, know the metadata below `upto`: each fetch names the high watermark
-        that its node knows."""
+        """Return whether all live brokers, and the nodes in `more`, know the metadata below `upto`.
+
+        Each metadata fetch reports the high watermark that its node knows.
+        """
         raft = self._metadata.raft
         assert raft is not None
         role = raft.role
         if not isinstance(role, RaftLeader):
             return False
-        heard: dict[int, Offset] = {self._broker.config.node_id: self._metadata.applied}
+        high_watermarks: dict[int, Offset] = {self._broker.config.node_id: self._metadata.applied}
         for key, position in role.positions.items():
-            heard[key.id] = max(position.high, heard.get(key.id, 0))
-        return all(heard.get(node, 0) >= upto for node in (*self._metadata.image.live_brokers(), *more))
+            high_watermarks[key.id] = max(position.high, high_watermarks.get(key.id, 0))
+        return all(high_watermarks.get(node, 0) >= upto for node in (*self._metadata.image.live_brokers(), *more))
 
     def fetched(self, conn: ConnId, node: NodeId, now: Now, out: Out) -> None:
         """A node fetched metadata: it is alive, and its fetch says how much it knows."""
@@ -230,7 +253,7 @@ class ControllerDuties:
         while self._spreads and self._known(self._spreads[0].upto):
             self._spreads.popleft().waiter.committed(now, out)
 
-    def _give_up_spreading(self, now: Now, out: Out) -> None:
+    def _expire_spreads(self, now: Now, out: Out) -> None:
         """Notify waiters whose time is over: their metadata is committed, and the remaining brokers will learn it."""
         late = [spread for spread in self._spreads if spread.due <= now.mono]
         if late:

@@ -1,7 +1,7 @@
-"""Notifies the operator when the quorum has no leader for some time, and which of its nodes do not answer.
+"""This module warns the operator when the quorum has no leader for some time, and names the unreachable nodes.
 
-Knows: since when no leader is known, which nodes did not answer, and which belong to another cluster.  Does not know:
-how a quorum elects (`raft`), what waits for a decision (`waiting`).
+It also reports controllers that belong to another cluster.
+
 Invariant: each problem is reported once when it begins and once when it ends, however many requests fail.
 """
 
@@ -17,7 +17,7 @@ from odradek.core.raft.voters import Endpoint
 from odradek.core.types import MS, Instant, Now
 
 PATIENCE_MS: Final = 5_000
-"""Elections take much less time."""
+"""How long the quorum may be without a leader before the warning. Elections take much less time."""
 
 ENDPOINTS_MAX: Final = 100
 
@@ -34,8 +34,10 @@ OURS: Final = "a controller belongs to this cluster now"
 
 
 class LeaderlessWarning:
-    """The reachability of the quorum from this node.  `led()`: whether this node leads it, or receives answers from its
-    leader."""
+    """This machine watches the results of this node's requests to the quorum.
+
+    `led()` returns whether this node leads the quorum, or receives responses from its leader.
+    """
 
     __slots__ = ("_broker", "_foreign", "_led", "_silent", "_since", "_stopping", "_told")
 
@@ -45,27 +47,30 @@ class LeaderlessWarning:
         self._since: Instant | None = None
         """When it was first noticed that no leader is known."""
         self._told = False
+        """Whether the current lack of a leader has been logged."""
         self._stopping = False
         self._silent: dict[str, None] = {}
+        """The addresses whose last request got no response."""
         self._foreign: dict[str, None] = {}
+        """The addresses whose last response was INCONSISTENT_CLUSTER_ID."""
 
-    def answered(self, by: Endpoint, body: Any, now: Now, out: Out) -> None:
-        """A node of the quorum answered, and the quorum has processed the answer."""
-        where = f"{by.host}:{by.port}"
-        self._silent.pop(where, None)
+    def answered(self, endpoint: Endpoint, body: Any, now: Now, out: Out) -> None:
+        """Record a response from the node at `endpoint`. Raft has already processed the response."""
+        address = f"{endpoint.host}:{endpoint.port}"
+        self._silent.pop(address, None)
         if body.error_code != ErrorCode.INCONSISTENT_CLUSTER_ID:
-            if where in self._foreign:
-                del self._foreign[where]
-                out.note(OURS, level="warning", controller=where)
-        elif where not in self._foreign and len(self._foreign) < ENDPOINTS_MAX:
-            self._foreign[where] = None
-            out.note(FOREIGN, level="error", controller=where, cluster_id=self._broker.cluster_id)
+            if address in self._foreign:
+                del self._foreign[address]
+                out.note(OURS, level="warning", controller=address)
+        elif address not in self._foreign and len(self._foreign) < ENDPOINTS_MAX:
+            self._foreign[address] = None
+            out.note(FOREIGN, level="error", controller=address, cluster_id=self._broker.cluster_id)
         self._look(now, out)
 
-    def unanswered(self, by: Endpoint, now: Now, out: Out) -> None:
-        """A node of the quorum did not answer."""
+    def unanswered(self, endpoint: Endpoint, now: Now, out: Out) -> None:
+        """Record that the node at `endpoint` did not respond."""
         if len(self._silent) < ENDPOINTS_MAX:
-            self._silent[f"{by.host}:{by.port}"] = None
+            self._silent[f"{endpoint.host}:{endpoint.port}"] = None
         self._look(now, out)
 
     def _look(self, now: Now, out: Out) -> None:

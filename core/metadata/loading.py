@@ -1,6 +1,5 @@
-"""Reads the metadata from the disk: the vote, the newest snapshot, and the log after it.
+"""At a start, this module reads the metadata from the disk: the vote, the newest snapshot, and the log after it.
 
-Knows: the order in which they are read.  Does not know: what follows from them.
 Invariant: either everything was read and `loaded` is called, or `lost` is called with the reason.
 """
 
@@ -29,18 +28,24 @@ from odradek.core.wire.primitives import WireError
 
 @attrs.define
 class StoredMetadata:
-    """What was on the disk.  `stretches` begin at the end of the snapshot, or at the log's start if there is none."""
+    """This is the metadata that was found on the disk."""
 
     history: VoterHistory
+    """The voter sets from the configuration, the snapshot and the log."""
     election: VoteState = attrs.field(factory=VoteState)
+    """The content of the vote file."""
     snapshot: SnapshotId | None = None
+    """The id of the newest snapshot, if there is one."""
     size: int = 0
+    """The size of that snapshot, in bytes."""
     content: Content | None = None
+    """The decoded content of that snapshot."""
     stretches: list[TailBatch] = attrs.field(factory=list)
+    """The decoded batches from the end of the snapshot, or from the log's start if there is no snapshot."""
 
 
 class MetadataWaiter(Protocol):
-    """Waits for the metadata."""
+    """The waiter receives the result of loading the metadata."""
 
     def loaded(self, found: StoredMetadata, now: Now, out: Out) -> None:
         """Everything was read."""
@@ -50,7 +55,10 @@ class MetadataWaiter(Protocol):
 
 
 class Loading:
-    """Reads one file after the other.  `history` begins with the voters that the node was formatted with."""
+    """This machine reads one file after the other, and then replays the log.
+
+    `history` begins with the voters that the node was formatted with.
+    """
 
     __slots__ = ("_broker", "_files", "_log", "_waits", "found")
 
@@ -59,12 +67,14 @@ class Loading:
         self._log = log
         self._waits = waits
         self._files: list[tuple[FileName, int]] = []
+        """The files that remain to be read, with their sizes. The last one is read first."""
         self.found = StoredMetadata(history)
+        """Everything that has been read so far."""
 
     def begin(self, files: Iterable[tuple[FileName, int]], now: Now, out: Out) -> None:
-        """`files` are the files of the data directory, with their sizes."""
+        """Begin to load. `files` are the files of the data directory, with their sizes."""
         sizes = dict(files)
-        newest = max((one for one in map(snapshot_in, sizes) if one is not None), default=None)
+        newest = max((snapshot for snapshot in map(snapshot_in, sizes) if snapshot is not None), default=None)
         if newest is not None:
             self.found.snapshot, self.found.size = newest, sizes[file_of(newest)]
             self._files.append((file_of(newest), self.found.size))
@@ -100,16 +110,16 @@ class Loading:
         self._waits.lost(f"{self._files[-1][0]} cannot be read: {why}", now, out)
 
     def _restore(self, data: bytes) -> None:
-        found = self.found
-        snapshot, found.content = decode(data)
-        if snapshot != found.snapshot:
-            raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the metadata snapshot {found.snapshot} contains {snapshot}")
-        found.history.begin(snapshot.end, found.content.voters, found.content.level)
+        stored = self.found
+        snapshot, stored.content = decode(data)
+        if snapshot != stored.snapshot:
+            raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the metadata snapshot {stored.snapshot} contains {snapshot}")
+        stored.history.begin(snapshot.end, stored.content.voters, stored.content.level)
 
     # The log (see `Sink`) ----------------------------------------------------------------------------------------
 
     def replayed(self, batch: memoryview, header: Header, first: Offset, now: Now) -> None:
-        """The next batch of the log."""
+        """Decode the next batch of the log, and take any change of the voters from it."""
         try:
             self.found.stretches += read(batch)
             self.found.history.learn_batch(batch, header)

@@ -1,8 +1,12 @@
-"""The metadata of the cluster on this node: the committed part and, on the active controller, everything that is
-decided.
+"""`MetadataLog` holds the cluster's metadata on this node, and connects Raft with the controller and the broker.
 
-Knows: the image, and the log behind it.  Does not know: how a quorum agrees (`raft`), what is decided (`quorum`), which
-requests wait for it (`waiting`), what a topic needs on this node (`catalog`).
+Every node has the image: the state that results from the committed records.  Records that are appended but not
+committed wait in the tail.  When Raft commits them, they are applied to the image and published to the node
+(`catalog`).  The active controller also has the draft, which is the image plus the tail, so that it can make a decision
+without waiting for the commit of the previous one.  If appended records are lost, the draft is rebuilt.
+
+The consensus protocol is in `raft`, the rules of decisions are in `quorum`, and requests wait in `waiting`.
+
 Invariant: the image is the committed part of the log, applied in order; the draft is the whole log.  The controller
 decides with the draft; everything else reads the image.
 """
@@ -69,16 +73,16 @@ FACTS: Final = (
 """The types of all facts that belong to `MetadataLog.told`."""
 
 SMALL_IMAGE: Final = 1_000
-"""Partitions, ACLs and quotas of an image whose snapshot is encoded at once."""
+"""An image with at most this many partitions, ACLs and quotas together is encoded as a snapshot in one step."""
 
 LEVEL_RAISED: Final = "a feature level was raised: releases that do not support it can no longer run in this cluster"
 
 LANE: Final = "quorum"
-"""The connections for the quorum's requests.  They are separate, because a leader holds a fetch until it has news."""
+"""The lane (see `cluster.links`) for Raft's requests. It is separate, because a leader may hold a fetch for long."""
 
 
 class Publisher(Protocol):
-    """Applies committed metadata to this node."""
+    """A publisher applies committed metadata to this node."""
 
     def loaded(self, now: Now, out: Out) -> None:
         """Everything on the disk was read.  It is not known yet which records after the image are committed."""
@@ -97,7 +101,7 @@ class Publisher(Protocol):
 
 
 class QuorumRequest:
-    """A request of the quorum to another node."""
+    """This `links.Asker` passes the result of one Raft request to Raft, and to the warning about a missing leader."""
 
     __slots__ = ("_leaderless", "_raft", "_to", "_token")
 
@@ -108,18 +112,18 @@ class QuorumRequest:
         self._leaderless = leaderless
 
     def answered(self, body: Any, now: Now, out: Out) -> None:
-        """The response (see `links.Asker`)."""
+        """Pass the response on."""
         self._raft.answered(self._token, body, now, out)
         self._leaderless.answered(self._to, body, now, out)
 
     def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """There is no response."""
+        """Report that no response will come, and whether the reason is a failed connection."""
         self._raft.unanswered(self._token, now, out, why in (Unanswered.BROKEN, Unanswered.UNREACHABLE))
         self._leaderless.unanswered(self._to, now, out)
 
 
 class MetadataLog:
-    """`controller` is None unless this node leads the quorum and knows everything that was decided before."""
+    """This machine owns the metadata log of one node, with its Raft instance, its image and its snapshots."""
 
     __slots__ = (
         "_broker",
@@ -151,18 +155,24 @@ class MetadataLog:
         self.advice = Advice(broker)
         self._rng = rng
         self._epoch = 0
+        """The Raft epoch in which this node last became the active controller."""
         self.log = log
         self.me = me
+        """This node as a voter."""
         self.image = Image(broker.cluster_id, broker.access)
+        """The committed metadata."""
         self.viewer = Controller(self.image, broker.config, broker.limits, Random(rng.getrandbits(64)))
-        """Answers questions about the image; it must not decide anything."""
+        """A `Controller` over the committed image, for read-only queries. It must not decide anything."""
         self.controller: Controller | None = None
+        """The active controller, whose image is the draft. None unless this node leads the quorum and has applied
+        everything that was decided before."""
         self.duties: ControllerDuties | None = None
-        """Set while `controller` is."""
+        """The background tasks of the active controller; None whenever `controller` is None."""
         self.snapshots = Snapshots()
         self.tail = Tail()
         self.backing = Backing(broker, log, self.tail, self.snapshots)
         self.raft: Raft | None = None
+        """The Raft state machine; None until the metadata is loaded."""
         self.applied: Offset = 0
         """Everything below this offset is in the image."""
         self.snapshot_at = 0
@@ -181,6 +191,7 @@ class MetadataLog:
             ports.LogCut: self._log_cut,
             ports.SnapshotInstalled: self._snapshot_installed,
         }
+        """The handler for each type of fact that Raft emits."""
 
     # Beginning ---------------------------------------------------------------------------------------------------
 
@@ -188,20 +199,20 @@ class MetadataLog:
         """Read the metadata from the disk; `files` are the files of the data directory, with their sizes."""
         Loading(self._broker, self.log, history, self).begin(files, now, out)
 
-    def loaded(self, found: StoredMetadata, now: Now, out: Out) -> None:
-        """The metadata was read (see `loading.MetadataWaiter`)."""
-        if found.snapshot is not None and found.content is not None:
-            self.snapshots.found(found.snapshot, found.size)
-            self.applied = found.snapshot.end
-            for record in found.content.records:
+    def loaded(self, stored: StoredMetadata, now: Now, out: Out) -> None:
+        """Build the image and the Raft machine from what was on the disk (see `loading.MetadataWaiter`)."""
+        if stored.snapshot is not None and stored.content is not None:
+            self.snapshots.found(stored.snapshot, stored.size)
+            self.applied = stored.snapshot.end
+            for record in stored.content.records:
                 self.image.apply(record)
-        if found.stretches:
-            self.tail.add(found.stretches)
+        if stored.stretches:
+            self.tail.add(stored.stretches)
         self.raft = Raft(
             self.me,
             self._broker.cluster_id,
-            found.election,
-            found.history,
+            stored.election,
+            stored.history,
             self.backing,
             self.snapshots,
             Random(self._rng.getrandbits(64)),
@@ -226,16 +237,20 @@ class MetadataLog:
             self._controller_known(now, out)
 
     def end(self, now: Now, out: Out) -> None:
-        """The node stops: another node should take over the leadership of the quorum if there is one, and this node no
-        longer runs for election."""
+        """Leave the quorum because the node stops.
+
+        A leader hands over to another voter if there is one, and this node no longer runs for election.
+        """
         assert self.raft is not None
         self.leaderless.stop()
         if len(self.raft.voters.ids) > 1 or not isinstance(self.raft.role, RaftLeader):
             self.raft.stop(now, out)
 
     def expected(self, elections: bool = True) -> Image:
-        """The image as it will be if everything in the log is committed.  Without `elections` the changes of partitions
-        are left out, which are most of a log."""
+        """Return a copy of the image as it will be if everything in the log is committed.
+
+        If `elections` is false, the PartitionChangeRecords are left out, which are most of a log.
+        """
         image = self.image.copy()
         for record in self.tail:
             if elections or type(record) is not r.PartitionChangeRecord:
@@ -250,7 +265,7 @@ class MetadataLog:
         return None if self.raft is None else self.raft.deadline
 
     def wake(self, now: Now, out: Out) -> None:
-        """Do what is due."""
+        """Let Raft handle its timers."""
         assert self.raft is not None
         self.raft.wake(now, out)
 
@@ -259,8 +274,8 @@ class MetadataLog:
         """The address of the active controller; None when it is unknown, or when this node leads the quorum."""
         if self.raft is None or self.raft.leader == self.me.key.id:
             return None
-        told = self.raft.standing.endpoints
-        return address_of(self.raft.leader, told, self.raft.voters, self._broker.config) if told else None
+        endpoints = self.raft.standing.endpoints
+        return address_of(self.raft.leader, endpoints, self.raft.voters, self._broker.config) if endpoints else None
 
     @property
     def has_active_controller(self) -> bool:
@@ -269,7 +284,7 @@ class MetadataLog:
 
     @property
     def is_led(self) -> bool:
-        """Whether this node leads the quorum, or receives answers from the node that does."""
+        """Whether this node leads the quorum, or receives responses from the node that does."""
         role = None if self.raft is None else self.raft.role
         return isinstance(role, RaftLeader) or (isinstance(role, RaftFollower) and role.heard)
 
@@ -329,32 +344,32 @@ class MetadataLog:
         if not fact.endpoints:
             self.raft.unanswered(fact.token, now, out)
             return
-        to = address_of(fact.to, fact.endpoints, self.raft.voters, self._broker.config)
-        within_ms = self.raft.config.request_timeout_ms
-        question = QuorumRequest(self.raft, fact.token, to, self.leaderless)
-        self._broker.links.ask(LANE, to.host, to.port, fact.body, within_ms, question, now, out)
+        address = address_of(fact.to, fact.endpoints, self.raft.voters, self._broker.config)
+        timeout_ms = self.raft.config.request_timeout_ms
+        request = QuorumRequest(self.raft, fact.token, address, self.leaderless)
+        self._broker.links.ask(LANE, address.host, address.port, fact.body, timeout_ms, request, now, out)
 
     # Committed ---------------------------------------------------------------------------------------------------
 
     def _committed(self, fact: ports.Committed, now: Now, out: Out) -> None:
         """Apply and publish what is committed, then notify the requests that wait for it."""
         assert self.raft is not None
-        for stretch in self.tail.take(fact.high):
+        for batch in self.tail.take(fact.high):
             had_levels = bool(self.image.features)
-            for record in stretch.records:
+            for record in batch.records:
                 if had_levels and isinstance(record, r.FeatureLevelRecord):
                     self._report_level(record, out)
                 topic = self.image.apply(record)
                 if isinstance(record, r.PartitionChangeRecord) and record.leader_recovery_state == r.RECOVERING:
                     self._report_unclean(record, topic, out)
-            self.applied = stretch.end
-            if stretch.records:
-                self._publisher.publish(stretch.records, now, out)
+            self.applied = batch.end
+            if batch.records:
+                self._publisher.publish(batch.records, now, out)
         self.advice.review(self.image, out)
         self.waiting.committed(self.applied, now, out)
         self.raft.applied(self.applied, now, out)
-        room = max(self._broker.limits.metadata_snapshot_bytes, self.snapshots.bytes)
-        due = self.log.size - self.snapshot_at > room
+        growth_max = max(self._broker.limits.metadata_snapshot_bytes, self.snapshots.bytes)
+        due = self.log.size - self.snapshot_at > growth_max
         if due and not self.snapshots.storing and self not in self._broker.turns.lanes:
             self._snapshot(now, out)
 
@@ -366,8 +381,10 @@ class MetadataLog:
             out.note(LEVEL_RAISED, level="warning", feature=record.name, before=before, after=record.feature_level)
 
     def _report_unclean(self, record: r.PartitionChangeRecord, topic: TopicImage | None, out: Out) -> None:
-        """A leader was elected that was not in sync.  Only the controller that decided it reports it, so it is reported
-        once, and not again after a restart."""
+        """Log an unclean leader election.
+
+        Only the controller that decided it logs it, so it is reported once, and not again after a restart.
+        """
         if self.controller is not None and topic is not None:
             out.note(
                 "unclean leader election: acknowledged records may be lost",
@@ -470,6 +487,7 @@ class MetadataLog:
             out.note("feature levels not written", why=str(refused))  # The next controller does it.
 
     def _draft(self) -> None:
+        """Build the draft from the image and the tail, and create a controller that decides with it."""
         draft = self.expected()
         rng = Random(self._rng.getrandbits(64))
         labels: list[DecisionAction] | None = None if self.written is None else []
@@ -526,6 +544,8 @@ def is_metadata(file: FileName) -> bool:
 
 def known_topics(metadata: MetadataLog) -> dict[TopicId, str]:
     """Every topic that the log on this disk names, including topics whose deletion is not committed yet."""
-    known = {topic_id: topic.name for topic_id, topic in metadata.image.topics_by_id.items()}
-    known.update({bytes(one.topic_id): one.name for one in metadata.tail if isinstance(one, r.TopicRecord)})
-    return known
+    topics = {topic_id: topic.name for topic_id, topic in metadata.image.topics_by_id.items()}
+    topics.update(
+        {bytes(record.topic_id): record.name for record in metadata.tail if isinstance(record, r.TopicRecord)}
+    )
+    return topics

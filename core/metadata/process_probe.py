@@ -1,10 +1,9 @@
-"""Checks whether the process of a broker still runs, by connecting to it.
-
-Knows: what a refused connection means.  Does not know: why the check is made, what happens to the broker.
-Invariant: `gone` is called at most once, and only after several connections in a row were refused.
+"""The active controller checks whether the process of a broker still runs by connecting to it.
 
 When a process ends, its kernel refuses connections at once.  A slow broker, or one behind a network that drops all
 packets, refuses none.  So a dead process can be detected before its session expires.
+
+Invariant: `gone` is called at most once, and only after several consecutive connections were refused.
 """
 
 from __future__ import annotations
@@ -21,12 +20,13 @@ from odradek.core.wire.versions import ApiVersionsRequest
 
 LANE: Final = "probe"
 TIMES: Final = 2
+"""After this many refused connections the process counts as dead."""
 PAUSE_MS: Final = 100
 """Time between two attempts: longer than the pause of `links` after a first failure."""
 
 
 class ProcessProbe:
-    """Try to connect to one broker; `gone(node, now, out)` is called if its address refuses connections."""
+    """A probe tries to connect to one broker, and calls `gone(node, now, out)` if its address refuses connections."""
 
     __slots__ = ("_broker", "_gone", "_node", "_refused")
 

@@ -1,12 +1,10 @@
-"""Snapshots of the metadata: whole images in files of their own, taken here or fetched from the quorum's leader.
+"""A metadata snapshot is a whole image in a file of its own, taken on this node or fetched from the quorum's leader.
 
-Knows: their names and their format, and which one is the newest.  Does not know: when one is due, what the records
-mean.
+The name of a file says what it covers, as in Kafka: `<end>-<epoch>.checkpoint`.  The file has a header (magic, end,
+epoch, `kraft.version`, number of records, CRC-32C of everything after the header), the voters, and then the records,
+each with its length.  `metadata_log` decides when a snapshot is due.
+
 Invariant: `latest` is complete and durable; an incomplete or damaged file is never used.
-
-The name of a file says what it covers, as in Kafka: `<end>-<epoch>.checkpoint`.  Its content: a header (magic, end,
-epoch, `kraft.version`, number of records, CRC-32C of everything after the header), the voters, then the records, each
-with its length.
 """
 
 from __future__ import annotations
@@ -53,20 +51,23 @@ def snapshot_in(file: FileName) -> SnapshotId | None:
 
 
 class Content(NamedTuple):
-    """The content of a snapshot: the voters and `kraft.version` at its end, and the image as records."""
+    """This is the decoded content of a snapshot."""
 
     voters: VoterSet
+    """The voters at the end of the snapshot."""
     level: int
+    """The `kraft.version` at the end of the snapshot."""
     records: tuple[Metadata, ...]
+    """The records from which the image is rebuilt."""
 
 
 def encode(snapshot: SnapshotId, voters: VoterSet, level: int, image: Iterable[Metadata]) -> bytes:
-    """The content of the file."""
+    """Return the bytes of a snapshot file."""
     return finished(encoding(snapshot, voters, level, image))
 
 
 def encoding(snapshot: SnapshotId, voters: VoterSet, level: int, image: Iterable[Metadata]) -> Sliced[bytes]:
-    """`encode` in slices; the image must not change meanwhile."""
+    """Encode a snapshot file in slices, so that the work can be interrupted. The image must not change meanwhile."""
     body = bytearray()
     count = 0
     _put(body, encode_versioned(voters_record(voters), 0))
@@ -112,26 +113,25 @@ def _parts(body: memoryview) -> Iterator[memoryview]:
 
 
 class SnapshotStored(NamedTuple):
-    """Token of the `Replace` of a snapshot of `size` bytes.  `fetched`: it came from the quorum's leader, and the
-    quorum waits for it."""
+    """This token comes back when the `Replace` that writes a snapshot of `size` bytes has completed."""
 
     id: SnapshotId
     size: int
     fetched: bool
+    """Whether the snapshot came from the quorum's leader, so that Raft waits for it."""
 
 
 class SnapshotRemoved(NamedTuple):
-    """Token of the `Remove` of a snapshot that a newer one replaces."""
+    """This token comes back when the `Remove` of a superseded snapshot has completed."""
 
     id: SnapshotId
 
 
 class Snapshots:
-    """See `raft.ports.Snapshots`.
+    """This class keeps the node's latest snapshot, and implements `raft.ports.Snapshots`.
 
-    While a snapshot is taken or fetched, all of it is in memory; the image that it describes takes several times as
+    While a snapshot is taken or fetched, all of it is in memory.  The image that it describes takes several times as
     much.
-    `arrived` is the content of the last fetched snapshot, until it is loaded.
     """
 
     __slots__ = ("_coming", "arrived", "bytes", "latest", "storing")
@@ -141,8 +141,11 @@ class Snapshots:
         self.bytes = 0
         """Size of the latest snapshot."""
         self.storing = False
+        """Whether a snapshot file is being written."""
         self._coming = bytearray()
+        """The bytes received so far of the snapshot that is being fetched."""
         self.arrived: tuple[SnapshotId, Content] | None = None
+        """The id and content of the last fetched snapshot, until it is loaded into the image."""
 
     def found(self, snapshot: SnapshotId, size: int) -> None:
         """This snapshot was on the disk at the start."""
@@ -168,10 +171,10 @@ class Snapshots:
     def install(self, of: SnapshotId, now: Now, out: Out) -> None:
         """Check the fetched snapshot, and make it durable.  Raises `Refused(CORRUPT_MESSAGE)`."""
         data, self._coming = bytes(self._coming), bytearray()
-        found = decode(data)
-        if found[0] != of:
-            raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the fetched snapshot contains {found[0]}, not {of}")
-        self.arrived = found
+        decoded = decode(data)
+        if decoded[0] != of:
+            raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the fetched snapshot contains {decoded[0]}, not {of}")
+        self.arrived = decoded
         self._store(of, data, True, out)
 
     def _store(self, snapshot: SnapshotId, data: bytes, fetched: bool, out: Out) -> None:

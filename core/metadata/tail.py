@@ -1,9 +1,7 @@
-"""The part of the metadata log that is not committed yet.
+"""The tail is the part of the metadata log that is not committed yet, kept in memory as decoded records.
 
-Knows: the records of each batch, in order.  Does not know: what they mean together (`quorum.image`), how they are
-committed.
-Invariant: the image followed by the tail is the whole log.  It has the same bound as the log: the distance of two
-snapshots.
+Invariant: the image followed by the tail is the whole log.  The tail has the same bound as the log: the distance
+between two snapshots.
 """
 
 from __future__ import annotations
@@ -22,24 +20,27 @@ from odradek.core.types import Buffer, Offset
 from odradek.core.wire.primitives import WireError
 
 REMEMBERED_BYTES_MAX: Final = 1024
+"""The decoded form of a batch of up to this size is cached."""
 
 
 class TailBatch(NamedTuple):
-    """One batch: the offset after it, and its records; none for the quorum's own control records."""
+    """This is one decoded batch of the metadata log."""
 
     end: Offset
+    """The offset after the batch."""
     records: tuple[Metadata, ...]
+    """The metadata records of the batch; empty for a batch of Raft's control records."""
 
 
 def read(batches: memoryview) -> list[TailBatch]:
     """Decode complete batches.  Raises `WireError` for records of another release, and `Refused` for incomplete
     batches."""
-    found = []
+    decoded = []
     for at, header in scan(batches):
         batch = batches[at : at + header.size]
         small = len(batch) <= REMEMBERED_BYTES_MAX
-        found.append(_remembered(bytes(batch), level.NEWEST) if small else _decoded(batch))
-    return found
+        decoded.append(_remembered(bytes(batch), level.NEWEST) if small else _decoded(batch))
+    return decoded
 
 
 def _decoded(batch: Buffer) -> TailBatch:
@@ -52,34 +53,39 @@ def _decoded(batch: Buffer) -> TailBatch:
 
 @lru_cache(maxsize=512)
 def _remembered(batch: bytes, newest_level: int) -> TailBatch:
-    """Nodes in one process, as in the simulator, read the same batches at each start.  No record is ever changed.  The
-    level decides what is refused, and tests lower it."""
+    """Decode a batch through a cache, because nodes in one process, as in the simulator, read the same batches at each
+    start.
+
+    Sharing is safe, since no record is ever changed.  `newest_level` is part of the cache key, because the level
+    decides which records are rejected, and tests lower it.
+    """
     return _decoded(batch)
 
 
 class Tail:
-    """Batches that are appended and not committed."""
+    """The tail is a queue of the batches that are appended and not committed."""
 
     __slots__ = ("stretches",)
 
     def __init__(self) -> None:
         self.stretches: deque[TailBatch] = deque()
+        """The batches, in the order of their offsets."""
 
     def __iter__(self) -> Iterator[Metadata]:
-        for stretch in self.stretches:
-            yield from stretch.records
+        for batch in self.stretches:
+            yield from batch.records
 
-    def add(self, found: list[TailBatch]) -> None:
-        """These batches were appended."""
-        assert not self.stretches or self.stretches[-1].end < found[0].end, (self.stretches[-1].end, found[0].end)
-        self.stretches.extend(found)
+    def add(self, batches: list[TailBatch]) -> None:
+        """Add batches that were appended to the log."""
+        assert not self.stretches or self.stretches[-1].end < batches[0].end, (self.stretches[-1].end, batches[0].end)
+        self.stretches.extend(batches)
 
     def cut(self, to: Offset) -> None:
-        """The log was cut at offset `to`."""
+        """Drop the batches that end after offset `to`, because the log was truncated there."""
         while self.stretches and self.stretches[-1].end > to:
             self.stretches.pop()
 
-    def take(self, high: Offset) -> Iterator[TailBatch]:
-        """Everything below `high` is committed: remove it from the tail and return it, in order."""
-        while self.stretches and self.stretches[0].end <= high:
+    def take(self, high_watermark: Offset) -> Iterator[TailBatch]:
+        """Remove and yield, in order, the batches below the high watermark, which are now committed."""
+        while self.stretches and self.stretches[0].end <= high_watermark:
             yield self.stretches.popleft()

@@ -1,6 +1,7 @@
-"""Requests that wait for the controller: for a decision to be committed, or for an active controller to be known.
+"""This module holds requests that wait for a decision to be committed, or for an active controller to be known.
 
-Knows: where in the metadata log a decision ends; parked calls.  Does not know: what is decided, how it is committed.
+A decision is the batch of metadata records that the controller appends for one change.
+
 Invariant: everything that waits is notified exactly once; for decisions, in their order.
 """
 
@@ -19,7 +20,7 @@ from odradek.core.types import Now, Offset
 
 
 class DecisionWaiter(Protocol):
-    """Waits for a decision to be committed."""
+    """A waiter is notified when a decision is committed, or has failed."""
 
     def committed(self, now: Now, out: Out) -> None:
         """The decision is committed, and its topics can be used on this node."""
@@ -29,14 +30,14 @@ class DecisionWaiter(Protocol):
 
 
 class ProposedDecision(NamedTuple):
-    """A decision that is not committed yet."""
+    """This is a decision that is not committed yet. `upto` is the offset after its last record."""
 
     upto: Offset
     waiter: DecisionWaiter
 
 
 class WrittenDecision(NamedTuple):
-    """A decision in the log, with the labels of its actions in the specification."""
+    """This is a decision in the log, with the labels of its actions in the specification."""
 
     upto: Offset
     records: tuple[Metadata, ...]
@@ -44,7 +45,10 @@ class WrittenDecision(NamedTuple):
 
 
 class DecisionQueue:
-    """Bounded by the number of parked calls of a broker, and by the requests of a node to its own controller."""
+    """This queue holds the waiters of uncommitted decisions, and the calls that wait for an active controller.
+
+    Its size is bounded by the number of parked calls of a broker, and by the requests of a node to its own controller.
+    """
 
     __slots__ = ("_broker", "calls", "decisions")
 
