@@ -14,7 +14,7 @@ The contract of both drivers (`tests/test_disk_contract.py` runs against each):
    except those of `cumulative` appends.
 6. A buffer that was handed to the driver is never changed again.
 7. `Failed(then, reason)` comes at most once for each effect.  ENOSPC on `Append` leaves the file as it was before that
-   append, and fails the appends emitted for the same file before the node could know of it; ENOSPC on `Replace` keeps the
+   append, and fails the file's appends emitted before the node could know of it; ENOSPC on `Replace` keeps the
    old content.  A failed `Read` means that these bytes cannot be read.  Any other failure means that the data directory
    cannot be used any more.  A failed fsync is never retried.
 8. After a crash a file is its synced prefix plus some, possibly torn, part of the rest.

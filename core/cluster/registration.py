@@ -251,7 +251,7 @@ def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) 
     and is left out.
     """
     config = broker.config
-    advertised = {one.name: one for one in config.advertised_listeners}
+    advertised = {listener.name: listener for listener in config.advertised_listeners}
     previous = broker.metadata.expected(elections=False).brokers.get(NodeId(config.node_id))
     kept = previous is not None and whole and previous.log_dirs in ((), (directory_id,))
     previous_epoch = previous.epoch if previous is not None and kept else NO_OFFSET
@@ -267,8 +267,10 @@ def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) 
         cluster_id=broker.cluster_id,
         incarnation_id=rng.randbytes(16),
         listeners=tuple(
-            BrokerRegistrationRequestListener(**one._asdict(), security_protocol=protocol_code(config.secured, one))
-            for one in (advertised.get(one.name, one) for one in config.listeners)
+            BrokerRegistrationRequestListener(
+                **endpoint._asdict(), security_protocol=protocol_code(config.secured, endpoint)
+            )
+            for endpoint in (advertised.get(configured.name, configured) for configured in config.listeners)
         ),
         features=tuple(
             BrokerRegistrationRequestFeature(

@@ -1,11 +1,11 @@
-"""The durable election state of a replica: its epoch, its vote, and the leader that it knows.
+"""This module keeps the durable election state of a replica: its epoch, its vote, and the leader that it knows.
 
-Knows: the small file with this state, and the messages that wait until it is durable.  Does not know: roles, logs,
-messages.
-Invariant: no message depends on a state that a crash could undo: every message that is sent while the file is being
-written waits for it.  Otherwise a replica could vote twice (raft-java #57, PySyncObj PR 202).
+The state is in one small file, which is written asynchronously.  A change takes effect in memory at once, and every
+message that is sent while the file is being written is held back until the write is durable.  Otherwise a replica that
+crashed could vote twice (raft-java #57, PySyncObj PR 202).  The voter set is not in the file: since KIP-853 it is in
+the log.
 
-The voter set is not in the file: since KIP-853 it is in the log.
+Invariant: no message depends on a state that a crash could undo.
 """
 
 from __future__ import annotations
@@ -30,15 +30,17 @@ _MAGIC: Final = b"OQS1"
 
 
 class VoteState(NamedTuple):
-    """The durable part.  `leader` is -1 while no leader of `epoch` is known; `voted` is None before a vote."""
+    """This is the election state that must survive a crash."""
 
     epoch: int = 0
     leader: NodeId = NO_NODE
+    """The leader of `epoch`; -1 while none is known."""
     voted: ReplicaKey | None = None
+    """The replica that this one voted for in `epoch`; None before a vote."""
 
 
 def encode_election(election: VoteState) -> bytes:
-    """The content of the file."""
+    """Return the bytes of the election state file."""
     voted = election.voted or ReplicaKey(NO_NODE)
     body = _FORM.pack(_MAGIC, election.epoch, election.leader, voted.id, voted.directory)
     return body + _CRC.pack(crc32c(body))
@@ -57,26 +59,31 @@ def decode_election(data: bytes) -> VoteState:
 
 
 class ElectionStored(NamedTuple):
-    """Token of the `Replace` that writes the state with this number."""
+    """This token comes back when the `Replace` that writes the state with this sequence number has completed."""
 
     number: int
 
 
 class Ballot:
-    """The state, and the messages that wait for it.  `held_max` bounds their number."""
+    """A ballot holds the election state, writes it to the disk, and delays messages until it is durable."""
 
     __slots__ = ("asked", "election", "held", "held_max", "number", "retry", "saved")
 
     def __init__(self, election: VoteState, held_max: int) -> None:
         self.election = election
+        """The current state, which may not be durable yet."""
         self.number = 0
-        """Counts the states; those up to `saved` are durable, and `asked` is being written (0: none)."""
+        """The sequence number of the current state. It grows with each change."""
         self.saved = 0
+        """The sequence number of the newest durable state."""
         self.asked = 0
+        """The sequence number of the state that is being written; 0 if no write is in flight."""
         self.retry = False
-        """The file could not be written because the disk was full: write it again."""
+        """Whether the file must be written again, because the disk was full."""
         self.held: deque[tuple[int, Any]] = deque()
+        """The messages that wait, each with the sequence number of the state that must be durable first."""
         self.held_max = held_max
+        """The largest number of messages that may wait."""
 
     @property
     def durable(self) -> bool:
@@ -85,12 +92,12 @@ class Ballot:
 
     def cast(self, election: VoteState, out: Out) -> None:
         """Enter a new state.  An epoch never falls, and within one epoch neither the vote nor the leader changes."""
-        was = self.election
-        if election == was:
+        previous = self.election
+        if election == previous:
             return
-        assert election.epoch >= was.epoch, (election, was)
-        assert election.epoch > was.epoch or was.voted in (None, election.voted), (election, was)
-        assert election.epoch > was.epoch or was.leader in (NO_NODE, election.leader), (election, was)
+        assert election.epoch >= previous.epoch, (election, previous)
+        assert election.epoch > previous.epoch or previous.voted in (None, election.voted), (election, previous)
+        assert election.epoch > previous.epoch or previous.leader in (NO_NODE, election.leader), (election, previous)
         self.election = election
         self.number += 1
         if not self.asked:

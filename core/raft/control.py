@@ -1,9 +1,8 @@
-"""Control records: the records that the quorum itself writes to the metadata log.
-
-Knows: Kafka's control record types and their formats (KIP-595, 630, 853).  Does not know: what follows from them.
-Invariant: `read_control` returns what `build_control` wrote.  Unknown types are skipped, as in Kafka.
+"""Control records are the records that Raft itself writes to the metadata log, in Kafka's formats (KIP-595, 630, 853).
 
 The key of a control record is an int16 version (0) and an int16 type; its value begins with an int16 version.
+
+Invariant: `read_control` returns what `build_control` wrote.  Unknown types are skipped, as in Kafka.
 """
 
 from __future__ import annotations
@@ -107,23 +106,23 @@ class ControlRecord(NamedTuple):
 
 
 def build_control(bodies: tuple[Control, ...], base: Offset, epoch: int, wall: WallMs) -> bytearray:
-    """One control batch with these records, the first at offset `base`."""
-    found = []
-    for number, body in enumerate(bodies):
+    """Build one control batch with these records, the first at offset `base`."""
+    entries = []
+    for index, body in enumerate(bodies):
         kind = _TYPES[type(body)]
         value = encode_versioned(body, 0)
-        found.append(Record(base + number, wall, bytes(2) + kind.to_bytes(2, "big"), value))
-    return build(found, base_offset=base, leader_epoch=epoch, control=True)
+        entries.append(Record(base + index, wall, bytes(2) + kind.to_bytes(2, "big"), value))
+    return build(entries, base_offset=base, leader_epoch=epoch, control=True)
 
 
 def read_control(batch: Buffer) -> Iterator[ControlRecord]:
     """The control records of a batch whose types are known.  Raises `WireError` or `Refused` for damaged records."""
-    for one in records(batch):
-        if one.key is None or one.value is None or len(one.key) < 4:
+    for entry in records(batch):
+        if entry.key is None or entry.value is None or len(entry.key) < 4:
             continue
-        kind = _KINDS.get(int.from_bytes(one.key[2:4], "big"))
+        kind = _KINDS.get(int.from_bytes(entry.key[2:4], "big"))
         if kind is not None:
-            yield ControlRecord(one.offset, decode_versioned(kind, one.value)[0])
+            yield ControlRecord(entry.offset, decode_versioned(kind, entry.value)[0])
 
 
 def voters_record(voters: VoterSet) -> VotersRecord:
@@ -148,17 +147,20 @@ def voters_of(body: VotersRecord) -> VoterSet:
     return voter_set(
         *(
             Voter(
-                ReplicaKey(NodeId(one.voter_id), bytes(one.voter_directory_id)),
-                tuple(Endpoint(e.name, e.host, e.port) for e in one.endpoints),
-                (one.k_raft_version_feature.min_supported_version, one.k_raft_version_feature.max_supported_version),
+                ReplicaKey(NodeId(voter.voter_id), bytes(voter.voter_directory_id)),
+                tuple(Endpoint(e.name, e.host, e.port) for e in voter.endpoints),
+                (
+                    voter.k_raft_version_feature.min_supported_version,
+                    voter.k_raft_version_feature.max_supported_version,
+                ),
             )
-            for one in body.voters
+            for voter in body.voters
         )
     )
 
 
 def leader_change(leader: NodeId, voters: VoterSet, granting: tuple[ReplicaKey, ...]) -> LeaderChangeMessage:
-    """The first record of a leader's epoch."""
+    """Build the first record of a leader's epoch. `granting` are the voters that voted for the leader."""
     return LeaderChangeMessage(
         leader_id=leader,
         voters=tuple(LeaderChangeVoter(voter_id=voter.key.id) for voter in voters.voters),

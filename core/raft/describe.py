@@ -1,7 +1,6 @@
-"""The response of DescribeQuorum.
+"""This module builds the DescribeQuorum response from the leader's view of the replicas.
 
-Knows: the leader's table, and the format of the response.  Does not know: which client asks.
-Invariant: only the leader answers; nothing is changed.
+Invariant: only the leader describes the quorum; nothing is changed.
 """
 
 from __future__ import annotations
@@ -16,10 +15,10 @@ from odradek.core.wire import quorum as q
 
 
 def describe(raft: Raft, request: q.DescribeQuorumRequest, now: Now) -> q.DescribeQuorumResponse:
-    """Voters and observers with the ends of their logs and the times of their last fetches, in wall milliseconds.
+    """Describe the voters and observers, with their log end offsets and the wall times of their last fetches.
 
-    NOT_LEADER_OR_FOLLOWER on other nodes than the leader, UNKNOWN_TOPIC_OR_PARTITION for another topic than the
-    metadata.
+    The error is NOT_LEADER_OR_FOLLOWER on any node but the leader, and UNKNOWN_TOPIC_OR_PARTITION for any topic but
+    that of the metadata.
     """
     leader = raft.role
     if m.only_partition(request) is None:
@@ -28,11 +27,11 @@ def describe(raft: Raft, request: q.DescribeQuorumRequest, now: Now) -> q.Descri
         partition_index=m.PARTITION, leader_id=raft.leader, leader_epoch=raft.epoch, high_watermark=NO_OFFSET
     )
     if isinstance(leader, RaftLeader):
-        mine = raft.key
-        voters = [(mine if voter.key.id == mine.id else voter.key) for voter in raft.voters.voters]
-        observers = [key for key in leader.positions if not raft.voters.has(key) and key != mine]
+        own_key = raft.key
+        voters = [(own_key if voter.key.id == own_key.id else voter.key) for voter in raft.voters.voters]
+        observers = [key for key in leader.positions if not raft.voters.has(key) and key != own_key]
         if not raft.is_voter:
-            observers.append(mine)
+            observers.append(own_key)
         part.high_watermark = raft.high
         part.current_voters = tuple(_state(raft, leader, key, now) for key in voters)
         part.observers = tuple(_state(raft, leader, key, now) for key in sorted(observers))
@@ -52,14 +51,14 @@ def describe(raft: Raft, request: q.DescribeQuorumRequest, now: Now) -> q.Descri
 
 
 def _unknown(request: q.DescribeQuorumRequest) -> q.DescribeQuorumResponse:
-    """Each partition has the error; without any, the response itself."""
+    """Return UNKNOWN_TOPIC_OR_PARTITION for each requested partition, or at the top level if there is none."""
     code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     topics = tuple(
         q.DescribeQuorumResponseTopicData(
             topic_name=topic.topic_name,
             partitions=tuple(
-                q.DescribeQuorumResponsePartitionData(partition_index=one.partition_index, error_code=code)
-                for one in topic.partitions
+                q.DescribeQuorumResponsePartitionData(partition_index=partition.partition_index, error_code=code)
+                for partition in topic.partitions
             ),
         )
         for topic in request.topics

@@ -1,9 +1,11 @@
-"""The work of a follower: fetch records and make them durable, cut a diverging log, and fetch a snapshot when the log
-is too far behind.
+"""These functions are the follower's part of Raft.
 
-Knows: the leader's answers and this node's log.  Does not know: how leaders are elected.
+A follower fetches records from the leader and makes them durable, truncates its log where it diverges, and fetches a
+snapshot when its log is too far behind.  There is no separate acknowledgement: the offset of the next fetch is the
+acknowledgement, so the follower fetches only when its whole log is durable.
+
 Invariant: a fetch from offset n says that everything below n is durable here (KAFKA-10533).  Appended records continue
-the log.  Nothing below the high watermark is ever cut (KAFKA-12460).
+the log.  Nothing below the high watermark is ever truncated (KAFKA-12460).
 """
 
 from __future__ import annotations
@@ -33,7 +35,10 @@ LOSSES: Final = 5
 
 
 def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
-    """Fetch from the leader; if it did not answer in time, look for another."""
+    """Do what is due as a follower: send the next request, or look for another leader after the fetch timeout.
+
+    Returns the times at which more will be due.
+    """
     _commit(raft, role, out)
     if role.deadline <= now.mono:
         if raft.may_campaign:
@@ -54,11 +59,12 @@ def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
 
 def needs_update(raft: Raft) -> bool:
     """Whether the voter set has old addresses or versions of this voter (KIP-853)."""
-    known = raft.voters.of(raft.key.id)
-    return raft.history.level > 0 and raft.is_voter and known is not None and known._replace(key=raft.key) != raft.me
+    listed = raft.voters.of(raft.key.id)
+    return raft.history.level > 0 and raft.is_voter and listed is not None and listed._replace(key=raft.key) != raft.me
 
 
 def _ask_on(raft: Raft, role: RaftFollower, now: Now, out: Out) -> None:
+    """Send the next FetchSnapshot during a download, and otherwise the next Fetch once the log is durable."""
     config = raft.config
     download = role.download
     if download is not None:
@@ -76,14 +82,20 @@ def _ask_on(raft: Raft, role: RaftFollower, now: Now, out: Out) -> None:
 
 
 def flushed(log: RaftLog) -> bool:
-    """Whether everything that a fetch from the log's end promises is durable.  Observers wait for this too: one may be
-    a voter when the leader counts this fetch (KAFKA-17332)."""
+    """Return whether the whole log is durable, as a fetch from its end asserts.
+
+    Observers wait for this too, because an observer may be a voter by the time the leader counts its fetch
+    (KAFKA-17332).
+    """
     return log.durable == log.end
 
 
 def lost_sight(raft: Raft, token: Token, now: Now, out: Out) -> None:
-    """The connection to a peer closed or could not be opened.  If the peer is the leader and this repeats, its process
-    is dead: there is no need to wait for the fetch timeout.  A wrong assumption disturbs no other node (KIP-996)."""
+    """Handle a connection to a peer that closed or could not be opened.
+
+    If the peer is the leader and this repeats, its process is dead, and there is no need to wait for the fetch timeout.
+    A wrong assumption disturbs no other node, because an election begins with a pre-vote (KIP-996).
+    """
     role = raft.role
     if not isinstance(role, RaftFollower) or token.to != role.leader:
         return
@@ -96,20 +108,20 @@ def lost_sight(raft: Raft, token: Token, now: Now, out: Out) -> None:
             role.deadline = soon
 
 
-# Answers to Fetch -----------------------------------------------------------------------------------------------------
+# Responses to Fetch ---------------------------------------------------------------------------------------------------
 
 
 def fetched(raft: Raft, token: Token, response: f.FetchResponse, now: Now, out: Out) -> None:
-    """An answer to Fetch, from the leader or from a node that may know it."""
+    """Handle a Fetch response, from the leader or from a node that may know the leader."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
         raft.back_off(token, now)
         return
     leader = part.current_leader or f.LeaderIdAndEpoch()
-    ends = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == leader.leader_id)
-    if heard_of(raft, token, part.error_code, NodeId(leader.leader_id), leader.leader_epoch, ends, now, out):
+    endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == leader.leader_id)
+    if heard_of(raft, token, part.error_code, NodeId(leader.leader_id), leader.leader_epoch, endpoints, now, out):
         return
-    role = _following(raft, token, NodeId(leader.leader_id), ends, now, out)
+    role = _following(raft, token, NodeId(leader.leader_id), endpoints, now, out)
     if role is None:
         return
     role.heard = True
@@ -133,30 +145,32 @@ def fetched(raft: Raft, token: Token, response: f.FetchResponse, now: Now, out: 
 
 
 def _commit(raft: Raft, role: RaftFollower, out: Out) -> None:
-    """Records that the leader committed count as committed here when they are written: a full disk may still undo an
-    append, and then the same records are fetched again."""
+    """Advance the high watermark to the leader's, but not beyond the records that are written here.
+
+    A full disk may still undo an append that is not written, and then the same records are fetched again.
+    """
     raft.commit(min(role.told, raft.log.written), out)
 
 
 def _following(
     raft: Raft, token: Token, leader: NodeId, endpoints: Endpoints, now: Now, out: Out
 ) -> RaftFollower | None:
-    """This node's role as follower of the node that answered; None if that is not its leader."""
+    """Return this node's follower role if the response came from its leader; otherwise None."""
     if leader == NO_NODE or leader != raft.leader:
         return None
     from_leader = token.to == leader or token.to < NO_NODE
     if isinstance(raft.role, Unattached | Prospective) and from_leader and leader != raft.key.id:
-        # This node had given up the leader, but the leader answers.
+        # This node had given up the leader, but the leader responds.
         raft.follow(leader, raft.epoch, endpoints, now, out)
     role = raft.role
     return role if isinstance(role, RaftFollower) and from_leader else None
 
 
 def truncate(raft: Raft, epoch: int, end: Offset, now: Now, out: Out) -> bool:
-    """Among the leader's epochs, `epoch` is the last that is not above ours, and it ends at `end`: keep the part that
-    both logs can have (KIP-595).
+    """Truncate a diverging log to the part that it can have in common with the leader's (KIP-595).
 
-    False when nothing was cut, or not yet.  Raises `Broken` if committed records would be lost.
+    `epoch` is the leader's last epoch that is not above this log's last epoch, and it ends at `end` in the leader's
+    log.  Returns False if nothing was truncated, or not yet.  Raises `Broken` if committed records would be lost.
     """
     ours, our_end = raft.log.end_offset_for(epoch)
     to = min(our_end, end) if ours == epoch else our_end
@@ -172,7 +186,7 @@ def truncate(raft: Raft, epoch: int, end: Offset, now: Now, out: Out) -> bool:
 
 
 def may_cut(raft: Raft, to: Offset) -> bool:
-    """Committed records must stay: a leader that requires such a cut has lost data itself."""
+    """Return whether a truncation to `to` keeps all committed records. If not, the leader has lost data itself."""
     return to >= raft.high
 
 
@@ -197,7 +211,7 @@ def _replicate(raft: Raft, data: object, now: Now, out: Out) -> None:
 def whole_batches(view: memoryview, offset: Offset, epoch: int, newest: int) -> list[Header]:
     """The headers of the whole batches at the beginning of `view`.  Raises `Refused(CORRUPT_MESSAGE)` unless they
     continue a log that ends at `offset` in `epoch`, and belong to epochs up to `newest`."""
-    found = []
+    headers = []
     at = 0
     while at + HEADER_BYTES <= len(view):
         header = parse(view, at)
@@ -216,10 +230,10 @@ def whole_batches(view: memoryview, offset: Offset, epoch: int, newest: int) -> 
             raise Refused(
                 ErrorCode.CORRUPT_MESSAGE, f"the batch has epoch {header.leader_epoch}, expected {epoch} to {newest}"
             )
-        found.append(header)
+        headers.append(header)
         offset, epoch = header.next_offset, header.leader_epoch
         at += header.size
-    return found
+    return headers
 
 
 # Snapshots ------------------------------------------------------------------------------------------------------------
@@ -235,14 +249,14 @@ def _begin_download(raft: Raft, role: RaftFollower, of: SnapshotId, token: Token
 
 
 def snapshot_fetched(raft: Raft, token: Token, response: s.FetchSnapshotResponse, now: Now, out: Out) -> None:
-    """An answer to FetchSnapshot: the next bytes, or an error."""
+    """Handle a FetchSnapshot response, which has the next bytes of the snapshot or an error."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
         raft.back_off(token, now)
         return
     leader = part.current_leader or s.LeaderIdAndEpoch(leader_id=-1, leader_epoch=-1)
-    ends = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == leader.leader_id)
-    if heard_of(raft, token, part.error_code, NodeId(leader.leader_id), leader.leader_epoch, ends, now, out):
+    endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == leader.leader_id)
+    if heard_of(raft, token, part.error_code, NodeId(leader.leader_id), leader.leader_epoch, endpoints, now, out):
         return
     role = raft.role
     if not isinstance(role, RaftFollower) or token.to != role.leader or role.download is None:
@@ -251,11 +265,11 @@ def snapshot_fetched(raft: Raft, token: Token, response: s.FetchSnapshotResponse
     role.deadline = now.mono + raft.config.fetch_timeout_ms * MS
     download = role.download
     data = part.unaligned_records
-    got = SnapshotId(part.snapshot_id.end_offset, part.snapshot_id.epoch)
+    received_id = SnapshotId(part.snapshot_id.end_offset, part.snapshot_id.epoch)
     fits = isinstance(data, bytes | bytearray | memoryview) and part.position == download.position
     size = len(data) if isinstance(data, bytes | bytearray | memoryview) else 0
-    room = min(part.size, raft.limits.raft_snapshot_bytes_max) - download.position
-    if part.error_code != ErrorCode.NONE or got != download.id or not fits or not 0 < size <= room:
+    remaining = min(part.size, raft.limits.raft_snapshot_bytes_max) - download.position
+    if part.error_code != ErrorCode.NONE or received_id != download.id or not fits or not 0 < size <= remaining:
         # The leader has deleted the snapshot, or sent other bytes than requested: begin again with a fetch.
         out.note("metadata snapshot given up", error=part.error_code, end=download.id.end, at=download.position)
         role.download = None
@@ -274,15 +288,17 @@ def snapshot_fetched(raft: Raft, token: Token, response: s.FetchSnapshotResponse
 
 
 def begin_again(raft: Raft, role: RaftFollower, now: Now) -> None:
-    """A complete snapshot could not be used.  The next attempt is after a pause, which is shorter than the time after
-    which the leader would be considered dead."""
+    """Drop a complete snapshot that could not be used, and back off before the next attempt.
+
+    The backoff is shorter than the fetch timeout, after which the leader would be considered dead.
+    """
     role.download = None
     raft.peers.rest(role.leader, now.mono + raft.config.fetch_timeout_ms * MS // 2)
 
 
 def updated(raft: Raft, token: Token, response: q.UpdateRaftVoterResponse, now: Now, out: Out) -> None:
-    """An answer to UpdateRaftVoter.  The request is sent again later if the voter set is still old."""
+    """Handle an UpdateRaftVoter response. The request is sent again later if the voter set is still outdated."""
     leader = response.current_leader
     if leader is not None:
-        ends = (Endpoint("", leader.host, leader.port),) if leader.host else ()
-        heard_of(raft, token, response.error_code, NodeId(leader.leader_id), leader.leader_epoch, ends, now, out)
+        endpoints = (Endpoint("", leader.host, leader.port),) if leader.host else ()
+        heard_of(raft, token, response.error_code, NodeId(leader.leader_id), leader.leader_epoch, endpoints, now, out)

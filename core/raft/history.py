@@ -1,9 +1,9 @@
-"""Which voters are in force at each offset of the log.
+"""The voter history records which voters are in force at each offset of the metadata log.
 
-Knows: every voter set in the log, committed or not, and the version of the quorum's protocol.  Does not know: which of
-them are committed.
+It has every voter set in the log, committed or not, and likewise every `kraft.version` (called the level).
+
 Invariant: the last voter set in the log is in force, from the moment at which it is appended (KIP-853).  When the log
-is cut, so is this history.
+is truncated, so is this history.
 """
 
 from __future__ import annotations
@@ -20,13 +20,15 @@ BEFORE_THE_LOG: Final[Offset] = -1
 
 
 class VoterHistory:
-    """`entries` and `levels` are (offset, value) pairs in ascending order; there is always at least one."""
+    """The history lists the voter sets and the levels of the log, with the offsets of their records."""
 
     __slots__ = ("entries", "levels")
 
     def __init__(self, voters: VoterSet | None = None, level: int = 0) -> None:
         self.entries: list[tuple[Offset, VoterSet]] = [(BEFORE_THE_LOG, voters or VoterSet())]
+        """The (offset, voter set) pairs, in ascending order. There is always at least one."""
         self.levels: list[tuple[Offset, int]] = [(BEFORE_THE_LOG, level)]
+        """The (offset, `kraft.version`) pairs, in ascending order. There is always at least one."""
 
     @property
     def current(self) -> VoterSet:
@@ -35,19 +37,23 @@ class VoterHistory:
 
     @property
     def current_at(self) -> Offset:
-        """The offset of their record; `BEFORE_THE_LOG` if there is none."""
+        """The offset of the record with the current voters; `BEFORE_THE_LOG` if there is none."""
         return self.entries[-1][0]
 
     @property
     def level(self) -> int:
-        """`kraft.version`: voters can be changed from 1 on."""
+        """The current `kraft.version`. The voters can be changed from version 1 on."""
         return self.levels[-1][1]
 
-    def possible(self, high: Offset) -> tuple[VoterSet, ...]:
-        """The sets that may be in force when everything below `high` is known to be committed: the newest, and the one
-        before it while the newest may still be lost.  A set is only written when the last one is committed
-        (`reconfig`)."""
-        return tuple(voters for _, voters in (self.entries[-2:] if self.current_at >= high else self.entries[-1:]))
+    def possible(self, high_watermark: Offset) -> tuple[VoterSet, ...]:
+        """Return the voter sets that may be in force, given the high watermark that this replica knows.
+
+        These are the newest set, and also the one before it while the newest may still be lost.  No older set matters,
+        because a set is only written when the previous one is committed (`reconfig`).
+        """
+        return tuple(
+            voters for _, voters in (self.entries[-2:] if self.current_at >= high_watermark else self.entries[-1:])
+        )
 
     def at(self, end: Offset) -> tuple[VoterSet, int]:
         """The voters and the level of the log below `end`, for a snapshot that ends there."""
@@ -58,32 +64,32 @@ class VoterHistory:
     def learn_batch(self, batch: Buffer, header: Header) -> None:
         """Apply the voter records of a batch that was just appended or is being replayed."""
         if header.is_control:
-            for one in read_control(batch):
-                self.learn(one)
+            for record in read_control(batch):
+                self.learn(record)
 
-    def learn(self, one: ControlRecord) -> None:
+    def learn(self, record: ControlRecord) -> None:
         """Apply one control record."""
-        if isinstance(one.body, VotersRecord):
-            if one.offset > self.current_at:
-                self.entries.append((one.offset, voters_of(one.body)))
-        elif isinstance(one.body, KRaftVersionRecord) and one.offset > self.levels[-1][0]:
-            self.levels.append((one.offset, one.body.k_raft_version))
+        if isinstance(record.body, VotersRecord):
+            if record.offset > self.current_at:
+                self.entries.append((record.offset, voters_of(record.body)))
+        elif isinstance(record.body, KRaftVersionRecord) and record.offset > self.levels[-1][0]:
+            self.levels.append((record.offset, record.body.k_raft_version))
 
     def cut(self, end: Offset) -> None:
-        """The log was truncated to `end`."""
+        """Drop the entries from offset `end` on, because the log was truncated there."""
         while len(self.entries) > 1 and self.entries[-1][0] >= end:
             self.entries.pop()
         while len(self.levels) > 1 and self.levels[-1][0] >= end:
             self.levels.pop()
 
     def trim(self, start: Offset) -> None:
-        """The log now begins at `start`; the snapshot there has the voters from before."""
+        """Drop the entries that were superseded before `start`, the new start of the log."""
         while len(self.entries) > 1 and self.entries[1][0] < start:
             del self.entries[0]
         while len(self.levels) > 1 and self.levels[1][0] < start:
             del self.levels[0]
 
     def begin(self, end: Offset, voters: VoterSet, level: int) -> None:
-        """A snapshot that ends at `end` replaced the log."""
+        """Restart the history from a snapshot that ends at `end`, and has replaced the log."""
         self.entries = [(end - 1, voters)]
         self.levels = [(end - 1, level)]

@@ -1,7 +1,8 @@
-"""The leader's state: the progress of every replica that fetches from it.
+"""This module holds the state of the Raft leader: the progress of every replica that fetches from it.
 
-Knows: how much of each replica's log is durable, when it last fetched, which fetches wait, which voter change is in
-progress.  Does not know: how to answer, what is in the log.
+The state also has the fetches that wait, and the voter change in progress.  The rules that use it are in `leading` and
+`reconfig`.
+
 Invariant: `majority_end` counts each voter in force once, with what survives a power failure there.
 """
 
@@ -15,19 +16,24 @@ from odradek.core.wire.fetch import FetchPartition
 
 
 class Position:
-    """One replica.  `end` is the offset of its last fetch: below it, its log equals the leader's and is durable
-    (KAFKA-10533)."""
+    """A position is the progress of one replica, as the leader sees it."""
 
     __slots__ = ("caught_up", "caught_up_wall", "end", "heard", "heard_wall", "high", "leader_end")
 
     def __init__(self) -> None:
         self.end: Offset = NO_OFFSET
+        """The offset of the replica's last fetch. Below it, its log equals the leader's and is durable
+        (KAFKA-10533)."""
         self.high: Offset = NO_OFFSET
         """The high watermark that the replica knows: everything below is committed, and applied there (KIP-1166)."""
         self.heard: Instant | None = None
+        """When the replica last sent a Fetch or a FetchSnapshot; None if it never has."""
         self.heard_wall: WallMs = NO_TIMESTAMP
+        """`heard` on the wall clock, for DescribeQuorum."""
         self.caught_up: Instant | None = None
+        """When the replica last had everything in the leader's log; None if it never had."""
         self.caught_up_wall: WallMs = NO_TIMESTAMP
+        """`caught_up` on the wall clock, for DescribeQuorum."""
         self.leader_end: Offset = NO_OFFSET
         """The end of the leader's log at the replica's last fetch."""
 
@@ -46,18 +52,20 @@ class Position:
 
 
 class ParkedFetch(NamedTuple):
-    """A fetch that waits for news.  `high` is the high watermark that its replica knows."""
+    """A parked fetch waits at the leader for new records, a higher high watermark, or its timeout."""
 
     ticket: Any
+    """The handle with which the response finds its request."""
     part: FetchPartition
     size: int
+    """The bound on the bytes of records in the response."""
     high: Offset
+    """The high watermark that the fetching replica knows."""
     expires: Instant
 
 
 class VoterChange:
-    """A voter that is being added or removed.  `upto` is the end of the log after its record; -1 before the record is
-    written."""
+    """This is an AddRaftVoter or RemoveRaftVoter request in progress."""
 
     __slots__ = ("adds", "at_once", "endpoints", "expires", "key", "ticket", "upto")
 
@@ -65,17 +73,20 @@ class VoterChange:
         self, adds: bool, key: ReplicaKey, endpoints: Endpoints, ticket: Any, expires: Instant, at_once: bool
     ) -> None:
         self.adds = adds
+        """True if the voter is being added, False if it is being removed."""
         self.key = key
         self.endpoints = endpoints
         self.ticket = ticket
+        """The handle with which the response finds its request."""
         self.expires = expires
         self.at_once = at_once
-        """Answer when the record is written; do not wait until it is committed."""
+        """Whether to respond as soon as the record is appended, without waiting for its commit."""
         self.upto: Offset = NO_OFFSET
+        """The end of the log after the record of the change; -1 before the record is appended."""
 
 
 class RaftLeader:
-    """`start` is the offset of the epoch's first record.  At most `observers_max` observers are tracked."""
+    """This is the state of the role Leader, which lasts for at most one epoch."""
 
     __slots__ = (
         "announced",
@@ -94,24 +105,34 @@ class RaftLeader:
     def __init__(self, epoch: int, start: Offset, now: Now, observers_max: int) -> None:
         self.epoch = epoch
         self.start = start
+        """The offset of the epoch's first record."""
         self.since: Instant = now.mono
+        """When this replica became the leader."""
         self.positions: dict[ReplicaKey, Position] = {}
+        """The progress of each voter and observer that has fetched."""
         self.parked: dict[ReplicaKey, ParkedFetch] = {}
+        """The waiting fetch of each replica."""
         self.observers_max = observers_max
+        """The largest number of observers that are tracked in `positions`."""
         self.begin_at: dict[NodeId, Instant] = {}
         """When to send the next BeginQuorumEpoch to each voter."""
         self.change: VoterChange | None = None
         self.announced = False
+        """Whether the fact `Leading` has been emitted, which makes this node the active controller."""
         self.wants_to_resign = False
+        """Whether the leader must resign, because no majority fetches or because its own removal is committed."""
 
     def heard_from(self, key: ReplicaKey, voters: VoterSet, session: Instant, now: Now) -> Position | None:
-        """A replica fetched.  None when there are too many observers."""
+        """Record a fetch of a replica, and return its position; None if there are too many observers to track it.
+
+        To make space, observers are dropped that have not fetched for `session` nanoseconds.
+        """
         position = self.positions.get(key)
         if position is None:
             if not voters.has(key):
                 self.forget(voters, now.mono - session)
-                strangers = sum(not voters.has(known) for known in self.positions)
-                if strangers >= self.observers_max:
+                observers = sum(not voters.has(known) for known in self.positions)
+                if observers >= self.observers_max:
                     return None
             position = self.positions[key] = Position()
         position.alive(now)
@@ -151,7 +172,11 @@ class RaftLeader:
         return ends[-majority] if len(ends) >= majority else NO_OFFSET
 
     def majority_heard(self, voters: VoterSet, me: ReplicaKey, now: Instant) -> Instant | None:
-        """Since when no majority of the voters has fetched; None when this node alone is a majority."""
+        """Return the latest time since which a majority of the voters has fetched; None if this node alone is a
+        majority.
+
+        A voter that has not fetched yet counts with the time at which this leadership began.
+        """
         times = [
             self.since if position is None or position.heard is None else max(self.since, position.heard)
             for position in self.of_voters(voters, me)

@@ -1,6 +1,9 @@
-"""The work of a leader: begin the epoch, answer fetches, move the high watermark, resign when no majority fetches.
+"""These functions are the leader's part of Raft.
 
-Knows: the progress of the replicas, the log, the snapshots.  Does not know: how the leader was elected.
+The leader writes the first records of its epoch, serves Fetch and FetchSnapshot, advances the high watermark, and
+resigns when no majority fetches.  It never pushes records: replicas pull them, and the offset of each fetch shows how
+much is durable at that replica.
+
 Invariant: the high watermark is what a majority of the voters has durably, as soon as that includes a record of this
 epoch (Raft §5.4.2; figure 8).
 """
@@ -43,11 +46,11 @@ def begin(raft: Raft, leader: RaftLeader, granting: tuple[ReplicaKey, ...], now:
 
 
 def act(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Due:
-    """Do everything that is due as the leader."""
-    silent = leader.majority_heard(raft.voters, raft.key, now.mono)
-    patience = raft.config.fetch_timeout_ms * MS * CHECK_QUORUM[0] // CHECK_QUORUM[1]
-    alone = None if silent is None else silent + patience
-    if alone is not None and stale(alone, now):
+    """Do everything that is due as the leader, and return the times at which more will be due."""
+    majority_heard_at = leader.majority_heard(raft.voters, raft.key, now.mono)
+    timeout = raft.config.fetch_timeout_ms * MS * CHECK_QUORUM[0] // CHECK_QUORUM[1]
+    resign_at = None if majority_heard_at is None else majority_heard_at + timeout
+    if resign_at is not None and stale(resign_at, now):
         out.note("no majority of the voters fetches: this leader resigns", epoch=leader.epoch)
         leader.wants_to_resign = True
     advance(raft, leader, out)
@@ -61,12 +64,12 @@ def act(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Due:
     expires = reconfig.expire(raft, leader, now, out)
     serve_parked(raft, leader, now, out)
     waits = [parked.expires for parked in leader.parked.values()]
-    return (alone, expires, tell_voters(raft, leader, now, out), *waits)
+    return (resign_at, expires, tell_voters(raft, leader, now, out), *waits)
 
 
-def stale(alone: Instant, now: Now) -> bool:
-    """Whether the voters may have had another leader for long."""
-    return alone <= now.mono
+def stale(resign_at: Instant, now: Now) -> bool:
+    """Return whether the check-quorum deadline has passed, so that the voters may long have had another leader."""
+    return resign_at <= now.mono
 
 
 def advance(raft: Raft, leader: RaftLeader, out: Out) -> None:
@@ -90,7 +93,7 @@ def may_announce(raft: Raft, leader: RaftLeader) -> bool:
 
 def tell_voters(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Instant | None:
     """Send BeginQuorumEpoch to voters that do not fetch.  Returns when the next one is due."""
-    every = raft.config.fetch_timeout_ms * MS // 2
+    interval = raft.config.fetch_timeout_ms * MS // 2
     next_due = None
     for voter in raft.voters.voters:
         node = voter.key.id
@@ -99,17 +102,17 @@ def tell_voters(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Instant |
         position = leader.position_of(voter.key)
         due = leader.begin_at.get(node, leader.since)
         if position is not None and position.heard is not None:
-            due = max(due, position.heard + every)
+            due = max(due, position.heard + interval)
         if due <= now.mono and raft.peers.idle(node, now.mono):
             body = m.begin_request(raft.cluster, raft.key.id, voter.key, raft.standing)
             raft.ask(node, voter.endpoints, body, now, out)
-            due = leader.begin_at[node] = now.mono + every
+            due = leader.begin_at[node] = now.mono + interval
         next_due = due if next_due is None or due < next_due else next_due
     return next_due
 
 
 def close(raft: Raft, leader: RaftLeader, out: Out) -> None:
-    """This node no longer leads: waiting fetches get an error, so that they ask the next leader."""
+    """End the leadership: waiting fetches get NOT_LEADER_OR_FOLLOWER, and a voter change in progress fails."""
     for parked in leader.parked.values():
         part = _data(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER, high_watermark=NO_OFFSET)
         raft.ballot.say(SendAnswer(parked.ticket, m.fetch_response(raft.standing, part)), out)
@@ -121,7 +124,10 @@ def close(raft: Raft, leader: RaftLeader, out: Out) -> None:
 
 
 def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) -> None:
-    """Answer Fetch, or park it.  Errors: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST, and those of `Raft.refuses`."""
+    """Respond to a Fetch request, or park it.
+
+    The errors are INCONSISTENT_CLUSTER_ID, INVALID_REQUEST, and those of `Raft.refuses`.
+    """
     part = m.only_partition(request)
     if foreign(raft, request.cluster_id) or part is None:
         code = ErrorCode.INVALID_REQUEST if part is None else ErrorCode.INCONSISTENT_CLUSTER_ID
@@ -136,11 +142,11 @@ def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) 
         raft.ballot.say(SendAnswer(ticket, m.fetch_response(raft.standing, refusal)), out)
         return
 
-    answer = _where(raft, part)
+    correction = _where(raft, part)
     if key.id >= 0:
         session = raft.config.observer_session_ms * MS
         position = leader.heard_from(key, raft.voters, session, now)
-        if position is not None and answer is None:
+        if position is not None and correction is None:
             position.fetched(part.fetch_offset, raft.log.end, now)
             position.high = part.high_watermark
             advance(raft, leader, out)
@@ -151,8 +157,8 @@ def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) 
     size = max(0, min(request.max_bytes, part.partition_max_bytes, raft.config.fetch_bytes_max))
     expires = now.mono + request.max_wait_ms * MS
     parked = made(ParkedFetch, (ticket, part, size, part.high_watermark, expires))
-    if answer is not None:
-        raft.ballot.say(SendAnswer(ticket, m.fetch_response(raft.standing, answer)), out)
+    if correction is not None:
+        raft.ballot.say(SendAnswer(ticket, m.fetch_response(raft.standing, correction)), out)
     elif not _serve(raft, parked, now, out):
         if len(leader.parked) < raft.limits.raft_observers:
             leader.parked[key] = parked
@@ -171,21 +177,23 @@ def _invalid(raft: Raft, part: f.FetchPartition, wait_ms: int, key: ReplicaKey) 
 
 
 def _where(raft: Raft, part: f.FetchPartition) -> f.PartitionData | None:
-    """None when the replica's log is a prefix of the leader's; otherwise what it must do first: fetch a snapshot, or
-    cut its log."""
+    """Compare the replica's log with the leader's, and return None if it is a prefix.
+
+    Otherwise return a response that says what the replica must do first: fetch a snapshot, or truncate its log.
+    """
     log = raft.log
     offset, epoch = part.fetch_offset, part.last_fetched_epoch
-    found = _data(high_watermark=raft.high, log_start_offset=log.start, records=b"")
+    response = _data(high_watermark=raft.high, log_start_offset=log.start, records=b"")
     known, end = log.end_offset_for(epoch)
     if offset < log.start or (offset == log.start > 0 and not _agrees_at_start(raft, epoch)):
         latest = raft.snapshots.latest
         assert latest is not None and latest.end >= log.start, (latest, log.start)
-        found.snapshot_id = f.SnapshotId(end_offset=latest.end, epoch=latest.epoch)
+        response.snapshot_id = f.SnapshotId(end_offset=latest.end, epoch=latest.epoch)
     elif offset > log.start and (known != epoch or end < offset):
-        found.diverging_epoch = f.EpochEndOffset(epoch=max(0, known), end_offset=max(log.start, end))
+        response.diverging_epoch = f.EpochEndOffset(epoch=max(0, known), end_offset=max(log.start, end))
     else:
         return None
-    return found
+    return response
 
 
 def _agrees_at_start(raft: Raft, epoch: int) -> bool:
@@ -198,19 +206,19 @@ def _agrees_at_start(raft: Raft, epoch: int) -> bool:
 
 
 def serve_parked(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> None:
-    """Answer the waiting fetches that have news, or whose wait is over."""
+    """Respond to the parked fetches that have new records or a new high watermark, or whose wait is over."""
     for key, parked in list(leader.parked.items()):
         if _serve(raft, parked, now, out):
             del leader.parked[key]
 
 
 def _serve(raft: Raft, parked: ParkedFetch, now: Now, out: Out) -> bool:
-    """Answer with the records that are there; False while there are none."""
+    """Respond to a fetch if there are records, a higher high watermark, or a timeout. Returns False if it must wait."""
     offset = parked.part.fetch_offset
     if offset < raft.log.written:
-        found = raft.log.read(offset, parked.size, now, out)
-        if found is not None:
-            part = _data(high_watermark=raft.high, log_start_offset=raft.log.start, records=found[0])
+        records_read = raft.log.read(offset, parked.size, now, out)
+        if records_read is not None:
+            part = _data(high_watermark=raft.high, log_start_offset=raft.log.start, records=records_read[0])
             raft.ballot.say(SendAnswer(parked.ticket, m.fetch_response(raft.standing, part)), out)
             return True
     if raft.high > parked.high or parked.expires <= now.mono:
@@ -228,34 +236,36 @@ def _answer_empty(raft: Raft, parked: ParkedFetch, out: Out) -> None:
 
 
 def fetch_snapshot(raft: Raft, request: s.FetchSnapshotRequest, ticket: Any, now: Now, out: Out) -> None:
-    """Answer FetchSnapshot with bytes, or with an error: SNAPSHOT_NOT_FOUND, POSITION_OUT_OF_RANGE, or one of
-    `Raft.refuses`."""
+    """Respond to a FetchSnapshot request with the next bytes of the snapshot.
+
+    The errors are SNAPSHOT_NOT_FOUND, POSITION_OUT_OF_RANGE, and those of `Raft.refuses`.
+    """
     part = m.only_partition(request)
     if foreign(raft, request.cluster_id) or part is None:
         code = ErrorCode.INVALID_REQUEST if part is None else ErrorCode.INCONSISTENT_CLUSTER_ID
         raft.ballot.say(SendAnswer(ticket, s.FetchSnapshotResponse(error_code=code)), out)
         return
-    of = SnapshotId(part.snapshot_id.end_offset, part.snapshot_id.epoch)
-    answer = s.FetchSnapshotResponsePartitionSnapshot(
+    snapshot_id = SnapshotId(part.snapshot_id.end_offset, part.snapshot_id.epoch)
+    response = s.FetchSnapshotResponsePartitionSnapshot(
         index=m.PARTITION,
-        snapshot_id=s.FetchSnapshotResponseSnapshotId(end_offset=of.end, epoch=of.epoch),
+        snapshot_id=s.FetchSnapshotResponseSnapshotId(end_offset=snapshot_id.end, epoch=snapshot_id.epoch),
         position=part.position,
         unaligned_records=b"",
     )
     code = raft.refuses(part.current_leader_epoch)
-    size = raft.snapshots.size(of) if code == ErrorCode.NONE else None
+    size = raft.snapshots.size(snapshot_id) if code == ErrorCode.NONE else None
     if code == ErrorCode.NONE:
         if size is None:
             code = ErrorCode.SNAPSHOT_NOT_FOUND
         elif not 0 <= part.position < size:
             code = ErrorCode.POSITION_OUT_OF_RANGE
-    answer.error_code = code
+    response.error_code = code
     leader = raft.role
     if code == ErrorCode.NONE and isinstance(leader, RaftLeader) and size is not None:
         key = ReplicaKey(NodeId(request.replica_id), bytes(part.replica_directory_id))
         if key.id >= 0 and key.id != raft.key.id:
             leader.heard_from(key, raft.voters, raft.config.observer_session_ms * MS, now)
         chunk = max(1, min(request.max_bytes, raft.config.snapshot_chunk_bytes, size - part.position))
-        answer.size = size
-        answer.unaligned_records = raft.snapshots.slice(of, part.position, chunk)
-    raft.ballot.say(SendAnswer(ticket, m.snapshot_response(raft.standing, answer)), out)
+        response.size = size
+        response.unaligned_records = raft.snapshots.slice(snapshot_id, part.position, chunk)
+    raft.ballot.say(SendAnswer(ticket, m.snapshot_response(raft.standing, response)), out)

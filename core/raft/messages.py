@@ -1,6 +1,5 @@
-"""The quorum's requests and responses as objects of the protocol.
+"""These functions build the requests and responses of the Raft protocol.
 
-Knows: the fields of each message.  Does not know: when a message is sent.
 Invariant: every message is about the one partition of the metadata log.
 """
 
@@ -33,7 +32,7 @@ _leader = maker(f.LeaderIdAndEpoch)
 
 
 class Standing(NamedTuple):
-    """What every response says about the quorum: the leader that this node knows in its epoch, and its addresses."""
+    """This is the current leader as this node knows it, with its epoch and its addresses. Every response reports it."""
 
     leader: NodeId
     epoch: int
@@ -41,7 +40,7 @@ class Standing(NamedTuple):
 
 
 def only_partition(request: Any) -> Any | None:
-    """The partition that a request or response names; None unless it is only that of the metadata."""
+    """Return the partition entry of a request or response; None unless it names exactly the metadata partition."""
     topics = request.responses if isinstance(request, f.FetchResponse) else request.topics
     if len(topics) != 1 or len(topics[0].partitions) != 1:
         return None
@@ -61,7 +60,10 @@ def only_partition(request: Any) -> Any | None:
 def vote_request(
     cluster: str, me: ReplicaKey, voter: ReplicaKey, epoch: int, last: tuple[int, Offset], pre: bool
 ) -> q.VoteRequest:
-    """`last` has the epoch of the last record and the end of the candidate's log."""
+    """Build a Vote request, which is a pre-vote if `pre` is set.
+
+    `last` has the epoch of the candidate's last record, and the end offset of its log.
+    """
     part = q.VoteRequestPartitionData(
         partition_index=PARTITION,
         replica_epoch=epoch,
@@ -96,10 +98,12 @@ def begin_request(cluster: str, me: NodeId, voter: ReplicaKey, standing: Standin
         partition_index=PARTITION, voter_directory_id=voter.directory, leader_id=me, leader_epoch=standing.epoch
     )
     topic = q.BeginQuorumEpochRequestTopicData(topic_name=TOPIC, partitions=(part,))
-    ends = tuple(
+    leader_endpoints = tuple(
         q.BeginQuorumEpochRequestLeaderEndpoint(name=e.name, host=e.host, port=e.port) for e in standing.endpoints
     )
-    return q.BeginQuorumEpochRequest(cluster_id=cluster, voter_id=voter.id, topics=(topic,), leader_endpoints=ends)
+    return q.BeginQuorumEpochRequest(
+        cluster_id=cluster, voter_id=voter.id, topics=(topic,), leader_endpoints=leader_endpoints
+    )
 
 
 def begin_response(standing: Standing, code: ErrorCode) -> q.BeginQuorumEpochResponse:
@@ -124,8 +128,10 @@ def end_request(
         ),
     )
     topic = q.EndQuorumEpochRequestTopicData(topic_name=TOPIC, partitions=(part,))
-    ends = tuple(q.EndQuorumEpochRequestLeaderEndpoint(name=e.name, host=e.host, port=e.port) for e in endpoints)
-    return q.EndQuorumEpochRequest(cluster_id=cluster, topics=(topic,), leader_endpoints=ends)
+    leader_endpoints = tuple(
+        q.EndQuorumEpochRequestLeaderEndpoint(name=e.name, host=e.host, port=e.port) for e in endpoints
+    )
+    return q.EndQuorumEpochRequest(cluster_id=cluster, topics=(topic,), leader_endpoints=leader_endpoints)
 
 
 def end_response(standing: Standing, code: ErrorCode) -> q.EndQuorumEpochResponse:
@@ -141,9 +147,9 @@ def end_response(standing: Standing, code: ErrorCode) -> q.EndQuorumEpochRespons
 
 
 def fetch_request(
-    cluster: str, me: ReplicaKey, epoch: int, at: tuple[Offset, int], high: Offset, wait_ms: int, size: int
+    cluster: str, me: ReplicaKey, epoch: int, at: tuple[Offset, int], high_watermark: Offset, wait_ms: int, size: int
 ) -> f.FetchRequest:
-    """`at` has the offset to fetch from, and the epoch of the record before it."""
+    """Build a Fetch request. `at` has the offset to fetch from, and the epoch of the record before it."""
     part = _fetch_partition(
         partition=PARTITION,
         current_leader_epoch=epoch,
@@ -152,7 +158,7 @@ def fetch_request(
         log_start_offset=0,
         partition_max_bytes=size,
         replica_directory_id=me.directory,
-        high_watermark=high,
+        high_watermark=high_watermark,
     )
     return _fetch(
         cluster_id=cluster,
@@ -164,19 +170,19 @@ def fetch_request(
 
 
 def fetch_response(standing: Standing, part: f.PartitionData) -> f.FetchResponse:
-    """`part` has everything but the leader."""
+    """Build a Fetch response from `part`, and fill in the current leader."""
     part.current_leader = _leader(leader_id=standing.leader, leader_epoch=standing.epoch)
     topic = _fetched_topic(topic=TOPIC, topic_id=TOPIC_ID, partitions=(part,))
     return _fetched(responses=(topic,), node_endpoints=_nodes(f.NodeEndpoint, standing))
 
 
 def snapshot_request(
-    cluster: str, me: ReplicaKey, epoch: int, of: SnapshotId, position: int, size: int
+    cluster: str, me: ReplicaKey, epoch: int, snapshot_id: SnapshotId, position: int, size: int
 ) -> s.FetchSnapshotRequest:
     part = s.FetchSnapshotRequestPartitionSnapshot(
         partition=PARTITION,
         current_leader_epoch=epoch,
-        snapshot_id=s.FetchSnapshotRequestSnapshotId(end_offset=of.end, epoch=of.epoch),
+        snapshot_id=s.FetchSnapshotRequestSnapshotId(end_offset=snapshot_id.end, epoch=snapshot_id.epoch),
         position=position,
         replica_directory_id=me.directory,
     )
@@ -185,7 +191,7 @@ def snapshot_request(
 
 
 def snapshot_response(standing: Standing, part: s.FetchSnapshotResponsePartitionSnapshot) -> s.FetchSnapshotResponse:
-    """`part` has everything but the leader."""
+    """Build a FetchSnapshot response from `part`, and fill in the current leader."""
     part.current_leader = s.LeaderIdAndEpoch(leader_id=standing.leader, leader_epoch=standing.epoch)
     topic = s.FetchSnapshotResponseTopicSnapshot(name=TOPIC, partitions=(part,))
     return s.FetchSnapshotResponse(topics=(topic,), node_endpoints=_nodes(s.NodeEndpoint, standing))

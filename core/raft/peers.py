@@ -1,8 +1,7 @@
-"""Requests to the peers: which are in flight, and when the next one may be sent.
+"""`Peers` tracks Raft's requests to other nodes: which are in flight, and when the next one may be sent.
 
-Knows: one request in flight to each peer.  Does not know: its content.
-Invariant: an answer counts only if its request is the last one that was sent to the peer.  Late and duplicate answers
-are ignored.
+Invariant: at most one request to each peer is awaited.  A response counts only if its request is the last one that was
+sent to the peer, so late and duplicate responses are ignored.
 """
 
 from __future__ import annotations
@@ -14,31 +13,34 @@ from odradek.core.raft.ports import Token
 from odradek.core.types import Instant, NodeId, made
 
 PATIENCE: Final = 50
-"""Requests in a row without an answer before pauses grow.  They take about a second, in which nodes that start together
-find each other at once."""
+"""The backoff begins to grow after this many consecutive requests without a response. They take about a second, in
+which nodes that start together find each other at once."""
 
 DOUBLINGS: Final = 5
-"""How often a pause doubles at most."""
+"""The backoff doubles at most this many times."""
 
 
 class RequestInFlight(NamedTuple):
-    """A request in flight."""
+    """This is a request that awaits its response, with the time at which it times out."""
 
     token: Token
     expires: Instant
 
 
 class Peers:
-    """It has one entry for each peer: voters, bootstrap servers, and a voter that is being added."""
+    """This table has the request state of each peer: voters, bootstrap servers, and a voter that is being added."""
 
     __slots__ = ("number", "retry", "unheard", "waiting")
 
     def __init__(self) -> None:
         self.number = 0
+        """The sequence number of the last request."""
         self.waiting: dict[NodeId, RequestInFlight] = {}
+        """The request in flight to each peer."""
         self.retry: dict[NodeId, Instant] = {}
+        """The end of the backoff for each peer."""
         self.unheard: dict[NodeId, int] = {}
-        """Requests without an answer since the last answer, across changes of the role."""
+        """For each peer, the number of requests without a response since its last one. It survives changes of role."""
 
     def idle(self, to: NodeId, now: Instant) -> bool:
         """Whether a request may be sent to `to` now."""
@@ -48,7 +50,7 @@ class Peers:
         return self.retry.get(to, now) <= now
 
     def asked(self, to: NodeId, expires: Instant) -> Token:
-        """A request is sent."""
+        """Record that a request is sent, and return its token."""
         self.number += 1
         token = made(Token, (to, self.number))
         self.waiting[to] = made(RequestInFlight, (token, expires))
@@ -56,18 +58,18 @@ class Peers:
         return token
 
     def expects(self, token: Token) -> bool:
-        """Whether the answer to `token` is still needed."""
+        """Return whether the response for `token` is still awaited."""
         waiting = self.waiting.get(token.to)
         return waiting is not None and waiting.token == token
 
     def lost(self, token: Token, now: Instant, pause: int) -> None:
-        """There will be no answer: retry after a pause, which grows when a peer does not answer for long."""
+        """Record that no response will come. The backoff is `pause` nanoseconds, and grows if the peer stays silent."""
         unheard = self.unheard[token.to] = self.unheard.get(token.to, 0) + 1
         self.waiting.pop(token.to, None)
         self.rest(token.to, now + (pause << min(max(0, unheard - PATIENCE), DOUBLINGS)))
 
     def settle(self, token: Token, retry: Instant | None = None) -> None:
-        """The answer has arrived; the next request may be sent at `retry` at the earliest."""
+        """Record that the response has arrived. If `retry` is given, no request is sent to the peer before then."""
         self.unheard.pop(token.to, None)
         self.waiting.pop(token.to, None)
         if retry is not None:

@@ -1,7 +1,7 @@
-"""The interfaces of the quorum: what it needs, and the facts that it tells.
+"""This module defines Raft's interfaces: its settings, the log and snapshot store that it needs, and its facts.
 
-Knows: the interfaces of the log and of the snapshot store, and the types of the facts.  Does not know: their
-implementation.
+Facts are Raft's output.  Its owner (`metadata.metadata_log`) receives them in the same step, and acts on them.
+
 Invariant: this file has only values and protocols, no behaviour.
 """
 
@@ -24,7 +24,7 @@ class RaftConfig:
     election_timeout_ms: int = 1_000
     """An election that is not won within this time, plus a random part of up to the same length, ends."""
     fetch_timeout_ms: int = 2_000
-    """A leader that has not answered for this long is considered dead."""
+    """A leader that has not responded for this long is considered dead."""
     election_backoff_ms_max: int = 1_000
     request_timeout_ms: int = 2_000
     retry_backoff_ms: int = 20
@@ -48,11 +48,11 @@ class SnapshotId(NamedTuple):
 
 
 class RaftLog(Protocol):
-    """The metadata log, as the quorum uses it.
+    """This is the metadata log, as Raft uses it.
 
-    `end` is the offset of the next append.  Records below `written` can be read, those below `durable` survive a power
-    failure.  The owner calls `Raft.moved` whenever one of these moved, or when a look-up that a call had to wait for
-    has finished.
+    `end` is the offset of the next append.  Records below `written` can be read, and those below `durable` survive a
+    power failure.  The owner calls `Raft.moved` whenever one of these has moved, or when a look-up has finished.  A
+    look-up is a disk read that `truncate` or `read` needs before it can succeed.
     """
 
     @property
@@ -100,10 +100,10 @@ class SnapshotStore(Protocol):
         """The newest snapshot that is complete and durable."""
 
     def size(self, of: SnapshotId) -> int | None:
-        """Its size in bytes; None when it is not there, or no longer."""
+        """Return the size of a snapshot in bytes; None if it is not on the disk."""
 
     def slice(self, of: SnapshotId, position: int, size: int) -> Records:
-        """At most `size` bytes of it from `position`."""
+        """Return at most `size` bytes of a snapshot, from `position` on."""
 
     def receive(self, of: SnapshotId, position: int, data: memoryview, now: Now, out: Out) -> None:
         """Take the next bytes of a snapshot that is being fetched; position 0 begins a new one."""
@@ -113,11 +113,11 @@ class SnapshotStore(Protocol):
         `Raft.installed` or `Raft.not_installed`."""
 
 
-# The facts that the quorum tells --------------------------------------------------------------------------------------
+# The facts that the quorum emits --------------------------------------------------------------------------------------
 
 
 class Token(NamedTuple):
-    """Comes back with the answer: `Raft.answered` or `Raft.unanswered`."""
+    """A token identifies a request. The owner passes it back to `Raft.answered` or `Raft.unanswered`."""
 
     to: NodeId
     number: int
@@ -143,7 +143,10 @@ class SendAnswer(NamedTuple):
 
 
 class LeaderKnown(NamedTuple):
-    """`leader` leads `epoch` from now on; -1: no leader is known.  Told again when its address becomes known."""
+    """`leader` leads `epoch` from now on; -1 means that no leader is known.
+
+    The fact is emitted again when the leader's address becomes known.
+    """
 
     leader: NodeId
     epoch: int
@@ -163,7 +166,7 @@ class LeadingEnded(NamedTuple):
 
 
 class Committed(NamedTuple):
-    """Every record below `high` is committed."""
+    """The high watermark has advanced to `high`: every record below it is committed."""
 
     high: Offset
 

@@ -1,12 +1,15 @@
-"""One replica of the metadata quorum: Raft with fetch requests, as in KRaft (KIP-595, 630, 853, 996).
+"""`Raft` is one replica of the metadata quorum: Raft with fetch requests, as in KRaft (KIP-595, 630, 853, 996).
 
-Knows: its role, the voters, the high watermark, and its next deadline.  Does not know: sockets, files, what the records
-mean.  The log and the snapshots are passed in.
-Invariant: the epoch and the high watermark never fall.  The log is never cut below the high watermark.  No message is
-sent before the state that it depends on is durable (`ballot`).
+It is a pure state machine.  The log and the snapshot store are passed in, and messages leave as facts (`ports`).  This
+module holds the state and makes all changes of role.  The rules are in `voting` (elections), `following`, `leading` and
+`reconfig` (voter changes).
 
-The rules are in `voting` (elections), `following`, `leading` and `reconfig` (voter changes).  Every public method makes
-its change, and then does everything that is due in the current role.
+Every method for an input first makes its change, and then calls `_drive`.  That does everything that is due in the
+current role, repeats this if the role has changed, and computes the next deadline.  So the handler of an input need not
+know which requests or timers follow from it.
+
+Invariant: the epoch and the high watermark never fall.  The log is never truncated below the high watermark.  No
+message is sent before the state that it depends on is durable (`ballot`).
 """
 
 from __future__ import annotations
@@ -54,11 +57,15 @@ from odradek.core.wire import snapshots as s
 from odradek.core.wire.versions import ApiVersionsResponse
 
 ROLE_CHANGES_MAX: Final = 8
-"""In one step.  A single voter passes through four."""
+"""The bound on changes of role in one step. A single voter passes through four roles."""
 
 
 class Raft:
-    """`me` is this replica with its addresses; `history` and `election` come from the disk.  Call `start` first."""
+    """This is the Raft state machine of one replica. Call `start` first.
+
+    `me` is this replica with its addresses.  `history` and `election` come from the disk.  The `ticket` of an incoming
+    request is an opaque handle, which comes back with the response in `SendAnswer`.
+    """
 
     __slots__ = (
         "applied_to",
@@ -97,6 +104,7 @@ class Raft:
         self.me: Final = me
         self.key: Final = me.key
         self.cluster = cluster
+        """The cluster id."""
         self.ballot = Ballot(election, limits.raft_held_messages)
         self.history = history
         self.log = log
@@ -105,10 +113,12 @@ class Raft:
         self.config = config
         self.limits = limits
         self.bootstrap = bootstrap
-        """Addresses to ask for the leader when no voter is known (`controller.quorum.bootstrap.servers`)."""
+        """The addresses at which to look for the leader, besides the voters (`controller.quorum.bootstrap.servers`)."""
         self.peers = Peers()
         self.high: Offset = 0
+        """The high watermark: every record below it is committed."""
         self.applied_to: Offset = 0
+        """The owner has applied every record below this offset."""
         self.role: Role = Unattached(0)
         self.stopping = False
         self.retry_at: Instant | None = None
@@ -137,14 +147,17 @@ class Raft:
 
     @property
     def may_campaign(self) -> bool:
-        """Only a voter becomes a candidate (KAFKA-17067): a member of any voter set that may be in force.  A leader
-        that removed itself may be the only replica with the record of its removal.  Then no other can win (Ongaro 2014,
-        §4.2.2), also after a restart, when nothing is known to be committed."""
+        """Whether this replica may run for election.
+
+        Only a voter becomes a candidate (KAFKA-17067), but a member of any voter set that may be in force counts as
+        one.  The reason: a leader that removed itself may be the only replica with the record of its removal, and then
+        no other can win (Ongaro 2014, §4.2.2).  This also holds after a restart, when nothing is known to be committed.
+        """
         return not self.stopping and any(voters.has(self.key) for voters in self.history.possible(self.high))
 
     @property
     def standing(self) -> Standing:
-        """The leader, for responses."""
+        """The current leader with its epoch and addresses, as responses report it."""
         election = self.ballot.election
         if election.leader == self.key.id:
             endpoints = self.me.endpoints
@@ -155,7 +168,7 @@ class Raft:
         return Standing(election.leader, election.epoch, endpoints)
 
     def refuses(self, epoch: int) -> ErrorCode:
-        """NONE if this node leads `epoch`; otherwise the error code for the response."""
+        """Return NONE if this node leads `epoch`; otherwise the error code with which to reject a request."""
         if epoch < self.epoch:
             return ErrorCode.FENCED_LEADER_EPOCH
         if epoch > self.epoch:
@@ -239,21 +252,21 @@ class Raft:
         self.applied_to = max(self.applied_to, upto)
         self._drive(now, out)
 
-    def installed(self, of: SnapshotId, voters: VoterSet, level: int, now: Now, out: Out) -> None:
+    def installed(self, snapshot_id: SnapshotId, voters: VoterSet, level: int, now: Now, out: Out) -> None:
         """A fetched snapshot is durable; `voters` is its voter set."""
         if isinstance(self.role, RaftFollower):
             self.role.download = None
-        if of.end > self.high and not self.contains(of):
+        if snapshot_id.end > self.high and not self.contains(snapshot_id):
             assert not isinstance(self.role, RaftLeader), "a leader's log has everything that is committed"
-            self.log.reset(of, now, out)
-            self.history.begin(of.end, voters, level)
-            out.tell(SnapshotInstalled(of, voters))
-            self.commit(of.end, out)
+            self.log.reset(snapshot_id, now, out)
+            self.history.begin(snapshot_id.end, voters, level)
+            out.tell(SnapshotInstalled(snapshot_id, voters))
+            self.commit(snapshot_id.end, out)
         self._drive(now, out)
 
-    def not_installed(self, of: SnapshotId, why: str, now: Now, out: Out) -> None:
+    def not_installed(self, snapshot_id: SnapshotId, why: str, now: Now, out: Out) -> None:
         """The snapshot was damaged, or the disk was full."""
-        out.note("fetched snapshot not installed", why=why, end=of.end)
+        out.note("fetched snapshot not installed", why=why, end=snapshot_id.end)
         if isinstance(self.role, RaftFollower):
             following.begin_again(self, self.role, now)
         self._drive(now, out)
@@ -292,10 +305,10 @@ class Raft:
         reconfig.update(self, request, ticket, now, out)
         self._drive(now, out)
 
-    # Answers -----------------------------------------------------------------------------------------------------
+    # Responses ---------------------------------------------------------------------------------------------------
 
     def answered(self, token: Token, body: Any, now: Now, out: Out) -> None:
-        """The answer to a `SendRequest`.  It is ignored if nothing waits for it any more."""
+        """Handle the response to a `SendRequest`. It is ignored if it is no longer awaited."""
         if self.peers.expects(token):
             self.peers.settle(token)
             match body:
@@ -316,7 +329,7 @@ class Raft:
         self._drive(now, out)
 
     def unanswered(self, token: Token, now: Now, out: Out, gone: bool = False) -> None:
-        """There will be no answer.  `gone`: the connection closed or could not be opened."""
+        """Handle a request that will get no response. `gone` says that the connection closed or could not be opened."""
         if self.peers.expects(token):
             self.peers.lost(token, now.mono, self.config.retry_backoff_ms * MS)
             reconfig.unreachable(self, token, out)
@@ -370,7 +383,7 @@ class Raft:
         self._become(role, election._replace(leader=leader), out)
 
     def prospect(self, now: Now, out: Out) -> None:
-        """Ask the voters whether they would vote for this replica.  No durable state changes (KIP-996)."""
+        """Become Prospective, and so begin a pre-vote. No durable state changes (KIP-996)."""
         role = Prospective(self.patience(now))
         self._become(role, self.ballot.election, out)
         self.back_itself(role.poll)
@@ -392,8 +405,11 @@ class Raft:
             self.retire(now, out)
 
     def retire(self, now: Now, out: Out, until: Instant | None = None) -> None:
-        """Stop leading, so that the replica with the longest log can take over.  The only voter runs for election again
-        at once; `until` sets a later time, for a leader that could not write."""
+        """Resign, so that the replica with the longest log can take over.
+
+        If this is the only voter, it runs for election again at once.  `until` sets a later time, for a leader that
+        could not write.
+        """
         assert isinstance(self.role, RaftLeader), self.role
         successors = self.role.successors(self.voters, self.key)
         others = tuple(key.id for key in successors)
@@ -401,7 +417,7 @@ class Raft:
         self._become(Resigned(deadline, successors, others), self.ballot.election, out)
 
     def consider(self, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out) -> None:
-        """A message says that `leader` (-1: none yet) leads `epoch`."""
+        """Change the role if necessary, because a message says that `leader` (-1 for none yet) leads `epoch`."""
         if epoch > self.epoch:
             if leader in (NO_NODE, self.key.id):
                 self.unattach(epoch, now, out)
@@ -414,19 +430,21 @@ class Raft:
                 out.note("messages name two leaders for one epoch", epoch=epoch, known=self.leader, named=leader)
 
     def _become(self, role: Role, election: VoteState, out: Out) -> None:
-        was = self.role
-        known = self.standing
-        assert type(role) in MAY_BECOME[type(was)], (was, role)
+        previous_role = self.role
+        previous_leader = self.standing
+        assert type(role) in MAY_BECOME[type(previous_role)], (previous_role, role)
         self.role = role
         self.peers.reset()
         self.ballot.withdraw(SendRequest)  # A candidate that gave up before its vote was durable requests no votes.
         self.ballot.cast(election, out)
-        if isinstance(was, RaftLeader):
-            leading.close(self, was, out)
-            if was.announced:
-                out.tell(LeadingEnded(was.epoch))
+        if isinstance(previous_role, RaftLeader):
+            leading.close(self, previous_role, out)
+            if previous_role.announced:
+                out.tell(LeadingEnded(previous_role.epoch))
         endpoints = self.standing.endpoints
-        if (known.leader, known.epoch) != (election.leader, election.epoch) or (endpoints and not known.endpoints):
+        if (previous_leader.leader, previous_leader.epoch) != (election.leader, election.epoch) or (
+            endpoints and not previous_leader.endpoints
+        ):
             out.tell(LeaderKnown(election.leader, election.epoch, endpoints))
         out.note("quorum role", role=role.name, epoch=election.epoch, leader=election.leader)
 
@@ -445,7 +463,7 @@ class Raft:
         return now.mono if self.voters.ids == (self.key.id,) and self.is_voter else self.patience(now)
 
     def patience(self, now: Now) -> Instant:
-        """An election timeout with a random part, so that two replicas do not always run at the same time."""
+        """Return the end of a randomized election timeout, so that two replicas do not always run at the same time."""
         base = self.config.election_timeout_ms
         return now.mono + (base + self.rng.randrange(base + 1)) * MS
 
@@ -458,15 +476,15 @@ class Raft:
         return token
 
     def back_off(self, token: Token, now: Now) -> None:
-        """The request had no useful answer: retry this peer a little later."""
+        """Delay the next request to a peer whose response was of no use."""
         self.peers.settle(token, now.mono + self.config.retry_backoff_ms * MS)
 
-    def commit(self, high: Offset, out: Out) -> None:
-        """Everything below `high` is committed."""
-        if high > self.high:
-            assert high <= self.log.end, (high, self.log.end)
-            self.high = high
-            out.tell(Committed(high))
+    def commit(self, high_watermark: Offset, out: Out) -> None:
+        """Advance the high watermark, and emit `Committed`. A value that is not higher is ignored."""
+        if high_watermark > self.high:
+            assert high_watermark <= self.log.end, (high_watermark, self.log.end)
+            self.high = high_watermark
+            out.tell(Committed(high_watermark))
 
     def _drive(self, now: Now, out: Out) -> None:
         for _ in range(ROLE_CHANGES_MAX):

@@ -1,6 +1,8 @@
-"""Voter changes while the quorum runs: add, remove, update (KIP-853).
+"""These functions let the leader add, remove and update voters while the quorum runs (KIP-853).
 
-Knows: the change in progress, and when a change may begin.  Does not know: elections, fetches.
+A change is one record with the whole new voter set, which is in force as soon as it is appended.  Before it adds a
+voter, the leader checks that the node supports the `kraft.version` and has caught up with the log.
+
 Invariant: at most one voter set in the log is not committed, and none is written before a record of the leader's own
 epoch is committed (the bug of single-server changes: Ongaro, raft-dev 2015).  So the majorities of two sets in force
 always overlap.
@@ -27,6 +29,7 @@ if TYPE_CHECKING:
 
 FEATURE: Final = "kraft.version"
 SOFTWARE: Final = ApiVersionsRequest(client_software_name="odradek", client_software_version="quorum")
+"""The ApiVersions request with which the leader learns the `kraft.version` range of a future voter."""
 
 
 def ready(raft: Raft) -> RaftLeader:
@@ -64,8 +67,8 @@ def append_control(raft: Raft, leader: RaftLeader, bodies: tuple[Control, ...], 
     batch = build_control(bodies, raft.log.end, leader.epoch, now.wall)
     records = list(read_control(batch))
     end = raft.log.append(batch, leader.epoch, now, out)
-    for one in records:
-        raft.history.learn(one)
+    for record in records:
+        raft.history.learn(record)
     return end
 
 
@@ -73,8 +76,10 @@ def append_control(raft: Raft, leader: RaftLeader, bodies: tuple[Control, ...], 
 
 
 def add(raft: Raft, request: q.AddRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
-    """Begin to add a voter: first request its supported versions (KIP-853).  Answered when the change ends, or with an
-    error."""
+    """Begin to add a voter, by requesting its supported versions (KIP-853).
+
+    The response is sent when the change ends, or at once if the request is rejected.
+    """
     key = ReplicaKey(NodeId(request.voter_id), bytes(request.voter_directory_id))
     endpoints = tuple(Endpoint(e.name, e.host, e.port) for e in request.listeners)
     try:
@@ -94,27 +99,33 @@ def add(raft: Raft, request: q.AddRaftVoterRequest, ticket: Any, now: Now, out: 
 
 
 def versions_known(raft: Raft, token: Token, response: ApiVersionsResponse, now: Now, out: Out) -> None:
-    """The future voter has answered: write the new set if it supports the `kraft.version`, and has caught up with the
-    log."""
+    """Handle the future voter's ApiVersions response.
+
+    The new voter set is written if the node supports the `kraft.version`, and has caught up with the log.
+    """
     leader = raft.role
     if not isinstance(leader, RaftLeader) or leader.change is None or not leader.change.adds:
         return
     change = leader.change
     if change.upto != NO_OFFSET or token.to != change.key.id:
         return
-    ranges = [(one.min_version, one.max_version) for one in response.supported_features if one.name == FEATURE]
-    low, high = ranges[0] if ranges else (0, 0)
+    ranges = [
+        (feature.min_version, feature.max_version) for feature in response.supported_features if feature.name == FEATURE
+    ]
+    version_min, version_max = ranges[0] if ranges else (0, 0)
     position = leader.positions.get(change.key)
     recent = now.mono - raft.config.caught_up_ms * MS
     if response.error_code != ErrorCode.NONE:
         finish(raft, leader, ErrorCode.REQUEST_TIMED_OUT, f"it answered error {response.error_code}", out)
-    elif not low <= raft.history.level <= high:
-        finish(raft, leader, ErrorCode.INVALID_REQUEST, f"it supports only {FEATURE} {low} to {high}", out)
+    elif not version_min <= raft.history.level <= version_max:
+        finish(
+            raft, leader, ErrorCode.INVALID_REQUEST, f"it supports only {FEATURE} {version_min} to {version_max}", out
+        )
     elif position is None or position.caught_up is None or position.caught_up <= recent:
         finish(raft, leader, ErrorCode.REQUEST_TIMED_OUT, "it has not caught up with the log yet", out)
     else:
         try:
-            voters = raft.voters.adding(Voter(change.key, change.endpoints, (low, high)))
+            voters = raft.voters.adding(Voter(change.key, change.endpoints, (version_min, version_max)))
             change.upto = write(raft, leader, voters, now, out)
         except Refused as refused:
             finish(raft, leader, refused.code, refused.message, out)
@@ -124,7 +135,7 @@ def versions_known(raft: Raft, token: Token, response: ApiVersionsResponse, now:
 
 
 def unreachable(raft: Raft, token: Token, out: Out) -> None:
-    """A peer did not answer: if it is the future voter, the change fails."""
+    """Fail the change in progress if the peer that did not respond is the future voter."""
     leader = raft.role
     if not isinstance(leader, RaftLeader) or leader.change is None:
         return
@@ -137,7 +148,7 @@ def unreachable(raft: Raft, token: Token, out: Out) -> None:
 
 
 def remove(raft: Raft, request: q.RemoveRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
-    """Remove a voter; answered when that is committed.  A leader that removes itself leads until then."""
+    """Remove a voter, and respond when that is committed. A leader that removes itself leads until then."""
     key = ReplicaKey(NodeId(request.voter_id), bytes(request.voter_directory_id))
     try:
         _check(raft, request.cluster_id, key, None)
@@ -158,11 +169,11 @@ def remove(raft: Raft, request: q.RemoveRaftVoterRequest, ticket: Any, now: Now,
 
 
 def update(raft: Raft, request: q.UpdateRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
-    """A voter reports its current addresses and versions; answered at once."""
+    """Handle UpdateRaftVoter, in which a voter reports its current addresses and versions. Responds at once."""
     key = ReplicaKey(NodeId(request.voter_id), bytes(request.voter_directory_id))
     endpoints = tuple(Endpoint(e.name, e.host, e.port) for e in request.listeners)
-    low = request.k_raft_version_feature.min_supported_version
-    high = request.k_raft_version_feature.max_supported_version
+    version_min = request.k_raft_version_feature.min_supported_version
+    version_max = request.k_raft_version_feature.max_supported_version
     code = ErrorCode.NONE
     try:
         _check(raft, request.cluster_id, key, endpoints)
@@ -170,9 +181,9 @@ def update(raft: Raft, request: q.UpdateRaftVoterRequest, ticket: Any, now: Now,
         if stale != ErrorCode.NONE:
             raise Refused(stale)
         leader = ready(raft)
-        if not 0 <= low <= raft.history.level <= high:
+        if not 0 <= version_min <= raft.history.level <= version_max:
             raise Refused(ErrorCode.INVALID_REQUEST)
-        voters = raft.voters.updating(Voter(key, endpoints, (low, high)))
+        voters = raft.voters.updating(Voter(key, endpoints, (version_min, version_max)))
         if voters is None:
             raise Refused(ErrorCode.VOTER_NOT_FOUND)
         if voters != raft.voters:
@@ -195,7 +206,7 @@ def _check(raft: Raft, cluster: str | None, key: ReplicaKey, endpoints: Endpoint
 
 
 def committed(raft: Raft, leader: RaftLeader, out: Out) -> None:
-    """The high watermark may have passed the change: answer it, and let a leader that was removed resign."""
+    """Finish the change if the high watermark has passed it, and let a leader resign whose removal is committed."""
     change = leader.change
     if change is not None and NO_OFFSET != change.upto <= raft.high:
         finish(raft, leader, ErrorCode.NONE, None, out)
@@ -204,7 +215,10 @@ def committed(raft: Raft, leader: RaftLeader, out: Out) -> None:
 
 
 def expire(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Instant | None:
-    """Answer a change that takes too long; if its record is written, it may still be committed."""
+    """Fail a change that has timed out, and return the deadline of one that has not.
+
+    If the record of the change is already written, it may still be committed.
+    """
     change = leader.change
     if change is not None and change.expires <= now.mono:
         finish(raft, leader, ErrorCode.REQUEST_TIMED_OUT, "the change of the voters is not committed yet", out)
@@ -224,7 +238,7 @@ def abandon(raft: Raft, leader: RaftLeader, out: Out) -> None:
 
 
 def finish(raft: Raft, leader: RaftLeader, code: ErrorCode, why: str | None, out: Out) -> None:
-    """Answer the request for the change."""
+    """End the change in progress, and respond to its request."""
     change = leader.change
     assert change is not None
     leader.change = None

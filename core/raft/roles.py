@@ -1,18 +1,17 @@
-"""The roles of a replica, as objects, and the transitions between them.
+"""Each role of a Raft replica is a class, which holds the state that lasts as long as the role does.
 
-Knows: the state that each role has while it lasts.  Does not know: the log, the epoch, messages.
 Invariant: every change of role is in `MAY_BECOME` (asserted).  A replica without a vote is only ever Unattached,
 Follower, Resigned, or the Leader whose removal is not committed yet.  (An observer is a Follower without a vote.)
 
 | Role | means | may become | because |
 |---|---|---|---|
-| Unattached | knows no leader that answers | Unattached | a higher epoch; a vote; a lost pre-vote |
+| Unattached | knows no leader that responds | Unattached | a higher epoch; a vote; a lost pre-vote |
 | | | Prospective | its election timeout expired |
 | | | Follower | a leader is known |
-| Follower | fetches from the leader | Prospective | the leader did not answer in time, or resigned |
+| Follower | fetches from the leader | Prospective | the leader did not respond in time, or resigned |
 | | | Follower, Unattached | a higher epoch, with a leader or without |
-| Prospective | asks which voters would vote for it (KIP-996) | Candidate | a majority would |
-| | | Unattached | no majority would; a higher epoch; it gave its own vote |
+| Prospective | requests pre-votes (KIP-996) | Candidate | a majority granted them |
+| | | Unattached | no majority did; a higher epoch; it gave its own vote |
 | | | Follower | a leader is known |
 | Candidate | requests votes | Leader | a majority voted for it |
 | | | Prospective | no majority did, and the backoff is over |
@@ -34,7 +33,7 @@ from odradek.core.types import Instant, NodeId, Offset
 
 
 class Unattached:
-    """Waits until a leader is known, and runs for election itself at `deadline`."""
+    """An unattached replica waits until a leader is known, and runs for election itself at `deadline`."""
 
     __slots__ = ("deadline",)
     name: ClassVar = "Unattached"
@@ -44,18 +43,20 @@ class Unattached:
 
 
 class Download:
-    """A snapshot that is being fetched from the leader; `position` bytes have arrived."""
+    """A download is a snapshot that is being fetched from the leader."""
 
     __slots__ = ("id", "installing", "position")
 
     def __init__(self, of: SnapshotId) -> None:
         self.id = of
         self.position = 0
+        """The number of bytes that have arrived."""
         self.installing = False
+        """Whether all bytes have arrived, and the snapshot is being made durable."""
 
 
 class RaftFollower:
-    """Fetches from `leader`, which must answer before `deadline`."""
+    """A follower fetches from `leader`, which must respond before `deadline`."""
 
     __slots__ = ("deadline", "download", "endpoints", "heard", "leader", "losses", "told", "update_at")
     name: ClassVar = "Follower"
@@ -65,17 +66,18 @@ class RaftFollower:
         self.endpoints = endpoints
         self.deadline = deadline
         self.heard = False
-        """The leader has answered a fetch: while this holds, the replica rejects pre-votes (KIP-996)."""
+        """Whether the leader has responded to a fetch. While this holds, the replica rejects pre-votes (KIP-996)."""
         self.losses = 0
-        """Connections to the leader that closed or could not be opened since its last answer."""
+        """The number of connections to the leader that closed or could not be opened since its last response."""
         self.download: Download | None = None
         self.update_at = update_at
+        """When to check next whether an UpdateRaftVoter request is needed."""
         self.told: Offset = 0
         """The last high watermark that the leader sent."""
 
 
 class Poll:
-    """The answers of the voters: granted, rejected, or unreachable."""
+    """A poll is the tally of one election or pre-vote: which voters granted, rejected, or could not be reached."""
 
     __slots__ = ("away", "granted", "rejected")
 
@@ -83,10 +85,10 @@ class Poll:
         self.granted: dict[ReplicaKey, None] = {}
         self.rejected: dict[ReplicaKey, None] = {}
         self.away: dict[ReplicaKey, None] = {}
-        """Voters that could not be reached; each is asked again, and may still answer."""
+        """The voters that could not be reached. The request is sent to them again, and they may still respond."""
 
     def count(self, voter: ReplicaKey, granted: bool) -> None:
-        """The answer of a voter.  Only the first one counts."""
+        """Count the response of a voter. Only its first response counts."""
         if self.open(voter):
             self.away.pop(voter, None)
             (self.granted if granted else self.rejected)[voter] = None
@@ -101,9 +103,12 @@ class Poll:
 
     @property
     def split(self) -> bool:
-        """Whether some voters cannot be reached, and others rejected.  Then the poll does not wait for the unreachable
-        ones: if a node has died and the others compete, that would take the whole election timeout.  While no voter has
-        rejected, the poll waits for them: nodes that start together become reachable one after the other."""
+        """Whether some voters cannot be reached, and others have rejected.
+
+        Then the poll does not wait for the unreachable ones: if a node has died and the others compete, that would take
+        the whole election timeout.  While no voter has rejected, the poll waits, because nodes that start together
+        become reachable one after the other.
+        """
         return bool(self.away and self.rejected)
 
     def lost(self, voters: VoterSet) -> bool:
@@ -112,12 +117,12 @@ class Poll:
         return len(voters.voters) - gone < voters.majority
 
     def open(self, voter: ReplicaKey) -> bool:
-        """Whether the voter has not answered yet."""
+        """Return whether the voter has not responded yet."""
         return voter not in self.granted and voter not in self.rejected
 
 
 class Prospective:
-    """Asks the voters whether they would vote for it, so that a replica that cannot win does not disturb the quorum."""
+    """A prospective replica requests pre-votes, so that a replica that cannot win does not disturb the quorum."""
 
     __slots__ = ("deadline", "poll")
     name: ClassVar = "Prospective"
@@ -128,7 +133,7 @@ class Prospective:
 
 
 class Candidate:
-    """Requests votes.  After a defeat it waits until `backoff`."""
+    """A candidate requests votes in a new epoch, until `deadline`."""
 
     __slots__ = ("backoff", "deadline", "poll")
     name: ClassVar = "Candidate"
@@ -136,12 +141,12 @@ class Candidate:
     def __init__(self, deadline: Instant) -> None:
         self.deadline = deadline
         self.backoff: Instant | None = None
+        """After a lost election, the time at which to try again; None until then."""
         self.poll = Poll()
 
 
 class Resigned:
-    """Led this epoch, and no longer does.  It informs the voters until `deadline`, and names the best successors
-    first."""
+    """A resigned replica has led this epoch, and no longer does. It sends EndQuorumEpoch until `deadline`."""
 
     __slots__ = ("deadline", "successors", "unheard")
     name: ClassVar = "Resigned"
@@ -149,7 +154,9 @@ class Resigned:
     def __init__(self, deadline: Instant, successors: tuple[ReplicaKey, ...], voters: tuple[NodeId, ...]) -> None:
         self.deadline = deadline
         self.successors = successors
+        """The preferred successors, the best first."""
         self.unheard: dict[NodeId, None] = dict.fromkeys(voters)
+        """The voters that have not responded to EndQuorumEpoch yet."""
 
 
 Role = Unattached | RaftFollower | Prospective | Candidate | RaftLeader | Resigned

@@ -1,6 +1,5 @@
-"""The voters of the quorum, identified by node and disk.
+"""This module defines the voters of the quorum, their addresses, and the size of a majority.
 
-Knows: replicas, their addresses, the size of a majority.  Does not know: logs, epochs, which replica leads.
 Invariant: a voter is a pair of node id and directory id (KIP-853).  A node that restarts with an empty disk is another
 replica, without the vote of the old one.
 """
@@ -22,7 +21,7 @@ QUORUM_VERSIONS = (0, 1)
 
 
 class ReplicaKey(NamedTuple):
-    """One replica: a node, and the disk with its log."""
+    """A replica is identified by its node id, and by the id of the directory that holds its log."""
 
     id: NodeId
     directory: bytes = NO_DIRECTORY
@@ -94,7 +93,7 @@ class VoterSet(NamedTuple):
         """The set with new addresses and versions of a replica; None when it is not a voter."""
         if not self.has(voter.key):
             return None
-        return voter_set(*(one for one in self.voters if one.key.id != voter.key.id), voter)
+        return voter_set(*(other for other in self.voters if other.key.id != voter.key.id), voter)
 
 
 def voter_set(*voters: Voter) -> VoterSet:

@@ -1,10 +1,12 @@
-"""Elections: running for election, voting, and the end of an epoch.
+"""These functions are Raft's elections: running for election, voting, and beginning and ending an epoch.
 
-Knows: the roles of replicas that do not lead, and the three messages of an election.  Does not know: how logs are
-fetched.
+An election has two rounds (KIP-996).  A Prospective replica first requests pre-votes, without raising its epoch.  Only
+if a majority grants them does it become a Candidate, in a new epoch.  So a replica that was cut off cannot depose a
+working leader.  The winner announces itself with BeginQuorumEpoch, and a leader that resigns sends EndQuorumEpoch.
+
 Invariant: a replica votes once in an epoch, for one replica (id and directory), and the vote is durable before it is
 sent.  It never votes for a replica with a shorter log.  A pre-vote changes no state, and is rejected while a leader
-answers (KIP-996).
+responds (KIP-996).
 """
 
 from __future__ import annotations
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
 
 Due = tuple[Instant | None, ...]
+"""The `act` function of each role returns these times, at which more work will be due. None entries are ignored."""
 
 
 def first_role(raft: Raft, now: Now) -> Role:
@@ -94,8 +97,7 @@ def _backoff(raft: Raft, now: Now) -> Instant:
 
 
 def act_resigned(raft: Raft, role: Resigned, now: Now, out: Out) -> Due:
-    """Inform the voters.  After `deadline` this replica enters a new epoch, so that no other node tries to fetch from
-    it."""
+    """Send EndQuorumEpoch to the voters. After the deadline, enter a new epoch, so that no node fetches from here."""
     if role.deadline <= now.mono and not raft.stopping:
         raft.unattach(raft.epoch + 1, now, out)
         return ()
@@ -110,9 +112,9 @@ def look_for_leader(raft: Raft, now: Now, out: Out) -> None:
     """Send a fetch to find the leader: to one node at a time, a voter or a bootstrap server."""
     if any(waiting.expires > now.mono for waiting in raft.peers.waiting.values()):
         return
-    known = [(node, raft.voters.endpoints_of(node)) for node in raft.voters.ids if node != raft.key.id]
-    known += [(NodeId(-2 - number), (endpoint,)) for number, endpoint in enumerate(raft.bootstrap)]
-    idle = [pair for pair in known if raft.peers.idle(pair[0], now.mono)]
+    nodes = [(node, raft.voters.endpoints_of(node)) for node in raft.voters.ids if node != raft.key.id]
+    nodes += [(NodeId(-2 - number), (endpoint,)) for number, endpoint in enumerate(raft.bootstrap)]
+    idle = [pair for pair in nodes if raft.peers.idle(pair[0], now.mono)]
     if idle and raft.log.durable == raft.log.end:
         to, endpoints = idle[raft.rng.randrange(len(idle))]
         at = (raft.log.end, raft.log.last_epoch)
@@ -132,7 +134,10 @@ def _ask_for_votes(raft: Raft, poll: Poll, pre: bool, now: Now, out: Out) -> Non
 
 
 def vote(raft: Raft, request: q.VoteRequest, ticket: Any, now: Now, out: Out) -> None:
-    """Answer Vote: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST, FENCED_LEADER_EPOCH, INVALID_VOTER_KEY, or the vote."""
+    """Respond to a Vote request by granting or rejecting the vote.
+
+    The errors are INCONSISTENT_CLUSTER_ID, INVALID_REQUEST, FENCED_LEADER_EPOCH and INVALID_VOTER_KEY.
+    """
     part = m.only_partition(request)
     if foreign(raft, request.cluster_id) or part is None:
         raft.ballot.say(SendAnswer(ticket, q.VoteResponse(error_code=_top_level(raft, request.cluster_id))), out)
@@ -174,14 +179,14 @@ def can_vote(raft: Raft, candidate: ReplicaKey) -> bool:
 
 
 def would_vote(raft: Raft) -> bool:
-    """Whether to support a new election: not while this node leads, or fetches from a leader that answers."""
+    """Return whether to grant a pre-vote: not while this node leads, or fetches from a leader that responds."""
     if isinstance(raft.role, RaftLeader):
         return False
     return not (isinstance(raft.role, RaftFollower) and raft.role.heard)
 
 
 def begin_epoch(raft: Raft, request: q.BeginQuorumEpochRequest, ticket: Any, now: Now, out: Out) -> None:
-    """Answer BeginQuorumEpoch: a leader says that it leads."""
+    """Handle a BeginQuorumEpoch request, with which a leader announces its epoch."""
     part = m.only_partition(request)
     if foreign(raft, request.cluster_id) or part is None:
         code = _top_level(raft, request.cluster_id)
@@ -196,11 +201,11 @@ def begin_epoch(raft: Raft, request: q.BeginQuorumEpochRequest, ticket: Any, now
         code = ErrorCode.INVALID_VOTER_KEY
     else:
         endpoints = tuple(Endpoint(e.name, e.host, e.port) for e in request.leader_endpoints)
-        _attend(raft, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
+        _leader_announced(raft, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
     raft.ballot.say(SendAnswer(ticket, m.begin_response(raft.standing, code)), out)
 
 
-def _attend(raft: Raft, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out) -> None:
+def _leader_announced(raft: Raft, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out) -> None:
     """The leader itself sent a message.  A replica that had given up this leader follows it again."""
     if epoch == raft.epoch and leader == raft.leader:
         if isinstance(raft.role, Unattached | Prospective):
@@ -210,7 +215,7 @@ def _attend(raft: Raft, leader: NodeId, epoch: int, endpoints: Endpoints, now: N
 
 
 def end_epoch(raft: Raft, request: q.EndQuorumEpochRequest, ticket: Any, now: Now, out: Out) -> None:
-    """Answer EndQuorumEpoch: a leader resigns, and names its successors, the best first."""
+    """Handle an EndQuorumEpoch request, with which a leader resigns and names its successors, the best first."""
     part = m.only_partition(request)
     if foreign(raft, request.cluster_id) or part is None:
         code = _top_level(raft, request.cluster_id)
@@ -232,26 +237,28 @@ def end_epoch(raft: Raft, request: q.EndQuorumEpochRequest, ticket: Any, now: No
 
 
 def _turn(raft: Raft, part: q.EndQuorumEpochRequestPartitionData) -> Instant:
-    """How long to wait before running for election: the first successor does not wait, each later one waits twice as
-    long as the one before."""
+    """Return how many nanoseconds to wait before running for election after the leader has resigned.
+
+    The first successor does not wait, and each later one waits twice as long as the one before.
+    """
     keys = [ReplicaKey(NodeId(c.candidate_id), bytes(c.candidate_directory_id)) for c in part.preferred_candidates]
     if not keys:
         keys = [ReplicaKey(NodeId(node), raft.key.directory) for node in part.preferred_successors]
     longest = raft.config.election_backoff_ms_max
-    places = [place for place, key in enumerate(keys) if key in (raft.key, ReplicaKey(raft.key.id, NO_DIRECTORY))]
-    if not places:
+    ranks = [rank for rank, key in enumerate(keys) if key in (raft.key, ReplicaKey(raft.key.id, NO_DIRECTORY))]
+    if not ranks:
         return (1 + raft.rng.randrange(longest)) * MS
-    if places[0] == 0:
+    if ranks[0] == 0:
         return 0
     base = longest >> min(len(keys) - 1, 10)
-    return min(longest, (base << (places[0] - 1)) + raft.rng.randrange(base + 1)) * MS
+    return min(longest, (base << (ranks[0] - 1)) + raft.rng.randrange(base + 1)) * MS
 
 
-# Answers --------------------------------------------------------------------------------------------------------------
+# Responses ------------------------------------------------------------------------------------------------------------
 
 
 def voted(raft: Raft, token: Token, response: q.VoteResponse, now: Now, out: Out) -> None:
-    """An answer to Vote."""
+    """Handle a Vote response."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
         raft.back_off(token, now)
@@ -263,8 +270,8 @@ def voted(raft: Raft, token: Token, response: q.VoteResponse, now: Now, out: Out
         if isinstance(role, Prospective | Candidate) and voter is not None:
             role.poll.count(voter.key, False)
         return
-    ends = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
-    if heard_of(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, ends, now, out):
+    endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
+    if heard_of(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out):
         return
     if isinstance(role, Prospective | Candidate) and role is raft.role and voter is not None:
         role.poll.count(voter.key, part.vote_granted)
@@ -280,25 +287,25 @@ def unreachable(raft: Raft, token: Token) -> None:
 
 
 def begun(raft: Raft, token: Token, response: q.BeginQuorumEpochResponse, now: Now, out: Out) -> None:
-    """An answer to BeginQuorumEpoch.  Only a higher epoch matters; the voter shows that it follows by fetching."""
+    """Handle a BeginQuorumEpoch response. Only a higher epoch matters: a voter shows that it follows by fetching."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
         raft.back_off(token, now)
         return
-    ends = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
-    heard_of(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, ends, now, out)
+    endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
+    heard_of(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
 
 
 def ended(raft: Raft, token: Token, response: q.EndQuorumEpochResponse, now: Now, out: Out) -> None:
-    """An answer to EndQuorumEpoch."""
+    """Handle an EndQuorumEpoch response."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
         raft.back_off(token, now)
         return
     if isinstance(raft.role, Resigned):
         raft.role.unheard.pop(token.to, None)
-    ends = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
-    heard_of(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, ends, now, out)
+    endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
+    heard_of(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
 
 
 _STALE = (
@@ -311,7 +318,10 @@ _STALE = (
 def heard_of(
     raft: Raft, token: Token, code: int, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out
 ) -> bool:
-    """Apply what any answer says about the leader and the epoch.  True when the answer has nothing else to process."""
+    """Apply what any response says about the leader and the epoch.
+
+    Returns True if the caller must not process the response any further.
+    """
     if epoch < raft.epoch:
         raft.back_off(token, now)
         return True
