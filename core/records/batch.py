@@ -1,7 +1,8 @@
-"""The header of a record batch (magic 2): read in one struct call, patched in place, checked by its CRC.
+"""This module reads, checks and patches the header of a record batch (magic 2).
 
-Knows: where each field of the 61 bytes lies and which of them the CRC covers.  Does not know: the records inside, what
-a client may write (`validate`), how a batch is compressed.
+The header is read in one struct call, and patched in place.  The records inside a batch are read by `read`, and the
+rules for what a client may write are in `validate`.
+
 Invariant: nothing here copies a batch; only `place`, `stamp` and `seal` write to a buffer.
 
 The layout, with the offsets this file relies on (all numbers big-endian):
@@ -73,7 +74,7 @@ SEQUENCES: Final = 1 << 31
 
 
 class Header(NamedTuple):
-    """The fixed part of a batch, field by field as the wire has it."""
+    """This is the fixed part of a record batch, with the fields in their order on the wire."""
 
     base_offset: Offset
     length: int
@@ -148,11 +149,7 @@ class Batch(NamedTuple):
 
 
 class Scan:
-    """One pass over consecutive batches.  After it, `end` is the first byte that belongs to no whole batch.
-
-    `torn` says why the pass stopped before the end of the buffer.  It is None during the pass, and if the last batch
-    ended exactly there.  The CRC is not checked here; use `check_crc`.
-    """
+    """A scan iterates once over consecutive batches in a buffer. It does not check their CRCs; use `check_crc`."""
 
     __slots__ = ("_buffer", "_size", "end", "torn")
 
@@ -161,7 +158,10 @@ class Scan:
         self._buffer = buffer
         self._size = len(buffer)
         self.end = at
+        """The position after the last whole batch so far."""
         self.torn: str | None = None
+        """Why the scan stopped before the end of the buffer. None during the scan, and if the last batch ended exactly
+        at the end."""
 
     def __iter__(self) -> Iterator[Batch]:
         return self
@@ -189,7 +189,8 @@ class Scan:
 
 
 class EpochRun(NamedTuple):
-    """Consecutive batches of one leader epoch.  Their records have the offsets from `first` to before `next`."""
+    """A run is a sequence of consecutive batches of one leader epoch, with the offsets from `first` to before
+    `next`."""
 
     epoch: int
     first: Offset
@@ -206,16 +207,16 @@ class Damage(Exception):
 
 
 def check_all(buffer: Buffer) -> list[EpochRun]:
-    """Check every byte of consecutive batches, except their leader epochs, which are returned.  Raises Damage.
+    """Verify consecutive batches, and return their leader epochs, which cannot be verified here. Raises `Damage`.
 
-    Their CRCs must be right.  No CRC covers the base offset, so each batch must begin where the one before it ends.
+    Every CRC must be right.  No CRC covers the base offset, so each batch must begin where the one before it ends.
     """
     view = memoryview(buffer)
     unpack = _PLACE.unpack_from
     runs = []
     size = len(view)
     at = 0
-    began = after = -1
+    run_start = next_offset = -1
     epoch = None
     while at < size:
         if size - at < HEADER_BYTES:
@@ -226,16 +227,16 @@ def check_all(buffer: Buffer) -> list[EpochRun]:
             raise Damage(at, f"no batch: magic {magic}, length {length}, {size - at} bytes are left")
         if crc32c(view[at + ATTRIBUTES_AT : end]) != crc:
             raise Damage(at, f"the checksum of the batch at offset {first} is wrong")
-        if first != after and at > 0:
-            raise Damage(at, f"a batch at offset {first} follows offset {after - 1}")
+        if first != next_offset and at > 0:
+            raise Damage(at, f"a batch at offset {first} follows offset {next_offset - 1}")
         if leader_epoch != epoch:
             if epoch is not None:
-                runs.append(EpochRun(epoch, began, first))
-            epoch, began = leader_epoch, first
-        after = first + delta + 1
+                runs.append(EpochRun(epoch, run_start, first))
+            epoch, run_start = leader_epoch, first
+        next_offset = first + delta + 1
         at = end
     if epoch is not None:
-        runs.append(EpochRun(epoch, began, after))
+        runs.append(EpochRun(epoch, run_start, next_offset))
     return runs
 
 

@@ -1,6 +1,5 @@
-"""Writes record batches: the broker's own, those that compaction leaves, and a client's batch compressed again.
+"""This module writes record batches: the broker's own, those that compaction leaves, and recompressed ones.
 
-Knows: how records become the bytes of a batch.  Does not know: what a record means, or who may write it.
 Invariant: what `build` returns passes `batch.check_crc`, and `records` reads the same records from it.
 """
 
@@ -48,11 +47,12 @@ def build(
     transactional: bool = False,
     control: bool = False,
 ) -> bytearray:
-    """One batch of `batch_records`, whose offsets are absolute, ascending and not before `base_offset`.
+    """Build one batch of `batch_records`, whose offsets are absolute, ascending and not before `base_offset`.
 
     `last_offset` is the batch's last offset, if compaction removed the record there; a batch without records needs it.
     With LOG_APPEND_TIME the time of every record is `append_timestamp` (ms).  `delete_horizon` (ms) replaces the base
-    timestamp (KIP-534).  `level` is on the codec's own scale, None is its default.  The caller may change the result.
+    timestamp (KIP-534).  `level` is on the codec's own scale, and None is its default.  The caller may change the
+    result.
     """
     body = bytearray()
     base_timestamp = delete_horizon
@@ -98,10 +98,10 @@ def recompress(
     decompressed_bytes_max: int = DECOMPRESSED_BYTES_DEFAULT,
     zstd_window_log_max: int = compress.ZSTD_WINDOW_LOG_DEFAULT,
 ) -> bytearray:
-    """The batch at the start of `batch`, with its records compressed by codec `target`.  Only its codec, length and CRC
-    change.
+    """Return the batch at the start of `batch`, with its records compressed by the codec `target`.
 
-    Refuses as `records` does if the batch or its unpacked data is malformed.  The records are not parsed.
+    Only the codec, the length and the CRC change, and the records are not parsed.  Raises `Refused` as `records` does
+    if the batch or its compressed data is malformed.
     """
     header = whole(batch)
     body = body_of(
@@ -111,12 +111,12 @@ def recompress(
 
 
 def packed_again(header: Header, body: Buffer, target: int, level: int | None = None) -> bytearray:
-    """A batch with the fields of `header`, and its unpacked records compressed by codec `target`."""
+    """Build a batch with the fields of `header`, and compress its records, `body`, with the codec `target`."""
     return with_packed(header, compress.pack(body, target, level) if header.count else b"", target)
 
 
 def with_packed(header: Header, packed: Buffer, target: int) -> bytearray:
-    """A batch with the fields of `header`, and records that codec `target` has compressed."""
+    """Build a batch with the fields of `header`, from records that the codec `target` has already compressed."""
     attributes = header.attributes & ~COMPRESSION_MASK | target
     return _join(header._replace(length=LENGTH_MIN + len(packed), attributes=attributes), packed)
 

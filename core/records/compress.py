@@ -1,8 +1,12 @@
-"""The four codecs of Kafka, each with a bound on its output.
+"""This module compresses and decompresses with Kafka's four codecs, always with a bound on the output.
 
-Knows: gzip members, raw snappy and the xerial framing, LZ4 frames, zstd frames.  Does not know: batches or records.
+It handles gzip members, raw snappy and the xerial framing, LZ4 frames and zstd frames.  "Pack" means compress, and
+"unpack" means decompress.  The functions whose names end in -ing are generators that work in slices (`work.Sliced`), so
+that a large batch does not block the node.  Codec packages are imported at their first use, so a node that needs none
+does not load them.
+
 Invariant: unpacking never holds more than `cap` bytes of output (plus one piece of input and the codec's own window),
-whatever size the input announces.  Codec packages are imported at first use: a node that needs none does not load them.
+whatever size the input announces.
 """
 
 from __future__ import annotations
@@ -21,11 +25,11 @@ PIECE_BYTES: Final = 64 * 1024
 """Input is passed on in pieces of this size, and the output buffer begins with about the same size."""
 
 OUTPUT_BYTES: Final = 256 * 1024
-"""The largest output asked for at once from a codec that allocates it itself."""
+"""The largest output that is requested at once from a codec that allocates it itself."""
 
 GZIP_MEMBERS_MAX: Final = 64
-"""Members of one gzip stream.  Clients write one.  For a thousand tiny ones zlib would copy its input a thousand
-times."""
+"""The most members that one gzip stream may have. Clients write one. For a thousand tiny members, zlib would copy its
+input a thousand times."""
 
 GZIP_LEVEL_DEFAULT: Final = -1
 ZSTD_LEVEL_DEFAULT: Final = 3
@@ -34,7 +38,7 @@ LZ4_LEVEL_DEFAULT: Final = 9
 
 XERIAL_MAGIC: Final = b"\x82SNAPPY\x00"
 XERIAL_HEAD: Final = XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
-"""The framing of snappy-java: this, then blocks, each after its packed size as a 32-bit number."""
+"""The header of snappy-java's framing. Blocks follow, each after its compressed size as a 32-bit number."""
 
 XERIAL_BLOCK_BYTES: Final = 32 * 1024
 """Unpacked bytes of one block, as snappy-java writes it."""
@@ -50,21 +54,22 @@ SNAPPY_RATIO_MAX: Final = 22
 ZSTD_WINDOW_LOG_DEFAULT: Final = 23
 
 ZSTD_IDLE_BYTES_MAX: Final = 256 * 1024
-"""Input that may give no output.  A block has at most 128 KiB; a run of empty frames takes 25 ms per MB."""
+"""The most consecutive input that may give no output. A block has at most 128 KiB, and a run of empty frames takes 25
+ms per MB."""
 
 PACKED_PIECE_BYTES: Final = 8 * 1024
 """Bytes that `packing` compresses in one slice: the highest levels take up to 4 µs for each."""
 
 ZSTD_FAST_LEVEL_MAX: Final = 9
 ZSTD_SLOW_SOURCE_BYTES: Final = 512 * 1024
-"""Above that level `packing` uses the tables for data of this size: those for more take long to clear."""
+"""Above `ZSTD_FAST_LEVEL_MAX`, `packing` sizes zstd's tables for at most this much data, because larger tables take
+long to clear."""
 
 _BLOCK_SIZE: Final = Struct(">i")
 
 
 class _Output:
-    """Unpacked bytes.  The buffer grows by doubling up to exactly `cap`, so that the allocation never exceeds the
-    cap."""
+    """This buffer collects decompressed bytes. It doubles up to exactly `cap`, so it never allocates more than that."""
 
     __slots__ = ("buffer", "cap", "size")
 
@@ -78,15 +83,17 @@ class _Output:
         self.size = 0
 
     def ask(self) -> int:
-        """How many bytes to ask a codec for next.  At the cap it is one more, to find out whether the data has
-        ended."""
+        """Return how many bytes to request from the codec next.
+
+        At the cap this is one byte, which shows whether the data has ended.
+        """
         if self.size >= self.cap:
             return 1
         self.reserve(1)
         return min(len(self.buffer) - self.size, OUTPUT_BYTES)
 
     def reserve(self, size: int) -> None:
-        """Make room for `size` more bytes, which the cap must allow."""
+        """Grow the buffer for `size` more bytes. Raises `Refused(MESSAGE_TOO_LARGE)` if that exceeds the cap."""
         end = self.size + size
         if end > self.cap:
             raise _too_large(self.cap)
@@ -106,17 +113,17 @@ class _Output:
 
 
 def unpack(data: Buffer, codec: int, cap: int, *, zstd_window_log_max: int = ZSTD_WINDOW_LOG_DEFAULT) -> Buffer:
-    """The unpacked bytes of `data`, at most `cap` of them; `data` itself when the codec is NONE.
+    """Decompress `data` into at most `cap` bytes. Returns `data` itself if the codec is NONE.
 
-    Refuses with MESSAGE_TOO_LARGE beyond `cap`, INVALID_RECORD for what the codec cannot read, and
+    Raises `Refused`: MESSAGE_TOO_LARGE beyond `cap`, INVALID_RECORD for data that the codec cannot read, and
     UNSUPPORTED_COMPRESSION_TYPE for an unknown codec or a zstd window above 2^zstd_window_log_max bytes.  A truncated
-    zstd frame gives the bytes that it holds: the reader of the records then finds too few.
+    zstd frame gives the bytes that it holds, and the reader of the records then finds too few.
     """
     return finished(unpacking(data, codec, cap, zstd_window_log_max))
 
 
 def unpacking(data: Buffer, codec: int, cap: int, zstd_window_log_max: int = ZSTD_WINDOW_LOG_DEFAULT) -> Sliced[Buffer]:
-    """`unpack` in slices."""
+    """Decompress like `unpack`, in slices."""
     if codec == NONE:
         if len(data) > cap:
             raise _too_large(cap)
@@ -137,8 +144,8 @@ def pack(data: Buffer, codec: int, level: int | None = None) -> Buffer:
     if codec == NONE:
         return data
     if codec == GZIP:
-        squeezer = zlib.compressobj(GZIP_LEVEL_DEFAULT if level is None else level, zlib.DEFLATED, 31)
-        return squeezer.compress(data) + squeezer.flush()
+        compressor = zlib.compressobj(GZIP_LEVEL_DEFAULT if level is None else level, zlib.DEFLATED, 31)
+        return compressor.compress(data) + compressor.flush()
     if codec == SNAPPY:
         return _snap(data)
     if codec == LZ4:
@@ -151,7 +158,8 @@ def pack(data: Buffer, codec: int, level: int | None = None) -> Buffer:
 
 
 def packing(data: Buffer, codec: int, level: int | None, cap: int) -> Sliced[Buffer]:
-    """`pack` in slices.  It stops early, with a useless result, when that has more than `cap` bytes."""
+    """Compress like `pack`, in slices. Once the output exceeds `cap` bytes, it stops and returns that incomplete
+    output."""
     fast = codec in (NONE, SNAPPY) or (codec == LZ4 and level in (None, LZ4_LEVEL_DEFAULT))
     if codec == ZSTD:
         fast = level is None or level <= ZSTD_LEVEL_DEFAULT
@@ -161,10 +169,10 @@ def packing(data: Buffer, codec: int, level: int | None, cap: int) -> Sliced[Buf
         yield 10 + (len(data) * per_kib >> 10)
         return pack(data, codec, level)
     view = memoryview(data)
-    head, squeeze, end = _stream(codec, level, len(view))
+    head, compress_piece, end = _stream(codec, level, len(view))
     out = bytearray(head)
     for at in range(0, len(view), size):
-        out += squeeze(view[at : at + size])
+        out += compress_piece(view[at : at + size])
         if len(out) > cap:
             return out
         yield size * per_kib >> 10
@@ -208,7 +216,7 @@ def _unreadable(codec: int, why: object) -> Refused:
 
 
 def _gunzip(data: Buffer, cap: int) -> Sliced[bytearray]:
-    """Consecutive members, as Java's GZIPInputStream reads them."""
+    """Decompress consecutive gzip members, as Java's GZIPInputStream does."""
     view = memoryview(data)
     out = _Output(cap, len(data))
     at = 0
@@ -234,7 +242,7 @@ def _gunzip(data: Buffer, cap: int) -> Sliced[bytearray]:
 
 
 def _unlz4(data: Buffer, cap: int) -> Sliced[bytearray]:
-    """One LZ4 frame, which is all that Java's reader accepts."""
+    """Decompress exactly one LZ4 frame, which is all that Java's reader accepts."""
     from lz4.frame import LZ4FrameDecompressor  # noqa: PLC0415 (lazy)
 
     view = memoryview(data)
@@ -275,13 +283,17 @@ def _lz4_options(level: int | None) -> dict[str, Any]:
 
 
 class _ZstdInput:
-    """Large input for libzstd, which reads on until it has output.  `idle` counts the bytes since the last output."""
+    """This reader feeds large input to libzstd, and stops a long run of input that gives no output.
+
+    It is needed because libzstd reads on until it has output.
+    """
 
     __slots__ = ("_view", "idle")
 
     def __init__(self, data: Buffer) -> None:
         self._view = memoryview(data)
         self.idle = 0
+        """The number of bytes that were read since the last output."""
 
     def read(self, size: int) -> bytes:
         if self.idle > ZSTD_IDLE_BYTES_MAX:
@@ -292,7 +304,7 @@ class _ZstdInput:
 
 
 def _unzstd(data: Buffer, cap: int, window_log_max: int) -> Sliced[bytearray]:
-    """Consecutive frames."""
+    """Decompress consecutive zstd frames."""
     from zstandard import ZstdDecompressor, ZstdError  # noqa: PLC0415 (lazy)
 
     out = _Output(cap, len(data))
@@ -324,7 +336,7 @@ def _unzstd(data: Buffer, cap: int, window_log_max: int) -> Sliced[bytearray]:
 
 
 def _unsnap(data: Buffer, cap: int) -> Sliced[bytearray]:
-    """Raw snappy, or the xerial framing if the data begins with its magic."""
+    """Decompress raw snappy, or the xerial framing if the data begins with its magic."""
     from cramjam import DecompressionError, snappy  # noqa: PLC0415 (lazy)
 
     view = memoryview(data)
@@ -384,7 +396,7 @@ def _announced(block: memoryview) -> int:
 
 
 def _snap(data: Buffer) -> bytes:
-    """The xerial framing with blocks of 32 KiB, as snappy-java writes it."""
+    """Compress with snappy in the xerial framing, in blocks of 32 KiB, as snappy-java does."""
     from cramjam import snappy  # noqa: PLC0415 (lazy)
 
     view = memoryview(data)

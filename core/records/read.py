@@ -1,10 +1,13 @@
-"""The records inside one batch: read one by one.
+"""This module reads the records inside one batch.
 
-Knows: the layout of a record (KIP-98, with the headers of KIP-82).  Does not know: which records a topic accepts.
-Invariant: no length is trusted beyond the bytes that are there, and no announced size decides an allocation.
+A record has this layout (KIP-98, with the headers of KIP-82):
 
     length varint | attributes i8 | timestamp delta varlong | offset delta varint
     key length varint, key | value length varint, value | header count varint, (key length, key, value length, value)*
+
+The "body" of a batch is the sequence of its records, after decompression.
+
+Invariant: no length is trusted beyond the bytes that are there, and no announced size decides an allocation.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ DECOMPRESSED_BYTES_DEFAULT: Final = 64 * 1024 * 1024
 """Unpacked bytes of one batch, if the caller sets no lower cap."""
 
 HEADERS_DEFAULT: Final = 1_000_000
-"""Record headers in one batch that is walked: twice as many as fit into 1 MiB."""
+"""The default bound on the record headers in a batch that is walked: twice as many as fit into 1 MiB."""
 
 SLICE_ITEMS: Final = 512
 """Records or headers that are read in one slice, at about 1 µs each."""
@@ -61,13 +64,15 @@ def body_of(
 
 
 def searching(batch: Buffer, wanted: Callable[[Offset, WallMs], bool]) -> Sliced[tuple[Offset, WallMs] | None]:
-    """Offset and timestamp of the first record that is `wanted`; None if there is none.  Keys, values and headers are
-    skipped.  Refuses as `records` does."""
+    """Find, in slices, the offset and timestamp of the first record that is `wanted`; None if there is none.
+
+    Keys, values and headers are skipped.  Raises `Refused` as `records` does.
+    """
     header = whole(batch)
     body: Buffer = memoryview(batch)[HEADER_BYTES : header.size]
     if header.compression:
         body = yield from compress.unpacking(body, header.compression, DECOMPRESSED_BYTES_DEFAULT)
-    stamp = header.max_timestamp if header.attributes & LOG_APPEND_BIT else None
+    log_append_time = header.max_timestamp if header.attributes & LOG_APPEND_BIT else None
     stop = 0
     for index in range(header.count):
         if not index % SLICE_ITEMS:
@@ -78,7 +83,10 @@ def searching(batch: Buffer, wanted: Callable[[Offset, WallMs], bool]) -> Sliced
         offset_delta, at = get_varint(body, at)
         if not at < stop <= len(body):
             raise malformed(index, f"{length} bytes announced")
-        offset, timestamp = header.base_offset + offset_delta, header.base_timestamp + delta if stamp is None else stamp
+        offset, timestamp = (
+            header.base_offset + offset_delta,
+            header.base_timestamp + delta if log_append_time is None else log_append_time,
+        )
         if wanted(offset, timestamp):
             if timestamp >= 1 << 63:
                 raise malformed(index, "its timestamp has more than 64 bits")
@@ -87,18 +95,18 @@ def searching(batch: Buffer, wanted: Callable[[Offset, WallMs], bool]) -> Sliced
 
 
 def keys_and_values(batch: Buffer, offsets: Collection[Offset], bytes_max: int) -> Sliced[tuple[list[Record], bool]]:
-    """The records with these offsets, without their headers, and whether the search is complete.
+    """Return the records with these offsets, without their headers, and whether the search is complete.
 
     A record whose key and value together exceed `bytes_max` is left out.  The search ends early with the record that
-    brings the total above `bytes_max`.  Refuses as `records` does.
+    brings the total above `bytes_max`.  Raises `Refused` as `records` does.
     """
     header = whole(batch)
     body: Buffer = memoryview(batch)[HEADER_BYTES : header.size]
     if header.compression:
         body = yield from compress.unpacking(body, header.compression, DECOMPRESSED_BYTES_DEFAULT)
     body, missing = memoryview(body), set(offsets)
-    found: list[Record] = []
-    stamp = header.max_timestamp if header.attributes & LOG_APPEND_BIT else None
+    matches: list[Record] = []
+    log_append_time = header.max_timestamp if header.attributes & LOG_APPEND_BIT else None
     stop = total = 0
     for index in range(header.count):
         if not missing or total > bytes_max:
@@ -119,9 +127,16 @@ def keys_and_values(batch: Buffer, offsets: Collection[Offset], bytes_max: int) 
             size = len(key or b"") + len(value or b"")
             yield 5 + size // COPIED_BYTES_PER_WORK
             if size <= bytes_max:
-                found.append(Record(offset, header.base_timestamp + delta if stamp is None else stamp, key, value))
+                matches.append(
+                    Record(
+                        offset,
+                        header.base_timestamp + delta if log_append_time is None else log_append_time,
+                        key,
+                        value,
+                    )
+                )
                 total += size
-    return found, total <= bytes_max
+    return matches, total <= bytes_max
 
 
 def records(
@@ -146,7 +161,8 @@ def records(
 
 
 def whole(batch: Buffer) -> Header:
-    """The header of the batch at the start of `batch`.  Refuses with CORRUPT_MESSAGE if the batch is not complete."""
+    """Return the header of the first batch in `batch`. Raises `Refused(CORRUPT_MESSAGE)` if that batch is
+    incomplete."""
     if len(batch) < HEADER_BYTES:
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"{len(batch)} bytes, a batch header takes {HEADER_BYTES}")
     header = parse(batch)
@@ -160,7 +176,7 @@ def whole(batch: Buffer) -> Header:
 
 def _each(body: bytes | bytearray, header: Header) -> Iterator[Record]:
     at = 0
-    stamp = header.max_timestamp if header.attributes & LOG_APPEND_BIT else None
+    log_append_time = header.max_timestamp if header.attributes & LOG_APPEND_BIT else None
     for index in range(header.count):
         length, at = get_varint(body, at)
         stop = at + length
@@ -173,7 +189,7 @@ def _each(body: bytes | bytearray, header: Header) -> Iterator[Record]:
         headers, at = _headers(body, at, stop, index)
         if at != stop:
             raise malformed(index, f"its parts end at byte {at}, its length says {stop}")
-        timestamp = header.base_timestamp + delta if stamp is None else stamp
+        timestamp = header.base_timestamp + delta if log_append_time is None else log_append_time
         yield made(Record, (header.base_offset + offset_delta, timestamp, key, value, headers))
     if at != len(body):
         raise Refused(ErrorCode.INVALID_RECORD, f"{len(body) - at} bytes follow the last of {header.count} records")
@@ -195,14 +211,14 @@ def _headers(body: Buffer, at: int, stop: int, index: int) -> tuple[tuple[Record
         return (), at
     if count < 0 or count > (stop - at) // 2:
         raise malformed(index, f"{count} headers with {stop - at} bytes left")
-    found: list[RecordHeader] = []
+    headers: list[RecordHeader] = []
     for _ in range(count):
         key, at = _blob(body, at, stop, index)
         if key is None:
             raise malformed(index, "a header without a key")
         value, at = _blob(body, at, stop, index)
-        found.append((key, value))
-    return tuple(found), at
+        headers.append((key, value))
+    return tuple(headers), at
 
 
 def malformed(index: int, why: str) -> Refused:

@@ -1,10 +1,14 @@
-"""Batches as compaction leaves them: with fewer records, with none, or as a filler in the place of removed batches.
+"""This module builds and recognizes the forms of batches that compaction leaves.
 
-Knows: the bytes of these shapes.  Does not know: which records may be removed.
+* A *thinned* batch has lost some or all of its records.
+* A *filler* has no records and no producer, and stands for the offsets of batches that were removed.
+* A *purged* batch has a delete horizon (KIP-534) but no tombstone or transaction marker: it held one, which has
+  expired.
+
+The decision which records to remove is made in `compaction`.
+
 Invariant: a record that stays keeps its offset, timestamp, key, value and headers; a batch keeps its first and last
 offset, its leader epoch and its producer.
-
-A batch with a delete horizon (KIP-534) and neither tombstone nor marker is *purged*: it held one, which has expired.
 """
 
 from __future__ import annotations
@@ -31,7 +35,7 @@ from odradek.core.records.varint import get_varint, put_varint
 from odradek.core.types import NO_TIMESTAMP, Buffer, Offset, WallMs
 
 FILLER_OFFSETS_MAX: Final = 1 << 31
-"""The last offset delta of a batch has 32 bits."""
+"""The most offsets that one filler can cover, because the last offset delta of a batch has 32 bits."""
 
 _NULL: Final = 1
 """The length -1 as a varint."""
@@ -43,11 +47,11 @@ _SIZES: Final = Struct(">8xI11xi30xi")
 
 
 def keys(body: bytes, count: int) -> tuple[list[bytes | None], list[int]]:
-    """The key of each record, and the indexes of the tombstones.  Refuses with INVALID_RECORD.
+    """Return the key of each record, and the indexes of the tombstones. Raises `Refused(INVALID_RECORD)`.
 
-    Short numbers are read inline, because a pass spends most of its time here.
+    Short varints are decoded inline, because a compaction pass spends most of its time here.
     """
-    found: list[bytes | None] = []
+    record_keys: list[bytes | None] = []
     tombstones = []
     at = index = 0
     try:
@@ -75,9 +79,9 @@ def keys(body: bytes, count: int) -> tuple[list[bytes | None], list[int]]:
             else:
                 length, at = raw >> 1, at + 2
             if length < 0:
-                found.append(None)
+                record_keys.append(None)
             else:
-                found.append(body[at : at + length])
+                record_keys.append(body[at : at + length])
                 at += length
                 if body[at] == _NULL:
                     tombstones.append(index)
@@ -88,12 +92,15 @@ def keys(body: bytes, count: int) -> tuple[list[bytes | None], list[int]]:
         raise malformed(index, "it is cut short") from None
     if at != len(body):
         raise Refused(ErrorCode.INVALID_RECORD, f"{count} records end at byte {at} of {len(body)}")
-    return found, tombstones
+    return record_keys, tombstones
 
 
 def thinned(header: Header, body: bytes, stays: Iterable[int], horizon: WallMs | None) -> bytearray:
-    """The batch with only those records whose item of `stays` is not 0, and with this delete horizon.  `keys` has
-    accepted `body`.  Records are copied as bytes; only a new horizon changes their timestamp deltas."""
+    """Return the batch with only the records whose item in `stays` is not 0, and with the delete horizon `horizon`.
+
+    `body` must have been accepted by `keys`.  Records are copied as bytes; only a new horizon changes their timestamp
+    deltas.
+    """
     base = header.base_timestamp if horizon is None else horizon
     moved = header.base_timestamp - base
     kept: list[Buffer] = [bytes(HEADER_BYTES)]
@@ -138,7 +145,8 @@ def thinned(header: Header, body: bytes, stays: Iterable[int], horizon: WallMs |
 
 
 def emptied(header: Header, purged: bool) -> bytearray:
-    """The batch without its records.  It names no codec: a client without that codec could not read it."""
+    """Return the batch without its records. It names no codec, because a client without that codec could not read
+    it."""
     header = header._replace(attributes=_marked(header, purged), base_timestamp=NO_TIMESTAMP, count=0)
     return packed_again(header, b"", NONE)
 
@@ -159,7 +167,10 @@ def is_thinned(header: Header) -> bool:
 
 
 def any_thinned(batches: Buffer) -> bool:
-    """`is_thinned` for consecutive batches, as fast as possible: a follower asks it of all that it gets."""
+    """Return whether any of these consecutive batches is thinned.
+
+    This must be fast, because a follower calls it for everything that it fetches.
+    """
     at, last = 0, len(batches) - HEADER_BYTES
     while at <= last:
         length, delta, count = _SIZES.unpack_from(batches, at)
@@ -184,5 +195,8 @@ def _marked(header: Header, horizon: bool) -> int:
 
 
 def _wrapped(number: int) -> int:
-    """As a signed number of 64 bits.  Records from before the topic was compacted were never checked one by one."""
+    """Wrap a number to a signed 64-bit integer.
+
+    This can be necessary, because records from before the topic was compacted were never validated one by one.
+    """
     return (number + (1 << 63)) % (1 << 64) - (1 << 63)

@@ -1,12 +1,16 @@
-"""What a client may write: every check that a produced batch must pass before it is appended.
+"""This module validates a produced batch before it is appended.
 
-Knows: the rules of Kafka's ProduceRequest, LogValidator and UnifiedLog for magic 2, and a topic's settings (`Rules`).
-Does not know: the log, producer state (the log checks sequence gaps and fencing), who the client is.
+The rules are those of Kafka's ProduceRequest, LogValidator and UnifiedLog for magic 2, with a topic's settings
+(`Rules`).  Sequence gaps and producer fencing are checked later, by the log.
+
+There are two stages.  `check_header` always runs, and reads no record.  The records are decompressed and walked, which
+means checked one by one, only if a rule needs that (`walk_needed`).  Kafka always walks.
+
+A client may retry CORRUPT_MESSAGE, because the bytes changed on the way.  INVALID_RECORD means that a retry is useless,
+because the client wrote the batch that way.
+
 Invariant: in a batch that `check` accepts, all header fields agree with each other and the CRC is right; with
 `Rules.walk`, or if a rule requires it, the records are well-formed too.  `check` does not write to the client's buffer.
-
-A client may retry CORRUPT_MESSAGE: the bytes changed on the way.  INVALID_RECORD means that a retry is useless: the
-client wrote the batch so.
 """
 
 from __future__ import annotations
@@ -53,7 +57,7 @@ from odradek.core.types import NO_PRODUCER, NO_TIMESTAMP, Buffer, WallMs, made
 from odradek.core.work import Sliced, finished
 
 RECORD_ERRORS_MAX: Final = 100
-"""Errors for single records in one refusal; the message gives their total number."""
+"""The most errors of single records that one rejection lists. Its message gives their total number."""
 
 NO_LIMIT_MS: Final = (1 << 63) - 1
 """Kafka's default of `message.timestamp.before.max.ms`: any age."""
@@ -73,7 +77,8 @@ ZSTD_PRODUCE_VERSION: Final = 7
 
 @attrs.frozen(kw_only=True)
 class Rules:
-    """What one topic, and the version of the request, require of a batch.  Defaults are Kafka's."""
+    """These are the requirements that one topic, and the version of the request, set for a batch. Defaults are
+    Kafka's."""
 
     max_message_bytes: int = 1_048_588
     """Largest batch as the client sent it: `max.message.bytes`."""
@@ -112,10 +117,10 @@ class Rules:
     """Maximum number of records in a batch that is walked, at about 1 µs each; a batch with more is too large."""
 
     walked_headers_max: int = HEADERS_DEFAULT
-    """The same for the headers of all its records together."""
+    """Maximum number of record headers in a batch that is walked, over all its records."""
 
     decompressed_bytes_max: int = DECOMPRESSED_BYTES_DEFAULT
-    """Unpacked bytes of one batch."""
+    """Maximum size of the records of one batch after decompression."""
 
     zstd_window_log_max: int = compress.ZSTD_WINDOW_LOG_DEFAULT
     """log2 of the largest zstd window."""
@@ -147,8 +152,9 @@ def check(records: Buffer, rules: Rules, now_ms: WallMs) -> tuple[Header, ...]:
 
 
 def accept(records: Buffer, rules: Rules, now_ms: WallMs) -> Accepted:
-    """Do `check`, and change what the topic requires: the codec, or a max timestamp that the records contradict.
+    """Validate like `check`, and make the changes that the topic requires.
 
+    These are recompression with the topic's codec, and the correction of a max timestamp that the records contradict.
     A writable buffer is changed in place; a read-only one is copied if it must change.
     """
     return finished(accepting(records, check_header(records, rules), rules, now_ms))
@@ -172,8 +178,8 @@ def accepting(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> 
         packed = yield from compress.packing(body, rules.target, rules.level, rules.max_message_bytes)
         if HEADER_BYTES + len(packed) > rules.max_message_bytes:
             how = f"as {CODEC_NAMES[rules.target]}, which is the topic's compression.type"
-            most = f"max.message.bytes ({rules.max_message_bytes})"
-            raise Refused(ErrorCode.MESSAGE_TOO_LARGE, f"the batch is larger than {most} {how}")
+            limit = f"max.message.bytes ({rules.max_message_bytes})"
+            raise Refused(ErrorCode.MESSAGE_TOO_LARGE, f"the batch is larger than {limit} {how}")
         view = memoryview(with_packed(header, packed, rules.target))
         header = parse(view)
     if max_timestamp != header.max_timestamp:
@@ -185,7 +191,7 @@ def accepting(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> 
 
 
 def check_header(records: Buffer, rules: Rules) -> Header:
-    """The fast part: the header's shape, the CRC, and whether the fields agree with each other.  Reads no record."""
+    """Check the header's shape, the CRC, and whether the fields agree with each other. This reads no record."""
     given = len(records)
     if given < HEADER_BYTES:
         _refuse_short(records)
@@ -217,7 +223,7 @@ def check_header(records: Buffer, rules: Rules) -> Header:
 
 
 def _refuse_shape(header: Header, given: int, rules: Rules) -> None:
-    """More than one batch, an incomplete one, or a size that the topic does not accept.  The order is Kafka's."""
+    """Reject a wrong magic, an incomplete batch, several batches, a base offset or a size, in Kafka's order."""
     _refuse_magic(header.magic)
     if header.length < LENGTH_MIN or header.size > given:
         code = ErrorCode.CORRUPT_MESSAGE if header.length < LENGTH_MIN else ErrorCode.INVALID_RECORD
@@ -253,7 +259,7 @@ def _check_chain(records: Buffer, header: Header) -> None:
 
 
 def _refuse_short(records: Buffer) -> None:
-    """Less than a header: nothing, a message of an old format, or a torn batch."""
+    """Reject data that is shorter than a header: nothing, a message of an old format, or a torn batch."""
     if len(records) == 0:
         raise Refused(ErrorCode.INVALID_RECORD, "no record batch, a produced partition needs exactly one")
     if len(records) > 16:
@@ -270,7 +276,7 @@ def _refuse_magic(magic: int) -> None:
 
 
 def _refuse_attributes(header: Header) -> None:
-    """Bits that a client must not set.  LogAppendTime is refused by the rules for timestamps, as in Kafka."""
+    """Reject attribute bits that a client must not set. LogAppendTime gets INVALID_TIMESTAMP, as in Kafka."""
     if header.attributes & CONTROL_BIT:
         raise Refused(ErrorCode.INVALID_RECORD, "clients may not write control records")
     if header.attributes & ~(_CLIENT_BITS | LOG_APPEND_BIT):
@@ -281,10 +287,10 @@ def _refuse_attributes(header: Header) -> None:
 
 
 def _refuse_beginning(records: Buffer, codec: int) -> None:
-    """The data does not begin like the codec's frame, so consumers could not read it.  Only the first bytes are
-    checked.
+    """Reject data that does not begin like the codec's frame, because consumers could not read it.
 
-    In a gzip member the writer chooses the flags.
+    Only the first bytes are checked.  The fourth byte of a gzip member is exempt, because the writer chooses these
+    flags.
     """
     begin = bytes(records[HEADER_BYTES : HEADER_BYTES + 4])
     if codec == GZIP and begin[:3] == _BEGINNINGS[GZIP][:3]:
@@ -319,8 +325,11 @@ def walk_needed(header: Header, rules: Rules, now_ms: WallMs) -> bool:
 
 
 def _examining(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> Sliced[tuple[Buffer, Walked]]:
-    """Unpack and walk the records.  Refuses with the list of those that break a rule of the topic, and too many with
-    MESSAGE_TOO_LARGE: Java's producer then splits the batch by itself."""
+    """Decompress and walk the records, and return them with the result of the walk.
+
+    Raises `InvalidRecords` with the records that break a rule of the topic.  Too many records are rejected with
+    MESSAGE_TOO_LARGE, because Java's producer then splits the batch by itself.
+    """
     if header.count > rules.walked_records_max:
         raise Refused(
             ErrorCode.MESSAGE_TOO_LARGE,
@@ -346,18 +355,20 @@ def _examining(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) ->
     return body, walked
 
 
-def _refuse_large(body: Buffer, count: int, most: int) -> Sliced[None]:
+def _refuse_large(body: Buffer, count: int, bytes_max: int) -> Sliced[None]:
     for index, length in enumerate(body_lengths(body, count)):
         if not index % SLICE_ITEMS:
             yield min(SLICE_ITEMS, count - index)
-        if length > most:
-            why = f"record {index} has {length} bytes, max.decompressed.message.bytes is {most}"
+        if length > bytes_max:
+            why = f"record {index} has {length} bytes, max.decompressed.message.bytes is {bytes_max}"
             raise Refused(ErrorCode.INVALID_RECORD, why)
 
 
 def _refuse_records(body: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> Sliced[None]:
-    """Refuse with the list of records at fault.  Returns if there is none: a record without a timestamp (-1) has no
-    age."""
+    """Raise `InvalidRecords` with the records that break a rule.
+
+    There may be none, and then this returns: a record without a timestamp (-1) has no age.
+    """
     errors: list[RecordError] = []
     total = 0
     code = ErrorCode.INVALID_RECORD

@@ -1,8 +1,7 @@
-"""Zigzag varints, as records use them (the encoding of Protocol Buffers).
+"""This module reads and writes zigzag varints, as records use them (the encoding of Protocol Buffers).
 
-Knows: one number at a time.  Does not know: what a number means.
-Invariant: a read refuses what no correct writer emits: more than 5 bytes (10 for 64 bits), bits beyond the type, more
-bytes than the number needs.  It never reads beyond the buffer.
+Invariant: a read rejects what no correct writer emits: more than 5 bytes (10 for 64 bits), bits beyond the type, or
+more bytes than the number needs.  It never reads beyond the buffer.
 """
 
 from __future__ import annotations
@@ -44,16 +43,16 @@ def get_varint(buffer: Buffer, at: int, bits: int = 32) -> tuple[int, int]:
         return (raw >> 1) ^ -(raw & 1), at + 2
     raw = 0
     shift = 0
-    for place in range(at, at + (INT32_BYTES_MAX if bits == 32 else INT64_BYTES_MAX)):
-        if place >= len(buffer):
+    for position in range(at, at + (INT32_BYTES_MAX if bits == 32 else INT64_BYTES_MAX)):
+        if position >= len(buffer):
             raise Refused(ErrorCode.INVALID_RECORD, f"a varint at byte {at} is cut short")
-        byte = buffer[place]
+        byte = buffer[position]
         raw |= (byte & 0x7F) << shift
         if byte < 0x80:
             if raw >> bits:
                 raise Refused(ErrorCode.INVALID_RECORD, f"a varint at byte {at} does not fit {bits} bits")
             if byte == 0 and shift:
                 raise Refused(ErrorCode.INVALID_RECORD, f"a varint at byte {at} has more bytes than needed")
-            return (raw >> 1) ^ -(raw & 1), place + 1
+            return (raw >> 1) ^ -(raw & 1), position + 1
         shift += 7
     raise Refused(ErrorCode.INVALID_RECORD, f"a varint at byte {at} takes more than {shift // 7} bytes")

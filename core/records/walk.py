@@ -1,11 +1,14 @@
-"""Checks every record of a batch, without keeping any.
+"""A walk checks that every record of a batch is well-formed, without keeping any. `read` has the record's layout.
 
-Knows: the layout of a record (see `read`), and three ways over it.  Does not know: which records a topic accepts.
-Invariant: only `_careful` refuses a record.  The two quick ways accept a record only if `_careful` would, and leave any
+Parsing each field in Python is slow, so there are three ways to get past a record:
+
+* `_careful` parses one record field by field, and notes its layout: the positions of its lengths and header keys.
+* `_alike` checks a run of records that have the same layout as the record before them.  Such records have equal sizes,
+  so the bytes at one position of each record, a "column", are a slice with a stride, and are compared in C.
+* `_lean` is a tight loop for records with short varints, whose headers have a layout that the batch has shown before.
+
+Invariant: only `_careful` rejects a record.  The two fast paths accept a record only if `_careful` would, and leave any
 other to it.
-
-`_alike` checks a run of records with the layout of the one before them: it compares columns of bytes, in C.  `_lean`
-reads records with small numbers, whose headers have a layout that the batch has shown before.
 """
 
 from __future__ import annotations
@@ -21,38 +24,40 @@ from odradek.core.types import Buffer, made
 from odradek.core.work import Sliced, finished
 
 RUN_MIN: Final = 12
-"""For fewer records, columns cost more than they save."""
+"""The fewest records for which `_alike` is used. For fewer, comparing columns costs more than it saves."""
 
 COLUMNS_PER_RECORD: Final = 8
 COLUMNS_MAX: Final = 512
-"""Bytes of a record's headers up to which columns are compared: each costs about one unit of work."""
+"""Columns are compared only if a record's headers have at most this many bytes. Each costs about one unit of work."""
 
 FEW_RECORDS: Final = 2
-"""So few records do not pay for the learning of a layout."""
+"""For a batch with at most this many records, learning a layout of headers is not worth its cost."""
 
 HEADERS_LEARNED_MAX: Final = 16
 LAYOUTS_MAX: Final = 256
 CAREFUL_WORK: Final = 4
 
 _FAR: Final = 1 << 63
-"""Beyond any timestamp delta."""
+"""This number is beyond any timestamp delta, and so is the initial value of their bounds."""
 
 _BEYOND: Final = 1 << 40
-"""Added to a position for a byte that the quick ways do not read: the position is then outside of every batch."""
+"""The fast paths add this to a position for a byte that they cannot decode, which puts it outside of every batch."""
 
 _LOW: Final = tuple([_BEYOND if byte & 1 else (byte & 0x7F) >> 1 for byte in range(256)])
 _HIGH: Final = tuple([byte << 6 if 0 < byte < 0x80 else _BEYOND for byte in range(256)])
-"""What the first and the second byte of a varint add to a length."""
+"""`_LOW` and `_HIGH` give what the first and the second byte of a varint add to a length."""
 
 _MORE: Final = bytes(0x80) + b"\1" * 0x80
 _NOT_MORE: Final = b"\1" * 0x80 + bytes(0x80)
 _NOT_LAST: Final = b"\1" + _MORE[1:]
-"""Tables that turn a byte into 1 if it cannot be the only, an inner, the last byte of a varint."""
+"""These translation tables map a byte to 1 if it cannot be the only byte of a varint (`_MORE`), a byte before the last
+(`_NOT_MORE`), or the last of several bytes (`_NOT_LAST`)."""
 
 _EVEN: Final = bytes(range(0, 0x80, 2))
 _FIRST_BYTES: Final = bytes(range(0x80, 0x100, 2)) * 128
 _SECOND_BYTES: Final = b"".join([bytes((high,)) * 64 for high in range(128)])
-"""The columns of offset deltas, by the index of the record: below 64 one byte, below 8,192 two."""
+"""These are the expected columns of offset deltas, by the index of the record. Deltas below 64 have one byte (`_EVEN`),
+and those below 8,192 have two (`_FIRST_BYTES`, `_SECOND_BYTES`)."""
 
 Spans = list[tuple[int, int]]
 
@@ -67,21 +72,26 @@ class Walked(NamedTuple):
 
 
 class RecordLayout(NamedTuple):
-    """Positions in one record.  `fixed` has the bytes that decide where its other parts lie, and the header keys: first
-    the length with the attributes, the length of the key, that of the value; then those of the headers."""
+    """A layout gives the positions of the parts of one record in the batch's body."""
 
     time_at: int
+    """The position of the timestamp delta."""
     offset_at: int
+    """The position of the offset delta."""
     fixed: Spans
+    """The (start, end) spans of the bytes that are equal in all records of this layout. They are the record's length
+    with its attributes, the key's length, the value's length, and then the lengths and keys of the headers."""
     headers: int
+    """The number of headers."""
     stop: int
+    """The position after the record."""
 
 
 class RecordWalk:
-    """How far a walk has come.  `low` and `high` are the bounds of the timestamp deltas so far.
+    """This is the state of a walk in progress.
 
-    `layouts` has for the size of a record's headers: a function that reads their fixed bytes, these bytes, and the
-    number of headers.
+    `at` and `index` are the position and the number of the next record.  `keyless` counts the records without a key so
+    far, and `headers` their headers.  `low` and `high` are the smallest and the largest timestamp delta so far.
     """
 
     __slots__ = ("at", "body", "headers", "high", "index", "keyless", "layouts", "low")
@@ -91,9 +101,11 @@ class RecordWalk:
         self.at = self.index = self.keyless = self.headers = 0
         self.low, self.high = _FAR, -_FAR
         self.layouts: dict[int, tuple[Callable[[Buffer, int], tuple[bytes, ...]], tuple[bytes, ...], int]] = {}
+        """The known layouts of headers, by their size in bytes. Each has a function that reads the fixed bytes, the
+        expected value of these bytes, and the number of headers."""
 
     def saw(self, time: int) -> None:
-        """A record has this timestamp delta, in its zigzag encoding."""
+        """Include a record's timestamp delta, given in its zigzag encoding, in the bounds `low` and `high`."""
         delta = (time >> 1) ^ -(time & 1)
         if delta > self.high:  # noqa: PLR1730 (a call of max would double the cost)
             self.high = delta
@@ -112,7 +124,7 @@ def walk(body: Buffer, count: int) -> Walked:
 
 
 def walking(body: Buffer, count: int, headers_max: int = HEADERS_DEFAULT) -> Sliced[Walked]:
-    """`walk` in slices; refuses more than `headers_max` headers with MESSAGE_TOO_LARGE."""
+    """Check like `walk`, in slices. More than `headers_max` headers are rejected with MESSAGE_TOO_LARGE."""
     if count * RECORD_BYTES_MIN > len(body):
         raise Refused(ErrorCode.INVALID_RECORD, f"{count} records announced in {len(body)} bytes")
     state = RecordWalk(body)
@@ -136,7 +148,8 @@ def walking(body: Buffer, count: int, headers_max: int = HEADERS_DEFAULT) -> Sli
 
 
 def _careful(state: RecordWalk, headers_max: int) -> Sliced[RecordLayout]:
-    """Pass one record, or refuse it with the reason."""
+    """Parse the next record field by field, and return its layout. Raises `Refused` with the reason if it is
+    invalid."""
     body, index, begin = state.body, state.index, state.at
     if state.headers > headers_max:
         raise _too_many_headers(headers_max)
@@ -205,12 +218,15 @@ def _behind_header_key(body: Buffer, at: int, stop: int, index: int) -> int:
     return at + length
 
 
-def _too_many_headers(most: int) -> Refused:
-    return Refused(ErrorCode.MESSAGE_TOO_LARGE, f"the batch has more than {most} record headers, send smaller ones")
+def _too_many_headers(headers_max: int) -> Refused:
+    return Refused(
+        ErrorCode.MESSAGE_TOO_LARGE, f"the batch has more than {headers_max} record headers, send smaller ones"
+    )
 
 
 def _learn(state: RecordWalk, layout: RecordLayout) -> None:
-    """Let `_lean` pass headers that differ from those of this record only in the bytes of their values."""
+    """Remember this record's layout of headers, so that `_lean` accepts headers that differ only in their values'
+    bytes."""
     if layout.headers > HEADERS_LEARNED_MAX or len(state.layouts) >= LAYOUTS_MAX:
         return
     begin = at = layout.fixed[3][0]
@@ -223,9 +239,9 @@ def _learn(state: RecordWalk, layout: RecordLayout) -> None:
 
 
 def _alike(state: RecordWalk, layout: RecordLayout, upto: int) -> bool:
-    """Pass the records that have the layout of the one before them.  Returns whether these were enough to try it again.
+    """Advance over the following records that have `layout`, by comparing columns.
 
-    In records of one size, the bytes at one place of each are a slice with that stride.
+    Returns whether the run was long enough to make another attempt worthwhile.
     """
     body, index = state.body, state.index
     time_at, offset_at, fixed, headers, stop = layout
@@ -258,14 +274,17 @@ def _alike(state: RecordWalk, layout: RecordLayout, upto: int) -> bool:
     return count >= least
 
 
-def _pass_times(state: RecordWalk, body: bytes | bytearray, places: range, stride: int, count: int) -> int:
-    """Take the timestamp deltas of up to `count` records, as long as they fill these places.  Returns their number."""
-    if len(places) == 1 and (column := body[places[0] : places[0] + count * stride : stride]).isascii():
+def _pass_times(state: RecordWalk, body: bytes | bytearray, positions: range, stride: int, count: int) -> int:
+    """Read the timestamp deltas of up to `count` records, while their varints occupy exactly `positions`.
+
+    `positions` are those of the first record.  Returns the number of records that were read.
+    """
+    if len(positions) == 1 and (column := body[positions[0] : positions[0] + count * stride : stride]).isascii():
         for time in dict.fromkeys(column):
             state.saw(time)
         return count
-    columns = [body[at : at + count * stride : stride] for at in places]
-    tables = [_NOT_MORE] * (len(places) - 1) + [_NOT_LAST if len(places) > 1 else _MORE]
+    columns = [body[at : at + count * stride : stride] for at in positions]
+    tables = [_NOT_MORE] * (len(positions) - 1) + [_NOT_LAST if len(positions) > 1 else _MORE]
     for column, table in zip(columns, tables, strict=True):
         if 0 <= (unfit := column.translate(table).find(1)) < count:
             count = unfit
@@ -296,7 +315,7 @@ def _behind_plain_headers(body: Buffer, at: int) -> int:
 
 
 def _lean(state: RecordWalk, upto: int) -> None:
-    """Pass records until `upto`, or until one needs `_careful`."""
+    """Advance over records until the index `upto`, or until a record needs `_careful`."""
     body, at, layouts, last_time = state.body, state.at, state.layouts, -1
     size, low, high, passed, keyless, headers = len(body), _LOW, _HIGH, state.at, 0, 0
     try:
@@ -325,8 +344,8 @@ def _lean(state: RecordWalk, upto: int) -> None:
             elif 0x80 <= offset < 0x4000 and body[at] == offset & 0x7F | 0x80 and body[at + 1] == offset >> 7:
                 at += 2
             else:
-                found, at = get_varint(body, at)
-                if 2 * found != offset:
+                offset_delta, at = get_varint(body, at)
+                if 2 * offset_delta != offset:
                     break
 
             key = body[at]
