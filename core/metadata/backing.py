@@ -1,4 +1,4 @@
-"""`Backing` adapts the metadata log on disk (`log.Log`) to the interface that Raft uses (`raft.ports.Log`).
+"""`Backing` adapts the metadata log on disk (`log.Log`) to the interface that Raft uses (`raft.ports.RaftLog`).
 
 It also repeats each append and truncation on the tail, which holds the decoded uncommitted records.
 
@@ -24,7 +24,7 @@ from odradek.core.wire.schema import Records
 
 
 class Backing:
-    """This class implements `raft.ports.Log`, where its methods are documented."""
+    """This class implements `raft.ports.RaftLog`, where its methods are documented."""
 
     __slots__ = ("_broker", "_probe", "_snapshots", "log", "moved", "tail")
 

@@ -128,7 +128,7 @@ class SnapshotRemoved(NamedTuple):
 
 
 class Snapshots:
-    """This class keeps the node's latest snapshot, and implements `raft.ports.Snapshots`.
+    """This class keeps the node's latest snapshot, and implements `raft.ports.SnapshotStore`.
 
     While a snapshot is taken or fetched, all of it is in memory.  The image that it describes takes several times as
     much.
