@@ -1,7 +1,6 @@
-"""The assignor `simple` of share groups.
+"""This module is the `simple` assignor of share groups, in which several members may share a partition.
 
-Knows: subscriptions and earlier targets.  Does not know: groups, records.
-Invariant: every partition has a member, and every member a partition of a topic that it subscribes to, if there is one.
+Invariant: every partition has a member. Every member has a partition of a topic that it subscribes to, if there is one.
 """
 
 from collections import deque
@@ -14,57 +13,66 @@ NAME: Final = "simple"
 
 
 class ShareCandidate(NamedTuple):
-    """A member: its topics, and its last target."""
+    """The input of the assignor for one member."""
 
     topics: tuple[str, ...]
+    """The topics that the member subscribes to."""
     had: Collection[Place]
+    """The member's previous target assignment."""
 
 
-def assign(members: Sequence[ShareCandidate], places: Mapping[str, list[Place]]) -> list[list[Place]]:
-    """The target of each member.  `places` are the partitions by topic.  With equal subscriptions all partitions are
-    shared out together; otherwise those of each topic among its subscribers."""
+def assign(members: Sequence[ShareCandidate], partitions: Mapping[str, list[Place]]) -> list[list[Place]]:
+    """Return the target assignment of each member. `partitions` lists the partitions by topic name.
+
+    If all subscriptions are equal, all partitions are distributed together. Otherwise the partitions of each topic are
+    distributed among its subscribers.
+    """
     if all(member.topics == members[0].topics for member in members):
-        return _share_out([member.had for member in members], [place for those in places.values() for place in those])
+        return _share_out(
+            [member.had for member in members], [place for those in partitions.values() for place in those]
+        )
     subscribers: dict[str, list[int]] = {}
     for number, member in enumerate(members):
         for name in member.topics:
             subscribers.setdefault(name, []).append(number)
     targets: list[list[Place]] = [[] for _ in members]
-    names = {those[0][0]: name for name, those in places.items() if those}
+    names = {those[0][0]: name for name, those in partitions.items() if those}
     held: dict[tuple[int, str | None], list[Place]] = {}
     for number, member in enumerate(members):
         for place in sorted(member.had):
             held.setdefault((number, names.get(place[0])), []).append(place)
-    for name, those in places.items():
+    for name, those in partitions.items():
         numbers = subscribers.get(name, [])
-        had = [held.get((number, name), []) for number in numbers]
-        for number, share in zip(numbers, _share_out(had, those), strict=True):
+        previous = [held.get((number, name), []) for number in numbers]
+        for number, share in zip(numbers, _share_out(previous, those), strict=True):
             targets[number] += share
     return targets
 
 
-def _share_out(had: Sequence[Collection[Place]], places: list[Place]) -> list[list[Place]]:
-    """As in Kafka, each partition gets members / partitions members, rounded up.  Members keep what they had as far as
-    the balance allows."""
-    shares: list[list[Place]] = [[] for _ in had]
-    if not had or not places:
+def _share_out(previous: Sequence[Collection[Place]], partitions: list[Place]) -> list[list[Place]]:
+    """Distribute partitions among members, which keep their `previous` partitions as far as the balance allows.
+
+    As in Kafka, the number of members for each partition is members / partitions, rounded up.
+    """
+    shares: list[list[Place]] = [[] for _ in previous]
+    if not previous or not partitions:
         return shares
-    sharing = -(-len(had) // len(places))
-    free = dict.fromkeys(places, sharing)
-    least, extras = divmod(sharing * len(places), len(had))
-    for share, old in zip(shares, had, strict=True):
-        for place in old:
-            if free.get(place) and len(share) < least + (extras > 0):
-                share.append(place)
-                free[place] -= 1
+    sharing = -(-len(previous) // len(partitions))
+    free = dict.fromkeys(partitions, sharing)
+    least, extras = divmod(sharing * len(partitions), len(previous))
+    for share, old in zip(shares, previous, strict=True):
+        for partition in old:
+            if free.get(partition) and len(share) < least + (extras > 0):
+                share.append(partition)
+                free[partition] -= 1
         extras -= len(share) > least
 
-    short = deque([share for share in shares for _ in range(least - len(share))])
+    below_quota = deque([share for share in shares for _ in range(least - len(share))])
     full = [share for share in shares if len(share) <= least]
-    for place, count in free.items():
+    for partition, count in free.items():
         for _ in range(count):
-            if short:
-                short.popleft().append(place)
-            elif (at := next((at for at, share in enumerate(full) if place not in share), None)) is not None:
-                full.pop(at).append(place)
+            if below_quota:
+                below_quota.popleft().append(partition)
+            elif (at := next((at for at, share in enumerate(full) if partition not in share), None)) is not None:
+                full.pop(at).append(partition)
     return shares

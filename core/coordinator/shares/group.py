@@ -1,6 +1,6 @@
-"""One share group (KIP-932) in memory: what its rows say, with indexes.
+"""This module holds a share group (KIP-932) in memory: the content of its records, with indexes.
 
-Knows: epochs, members, their partitions, and which partitions have state.  Does not know: any rule, time, records.
+The rules that change a group are in `heartbeats.py`, `targets.py` and `provision.py`.
 Invariant: only `apply` changes what is durable.
 """
 
@@ -21,14 +21,17 @@ NO_METADATA: Final = schema.ShareGroupMemberMetadataValue()
 
 
 class ShareGroupState(Enum):
-    """With Kafka's names."""
+    """The state of a share group, with Kafka's names."""
 
     EMPTY = "Empty"
     STABLE = "Stable"
 
 
 class ShareMember:
-    """`metadata`, `target`, and the others are three rows; `rows` are the kinds that exist."""
+    """One member of a share group.
+
+    It is stored in three records: its metadata, its target assignment, and its current assignment with its epochs.
+    """
 
     __slots__ = ("assigned", "epoch", "id", "metadata", "previous_epoch", "rows", "target")
 
@@ -39,6 +42,7 @@ class ShareMember:
     def __init__(self, member_id: str) -> None:
         self.id = member_id
         self.rows: dict[int, None] = {}
+        """The kinds of record that exist for this member."""
         self.metadata = NO_METADATA
         self.target: dict[Place, None] = {}
         self.assigned: dict[Place, None] = {}
@@ -47,12 +51,7 @@ class ShareMember:
 
 
 class ShareGroup:
-    """`names`: how many members subscribe to each topic.  `initializing` and `initialized`: the partitions that get
-    state, and those that have it.  `deleting`: the topics that lose it.
-
-    Only in memory: the topics were last looked at in the cluster's version `checked`.  `working`: share coordinators
-    are being asked to change its state (see `provision`).
-    """
+    """A share group at its group coordinator: members, epochs, and the partitions that have share state."""
 
     __slots__ = (
         "checked", "deleting", "digest", "epoch", "history", "id", "initialized", "initializing", "kind", "members",
@@ -66,29 +65,41 @@ class ShareGroup:
         self.id = group_id
         self.kind = SHARE
         self.history = GroupHistory(history)
-        self.weight = self.digest = 0
-        self.epoch = self.target_epoch = FIRST_EPOCH
+        self.weight = 0
+        self.digest = 0
+        """The hash of the subscribed topics when the group epoch began."""
+        self.epoch = FIRST_EPOCH
+        self.target_epoch = FIRST_EPOCH
+        """The group epoch for which the target assignment was computed."""
         self.target_at: WallMs = 0
+        """When the target assignment was computed."""
         self.members: dict[str, ShareMember] = {}
         self.static: dict[str, str] = {}
+        """Always empty, because share groups have no static members. Code for all group types reads it."""
         self.names: Counter[str] = Counter()
+        """The number of members that subscribe to each topic."""
         self.initializing: dict[Place, None] = {}
+        """The partitions whose state is being created at the share coordinators."""
         self.initialized: dict[Place, None] = {}
+        """The partitions that have state."""
         self.deleting: dict[TopicId, None] = {}
+        """The topics whose state is being deleted."""
         self.topic_names: dict[TopicId, str] = {}
         """The names of the topics in `initializing` and `initialized`, also of those that were deleted since."""
         self.read_from_start: dict[str, None] = {}
         """The names of the topics whose next partitions begin at offset 0, whatever `share.auto.offset.reset` says:
         the group was there before these partitions were."""
         self.checked = -1
+        """The version of the cluster's metadata at which the topics were last examined. It is not stored."""
         self.working = False
+        """Whether a change at the share coordinators is in progress (see `provision.py`). It is not stored."""
         self.needs_state_check = False
-        """The share coordinators are to be asked whether they still have the state of every initialized partition."""
+        """Whether to verify that the share coordinators still have the state of every initialized partition."""
         self.used_state_epoch = 0
         """The highest group epoch that may have been sent to a share coordinator as a state epoch."""
 
     def apply(self, key: RowKey, value: Any) -> None:
-        """See `RowGroup`."""
+        """Apply one record of the group; a value of None is a tombstone (see `RowGroup`)."""
         if key.kind == schema.GROUP:
             self.epoch, self.digest = (FIRST_EPOCH, 0) if value is None else (value.epoch, value.metadata_hash)
         elif key.kind == schema.TARGET_EPOCH:
@@ -115,14 +126,14 @@ class ShareGroup:
         elif key.kind == schema.TARGET:
             member.target = {} if value is None else places_in(value.topic_partitions)
         else:
-            held = value or schema.ShareGroupCurrentMemberAssignmentValue(previous_member_epoch=-1)
-            member.epoch, member.previous_epoch = held.member_epoch, held.previous_member_epoch
-            member.assigned = places_in(held.assigned_partitions)
+            current = value or schema.ShareGroupCurrentMemberAssignmentValue(previous_member_epoch=-1)
+            member.epoch, member.previous_epoch = current.member_epoch, current.previous_member_epoch
+            member.assigned = places_in(current.assigned_partitions)
         count_row(self.members, key, value is not None)
 
     @property
     def state(self) -> ShareGroupState:
-        """A share group has no rebalance in which members wait."""
+        """The state that clients see. A share group has no rebalance in which members wait."""
         return ShareGroupState.STABLE if self.members else ShareGroupState.EMPTY
 
     @property
@@ -132,7 +143,7 @@ class ShareGroup:
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing is left of it but its id.  State never expires, and is deleted before its group."""
+        """Whether nothing is left of the group but its id. State never expires, and is deleted before its group."""
         return not (self.members or self.initialized or self.initializing or self.deleting)
 
     is_idle = is_empty
@@ -144,5 +155,5 @@ class ShareGroup:
     retained = topics
 
     def age_from(self, committed: WallMs) -> WallMs:
-        """A share group has no committed offsets."""
+        """Return the time unchanged: a share group has no committed offsets that could expire."""
         return committed

@@ -1,7 +1,7 @@
-"""The rules of ShareGroupHeartbeat (KIP-932), with which a member joins, stays and leaves.
+"""This module handles ShareGroupHeartbeat (KIP-932), with which a member joins a share group, stays and leaves.
 
-Knows: which heartbeats are accepted, and what is answered.  Does not know: rights on the request, records.
-Invariant: an epoch or an assignment is sent only after its record is committed.  A rejected heartbeat changes nothing.
+The caller has authorized the request.
+Invariant: an epoch or an assignment is sent only after its record is committed. A rejected heartbeat changes nothing.
 """
 
 from typing import Final, NamedTuple
@@ -21,11 +21,11 @@ from odradek.core.wire import share as wire
 MEMBER_ID_CHARS_MAX: Final = 36
 
 NAMES_MAX: Final = 2_000
-"""Different topics that the members of one group subscribe to."""
+"""The most different topics that the members of one group may subscribe to."""
 
 
 class ShareBeat(NamedTuple):
-    """A heartbeat and its sender."""
+    """A heartbeat request, with its client and the ticket for its response."""
 
     request: wire.ShareGroupHeartbeatRequest
     client: Client
@@ -33,7 +33,7 @@ class ShareBeat(NamedTuple):
 
 
 def check(request: wire.ShareGroupHeartbeatRequest, limits: Limits) -> None:
-    """Reject what no group accepts."""
+    """Raise `Refused` for a request that is invalid whatever the state of its group."""
     why = epochs.bad_ids(request.member_id, request) or _malformed(request, limits.group_metadata_bytes_max)
     if why is not None:
         raise Refused(ErrorCode.INVALID_REQUEST, why)
@@ -51,7 +51,10 @@ def _malformed(request: wire.ShareGroupHeartbeatRequest, bytes_max: int) -> str 
 
 
 def group_to_change(t: Turn, group_id: str) -> ShareGroup:
-    """The share group of this id, or a new one that is not in the table yet.  No group of another type becomes one."""
+    """Return the share group with this id, or a new one that is not in the table yet.
+
+    A group of another type is never converted: that raises `Refused`.
+    """
     group = t.table.groups.get(group_id)
     if group is None:
         t.table.check_room(group_id)
@@ -62,7 +65,7 @@ def group_to_change(t: Turn, group_id: str) -> ShareGroup:
 
 
 def heartbeat(t: Turn, beat: ShareBeat) -> ShareGroup:
-    """Answer a heartbeat that `check` has accepted.  Raises `Refused`."""
+    """Handle a heartbeat that `check` has accepted. Raises `Refused`."""
     request = beat.request
     if request.member_epoch == 0:
         group = group_to_change(t, request.group_id)
@@ -77,8 +80,8 @@ def heartbeat(t: Turn, beat: ShareBeat) -> ShareGroup:
     if request.member_epoch == epochs.LEAVING:
         draft = Draft(t, found)
         rules.remove(draft, found, member, events.LEFT)
-        left = wire.ShareGroupHeartbeatResponse(member_id=member.id, member_epoch=epochs.LEAVING)
-        rules.write(draft, found, [(beat.ticket, left)])
+        response = wire.ShareGroupHeartbeatResponse(member_id=member.id, member_epoch=epochs.LEAVING)
+        rules.write(draft, found, [(beat.ticket, response)])
         return found
     if request.member_epoch != member.epoch:
         epochs.check_other_epoch(t, found, member, request.member_epoch, True)
@@ -87,8 +90,11 @@ def heartbeat(t: Turn, beat: ShareBeat) -> ShareGroup:
 
 
 def _advance(draft: Draft, group: ShareGroup, old: schema.ShareGroupMemberMetadataValue, beat: ShareBeat) -> None:
-    """Update the member, the epoch and the target as far as needed; the member then has its target at once.  The
-    assignment is sent if it has changed, if the request is a full one, or if the member has missed a response."""
+    """Update the member, the group epoch and the target as far as needed. The member gets its target at once.
+
+    The response has the assignment if that has changed, if the request is a full one, or if the member has missed a
+    response.
+    """
     t, request, names = draft.t, beat.request, beat.request.subscribed_topic_names
     sent = {
         "rack_id": request.rack_id,
@@ -112,7 +118,9 @@ def _advance(draft: Draft, group: ShareGroup, old: schema.ShareGroupMemberMetada
     )
     if names is not None or missed or assigned != member.assigned:
         entry = wire.ShareGroupHeartbeatResponseTopicPartitions
-        topics = [entry(topic_id=it, partitions=those) for it, those in by_topic(member.assigned).items()]
+        topics = [
+            entry(topic_id=topic_id, partitions=indexes) for topic_id, indexes in by_topic(member.assigned).items()
+        ]
         body.assignment = wire.ShareGroupHeartbeatResponseAssignment(topic_partitions=tuple(topics))
     if draft.changes:
         rules.write(draft, group, [(beat.ticket, body)])
@@ -121,34 +129,36 @@ def _advance(draft: Draft, group: ShareGroup, old: schema.ShareGroupMemberMetada
     epochs.rearm(t, group, member)
 
 
-def _update(draft: Draft, group: ShareGroup, member_id: str, said: schema.ShareGroupMemberMetadataValue) -> ShareMember:
+def _update(
+    draft: Draft, group: ShareGroup, member_id: str, metadata: schema.ShareGroupMemberMetadataValue
+) -> ShareMember:
     before = group.members.get(member_id)
-    if before is not None and before.metadata == said:
+    if before is not None and before.metadata == metadata:
         return before
-    was = None if before is None else before.metadata.subscribed_topic_names
-    draft.put(schema.MEMBER, member_id, said)
+    old_topics = None if before is None else before.metadata.subscribed_topic_names
+    draft.put(schema.MEMBER, member_id, metadata)
     if len(group.names) > NAMES_MAX:
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED, f"A share group subscribes to at most {NAMES_MAX} topics.")
     epochs.check_room(draft, group)
 
     if before is None:
-        draft.t.tell(group, events.JOINED, member=member_id, client=said.client_id)
-    if was != said.subscribed_topic_names:
+        draft.t.tell(group, events.JOINED, member=member_id, client=metadata.client_id)
+    if old_topics != metadata.subscribed_topic_names:
         why = "member joined" if before is None else "member changed its subscription"
         targets.begin_epoch(draft, group, why, member=member_id)
     return group.members[member_id]
 
 
 def _take_target(draft: Draft, group: ShareGroup, member: ShareMember) -> None:
-    """A target that is out of date does not give the member topics that it has left (KAFKA-19431)."""
-    shapes = map(draft.t.cluster.topic, member.metadata.subscribed_topic_names)
-    subscribed = {shape.id for shape in shapes if shape is not None}
-    places = {place: None for place in member.target if place[0] in subscribed}
-    if member.epoch == group.target_epoch and places == member.assigned:
+    """Assign the member its target, without the topics that it no longer subscribes to (KAFKA-19431)."""
+    topics = map(draft.t.cluster.topic, member.metadata.subscribed_topic_names)
+    subscribed = {topic.id for topic in topics if topic is not None}
+    partitions = {partition: None for partition in member.target if partition[0] in subscribed}
+    if member.epoch == group.target_epoch and partitions == member.assigned:
         return
     value = schema.ShareGroupCurrentMemberAssignmentValue(
         member_epoch=group.target_epoch,
         previous_member_epoch=member.previous_epoch if member.epoch == group.target_epoch else member.epoch,
-        assigned_partitions=target_value(places).topic_partitions,
+        assigned_partitions=target_value(partitions).topic_partitions,
     )
     draft.put(schema.CURRENT, member.id, value)

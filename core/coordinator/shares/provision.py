@@ -1,8 +1,13 @@
-"""Makes, resets and deletes the state of a share group at the share coordinators.
+"""This module initializes, resets and deletes the state of a share group at the share coordinators.
 
-Knows: the order of a group's rows and the requests to share coordinators.  Does not know: the client, its rights.
-Invariant: a group has one such change at a time.  Its intent is committed in the group's row before any share
-coordinator is asked, so the next coordinator of the group completes what this one has begun.
+A change involves the logs of several coordinators, so it has three steps:
+
+1. Commit the intent in the group's record of partitions with state.
+2. Send the requests to the share coordinators.
+3. Commit the outcome in the same record.
+
+Invariant: a group has one such change at a time. Its intent is committed before any request is sent, so the next
+coordinator of the group completes what this one has begun.
 """
 
 from __future__ import annotations
@@ -28,7 +33,7 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 _COMMITTED: Final = HeartbeatResponse()
-"""What the shard tells a change when its rows are committed; with an error code if they are not."""
+"""The response that a change gets from the shard when its records are committed. A failure has an error code."""
 
 NOT_DONE: Final = "the state of a share group was not changed"
 
@@ -36,8 +41,7 @@ STATE_LOST: Final = "the state of a share partition is lost: its records are del
 
 
 class Provision:
-    """One change.  When it ends, `then` is called with it: `refusal` is why it failed as a whole, and `failures` has
-    the results of the partitions that failed.  `starts` are to be initialized, and `doomed` to be deleted."""
+    """One change of a group's state at the share coordinators. Begin it with `complete`, `reset` or `delete`."""
 
     __slots__ = (
         "asked", "broker", "doomed", "failures", "group", "group_id", "lost", "refusal", "starts", "then", "to_check",
@@ -47,19 +51,25 @@ class Provision:
         self.broker = broker
         self.group_id = group_id
         self.then = then
+        """The callback that gets this object when the change has ended."""
         self.group: ShareGroup | None = None
         self.starts: dict[Place, Offset] = {}
+        """The partitions to initialize, each with its start offset."""
         self.doomed: list[Place] = []
+        """The partitions whose state is to be deleted."""
         self.to_check: list[Place] = []
-        """Initialized partitions whose share coordinators are asked whether they still have the state."""
+        """The initialized partitions for which to verify that their share coordinators still have the state."""
         self.lost: dict[Place, None] = {}
-        """Those of `to_check` that turned out to have none."""
+        """The partitions of `to_check` that turned out to have no state."""
         self.failures: dict[Place, Any] = {}
+        """The results of the partitions that failed."""
         self.refusal: Refused | None = None
+        """Why the change failed as a whole, if it did."""
         self.asked = False
+        """Whether the requests to the share coordinators were sent."""
 
     def complete(self, now: Now, out: Out) -> None:
-        """Do what the group's row says is unfinished."""
+        """Carry out the initializations and deletions that the group's record lists as unfinished."""
         self._in_shard(self._completing, now, out)
 
     def reset(self, starts: dict[Place, Offset], now: Now, out: Out) -> None:
@@ -68,7 +78,7 @@ class Provision:
         self._in_shard(self._resetting, now, out)
 
     def delete(self, topics: Iterable[TopicId] | None, now: Now, out: Out) -> None:
-        """Delete the state that a group without members has of these topics, or of all."""
+        """Delete the state of these topics, or of all topics with None. The group must have no members."""
         self._in_shard(partial(self._deleting, topics), now, out)
 
     def _in_shard(self, decide: Callable[[Turn], Draft], now: Now, out: Out) -> None:
@@ -117,7 +127,7 @@ class Provision:
         if unfinished := [topic_id for topic_id in group.deleting if topic_id in named]:
             why = f"The offsets of {t.cluster.name_of(unfinished[0])} were deleted only in part: delete them again."
             raise Refused(ErrorCode.INVALID_REQUEST, why)
-        new = {place: None for place in self.starts if place not in group.initialized}
+        new = {partition: None for partition in self.starts if partition not in group.initialized}
         targets.begin_epoch(draft, group, "offsets reset", count=len(self.starts))
         initializing = group.initializing | new
         targets.put_states(draft, group, initializing, group.initialized, group.deleting, group.read_from_start)
@@ -129,7 +139,10 @@ class Provision:
         gone = stored if topics is None else {topic_id: None for topic_id in topics if topic_id in stored}
         self._doom(t, gone)
         if gone:
-            kept = [[it for it in places if it[0] not in gone] for places in (group.initializing, group.initialized)]
+            kept = [
+                [partition for partition in partitions if partition[0] not in gone]
+                for partitions in (group.initializing, group.initialized)
+            ]
             gone_names = {group.topic_names.get(topic_id) for topic_id in gone}
             read_from_start = [name for name in group.read_from_start if name not in gone_names]
             targets.begin_epoch(draft, group, "offsets deleted", count=len(self.doomed))
@@ -141,29 +154,35 @@ class Provision:
         self.doomed = [(topic.topic_id, index) for topic in known for index in range(len(topic.partitions))]
 
     def told(self, body: HeartbeatResponse, out: Out) -> None:
-        """The rows are committed, or have failed (see `ShardAsker`)."""
+        """Take the shard's notice that the records are committed, or have failed (see `ShardAsker`)."""
         self.broker.hand_back(self, body, out)
 
     def answered(self, body: HeartbeatResponse, now: Now, out: Out) -> None:
-        """Continue after `told`."""
+        """Continue after `told`: send the requests after the first commit, and end after the second."""
         if body.error_code or self.asked:
             self._end(Refused(ErrorCode(body.error_code)) if body.error_code else None, now, out)
             return
         assert self.group is not None
         self.asked, epoch = True, self.group.epoch
         self.group.used_state_epoch = epoch
-        asks: dict[Place, Any] = {
-            place: wire.InitializeShareGroupStateRequestPartitionData(
-                partition=place[1], state_epoch=epoch, start_offset=start
+        entries: dict[Place, Any] = {
+            partition: wire.InitializeShareGroupStateRequestPartitionData(
+                partition=partition[1], state_epoch=epoch, start_offset=start
             )
-            for place, start in self.starts.items()
+            for partition, start in self.starts.items()
         }
-        asks |= {place: wire.DeleteShareGroupStateRequestPartitionData(partition=place[1]) for place in self.doomed}
-        asks |= {it: wire.ReadShareGroupStateSummaryRequestPartitionData(partition=it[1]) for it in self.to_check}
-        self.broker.shares.persister.ask_all(self.group_id, asks, self._changed, now, out)
+        entries |= {
+            partition: wire.DeleteShareGroupStateRequestPartitionData(partition=partition[1])
+            for partition in self.doomed
+        }
+        entries |= {
+            partition: wire.ReadShareGroupStateSummaryRequestPartitionData(partition=partition[1])
+            for partition in self.to_check
+        }
+        self.broker.shares.persister.ask_all(self.group_id, entries, self._changed, now, out)
 
     def _changed(self, results: dict[Place, Any], now: Now, out: Out) -> None:
-        self.failures = {place: result for place, result in results.items() if result.error_code}
+        self.failures = {partition: result for partition, result in results.items() if result.error_code}
         for result in list(self.failures.values())[:1]:
             why = result.error_message or ErrorCode(result.error_code).name
             out.note(NOT_DONE, level="warning", group=self.group_id[:255], why=why, partitions=len(self.failures))
@@ -181,13 +200,17 @@ class Provision:
         if group is None or t.table.groups.get(self.group_id) is not group:
             raise Refused(ErrorCode.NOT_COORDINATOR)
         draft = Draft(t, group)
-        ready = {place: None for place in self.starts if place not in self.failures and place in group.initializing}
+        ready = {
+            partition: None
+            for partition in self.starts
+            if partition not in self.failures and partition in group.initializing
+        }
         deleted = {topic_id for topic_id, _ in self.doomed} - {topic_id for topic_id, _ in self.failures}
-        waiting = [place for place in group.initializing if place not in ready]
+        waiting = [partition for partition in group.initializing if partition not in ready]
         initialized = [partition for partition in group.initialized | ready if partition not in self.lost]
         deleting = [topic_id for topic_id in group.deleting if topic_id not in deleted]
 
-        # Nobody knows how far the group was in a partition without state, and `latest` would skip its backlog.
+        # It is unknown how far the group was in a partition without state, and `latest` would skip its backlog.
         read_from_start = list(group.read_from_start)
         for topic_id, indexes in by_topic(self.lost).items():
             if name := t.cluster.name_of(topic_id):

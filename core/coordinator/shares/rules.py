@@ -1,7 +1,7 @@
-"""Share groups (KIP-932), as a shard sees them (`groups.kinds.GroupRules`).
+"""This module is the interface through which a shard manages share groups (`groups.kinds.GroupRules`).
 
-Knows: how a member is removed, and how a draft is written or taken back.  Does not know: heartbeats.
-Invariant: every member has a session timer.  A share group has no committed offsets.
+It removes members, and writes or discards drafts. Heartbeats are handled in `heartbeats.py`.
+Invariant: every member has a session timer. A share group has no committed offsets.
 """
 
 from typing import Any, Final
@@ -23,18 +23,21 @@ retire, ask_classic = epochs.retire, epochs.refuse_classic
 
 
 def blank(t: Turn, group_id: str) -> ShareGroup:
-    """A group without members."""
+    """Return a new group without members."""
     return ShareGroup(group_id, t.limits.group_history)
 
 
 def loaded(t: Turn, group: ShareGroup) -> None:
-    """Sessions begin anew.  The last coordinator may still have requests on their way to share coordinators."""
+    """Restart the session timers of a group that was loaded.
+
+    The previous coordinator may still have requests in flight to share coordinators, so the epoch counts as used.
+    """
     group.used_state_epoch = group.epoch
     _repair(t, group, list(group.members))
 
 
 def wake(t: Turn, group: ShareGroup, due: Timer, budget: Budget) -> None:
-    """Remove a member that is silent."""
+    """Remove a member whose session has timed out."""
     budget.spend(REMOVAL_WORK + len(group.names) // 10)
     draft = Draft(t, group)
     remove(draft, group, group.members[due.member], events.TIMED_OUT)
@@ -45,21 +48,21 @@ def wake(t: Turn, group: ShareGroup, due: Timer, budget: Budget) -> None:
 
 
 def refused(t: Turn, group: ShareGroup, undo: Undo) -> None:
-    """Members that were removed or added by the batch get their timers back, or lose them."""
+    """Repair the timers of the members that a batch had removed or added, after its append has failed."""
     _repair(t, group, [key.name for key, _ in undo if isinstance(key, RowKey) and key.group == group.id and key.name])
 
 
 def check_commit(t: Turn, group: ShareGroup, request: OffsetCommitRequest, version: int, transactional: bool) -> None:
-    """As in Kafka, there is no group of this id for a consumer."""
+    """Reject an offset commit. As in Kafka, a share group does not exist for a consumer."""
     raise Refused(ErrorCode.GROUP_ID_NOT_FOUND)
 
 
 def check_fetch(group: ShareGroup, request: OffsetFetchRequestGroup) -> None:
-    """Everyone may see that there are no offsets."""
+    """Accept any OffsetFetch: it finds no offsets."""
 
 
 def remove(draft: Draft, group: ShareGroup, member: ShareMember, text: str) -> None:
-    """Remove a member, because of the event `text`.  Its locks are not the coordinator's concern."""
+    """Remove a member, and log the event `text`. Its record locks are left to the partitions' leaders."""
     draft.t.tell(group, text, member=member.id)
     for kind in (schema.CURRENT, schema.TARGET, schema.MEMBER):
         draft.put(kind, member.id, None)
@@ -68,7 +71,7 @@ def remove(draft: Draft, group: ShareGroup, member: ShareMember, text: str) -> N
 
 
 def write(draft: Draft, group: ShareGroup, replies: list[tuple[Ticket, Any]]) -> None:
-    """Write a draft, and add its group to the table if it is new.  Raises `Refused`, with the draft taken back."""
+    """Write a draft, and add its group to the table if it is new. If it raises `Refused`, the draft is discarded."""
     try:
         draft.write(replies)
     except Refused:
@@ -78,7 +81,7 @@ def write(draft: Draft, group: ShareGroup, replies: list[tuple[Ticket, Any]]) ->
 
 
 def discard(draft: Draft, group: ShareGroup) -> None:
-    """Take back a draft that cannot be written."""
+    """Roll back a draft that cannot be written."""
     named = [key.name for key in draft.changes if key.name]
     draft.discard()
     if draft.t.table.groups.get(group.id) is group:

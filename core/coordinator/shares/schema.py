@@ -1,8 +1,6 @@
-"""The rows of share groups (KIP-932), in Kafka's own schema.
+"""This module declares the records that store share groups (KIP-932), in Kafka's own schema.
 
-Knows: the kinds and the fields of their values.  Does not know: what they do to a group.
-
-The rows of the target have the same fields as those of consumer groups.
+The records of the target assignment have the same fields as those of consumer groups, and are declared there.
 """
 
 from typing import Any, Final
@@ -11,14 +9,14 @@ from odradek.core.coordinator.consumers.schema import TargetPartitions
 from odradek.core.wire.schema import array, int8, int32, int64, record, string, struct, uuid
 
 MEMBER, GROUP, TARGET_EPOCH, TARGET, CURRENT, STATES = 10, 11, 12, 13, 14, 15
-"""Kinds of row."""
+"""The kinds of record, by the numbers in their keys."""
 
 _ROW: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
 
 
 @record(**_ROW)
 class ShareGroupMemberMetadataValue:
-    """What a member has said about itself."""
+    """The metadata that a member has sent in its heartbeats."""
 
     rack_id: str | None = string(default=None, nullable=True)
     client_id: str = string()
@@ -28,7 +26,7 @@ class ShareGroupMemberMetadataValue:
 
 @record(**_ROW)
 class ShareGroupMetadataValue:
-    """`metadata_hash` covers the subscribed topics as they were when the epoch began."""
+    """The group epoch. `metadata_hash` covers the subscribed topics as they were when the epoch began."""
 
     epoch: int = int32()
     metadata_hash: int = int64()
@@ -36,7 +34,7 @@ class ShareGroupMetadataValue:
 
 @record(**_ROW)
 class ShareGroupCurrentMemberAssignmentValue:
-    """The partitions that a member has.  It never gives one up first, so `state` is always 0."""
+    """A member's epoch and partitions. A share group has no revocation, so `state` is always 0."""
 
     member_epoch: int = int32()
     previous_member_epoch: int = int32()

@@ -1,8 +1,11 @@
-"""The share coordinator of one partition of `__share_group_state`.
+"""This module is the share coordinator of one partition of `__share_group_state` (KIP-932).
 
-Knows: the stored state of its share partitions, and who may change it.  Does not know: members, locks, records.
-Invariant: a write is accepted only in the current state epoch, from a leader whose epoch has read the state last.  No
-write moves the start offset back, or lowers a delivery count.  Every answer waits for the commit of what it shows.
+It stores the state of share partitions for their leaders. Each of the five APIs is a pure function from the stored
+state and an entry of a request to the next state. `ShareShard` applies such a rule, and appends a snapshot if the state
+has changed.
+
+Invariant: a write is accepted only in the current state epoch, from a leader whose epoch has read the state last. No
+write moves the start offset back, or lowers a delivery count. Every response waits until what it shows is committed.
 """
 
 from collections.abc import Callable
@@ -24,10 +27,10 @@ STATE_BYTES, RANGE_BYTES = 700, 150
 """The memory of a state without its group's name, and of one of its ranges."""
 
 RANGES_MAX: Final = 40_000
-"""More than a leader keeps, and few enough for one batch of 1 MiB."""
+"""The most ranges in one state. It is more than a leader keeps, and few enough for one batch of 1 MiB."""
 
 RANGES_FREE: Final = 16
-"""A state with so many ranges is written even if the node has no room."""
+"""An existing state with at most this many ranges is written even if the memory budget is used up."""
 
 SWEEP_MS: Final = 300_000
 """How often a shard looks for the state of deleted topics."""
@@ -36,7 +39,7 @@ NOT_INITIALIZED: Final = "The share partition is not initialized: no member of t
 
 
 class StateResult(NamedTuple):
-    """The answer for one share partition."""
+    """The result of a request for one share partition."""
 
     error_code: int = 0
     error_message: str | None = None
@@ -44,80 +47,91 @@ class StateResult(NamedTuple):
 
 
 StateRule = Callable[[StoredShare | None, Any, Now], StoredShare | None]
-"""From the state and an entry of a request to the next state; the same object if nothing changes.  Raises `Refused`."""
+"""Maps a state and an entry of a request to the next state: the same object if unchanged. Raises `Refused`."""
 
 
-def initialize(stored: StoredShare | None, asked: Any, now: Now) -> StoredShare | None:
-    """Without a start offset, state that exists stays: a request that is repeated or delayed loses no progress."""
-    if stored is not None and asked.start_offset < 0:
+def initialize(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+    """Create or reset the state.
+
+    Without a start offset, existing state is kept, so a request that is retried or delayed loses no progress.
+    """
+    if stored is not None and entry.start_offset < 0:
         return stored
-    if stored is not None and asked.state_epoch < stored.state_epoch:
+    if stored is not None and entry.state_epoch < stored.state_epoch:
         raise Refused(ErrorCode.FENCED_STATE_EPOCH)
-    return StoredShare(asked.state_epoch, now.wall, max(asked.start_offset, NO_OFFSET))
+    return StoredShare(entry.state_epoch, now.wall, max(entry.start_offset, NO_OFFSET))
 
 
-def read(stored: StoredShare | None, asked: Any, now: Now) -> StoredShare | None:
-    """A read fences the leaders of earlier epochs."""
+def read(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+    """Record the reader's leader epoch, which fences the leaders of earlier epochs."""
     if stored is None:
         raise Refused(ErrorCode.INVALID_REQUEST, NOT_INITIALIZED)
-    if NO_EPOCH < asked.leader_epoch < stored.leader_epoch:
+    if NO_EPOCH < entry.leader_epoch < stored.leader_epoch:
         raise Refused(ErrorCode.FENCED_LEADER_EPOCH)
-    return stored._replace(leader_epoch=asked.leader_epoch) if asked.leader_epoch > stored.leader_epoch else stored
+    return stored._replace(leader_epoch=entry.leader_epoch) if entry.leader_epoch > stored.leader_epoch else stored
 
 
-def write(stored: StoredShare | None, asked: Any, now: Now) -> StoredShare | None:
-    """State that no leader has read is newer than the writer's, even with an equal epoch: its group was made again."""
-    stored_now = read(stored, asked, now)
+def write(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+    """Merge the ranges that a leader has sent into the state.
+
+    State that no leader has read fences the writer even if the state epochs are equal: its group was created again.
+    """
+    stored_now = read(stored, entry, now)
     assert stored is not None
     assert stored_now is not None
-    if stored.leader_epoch == NO_EPOCH or asked.state_epoch not in (NO_EPOCH, stored.state_epoch):
+    if stored.leader_epoch == NO_EPOCH or entry.state_epoch not in (NO_EPOCH, stored.state_epoch):
         raise Refused(ErrorCode.FENCED_STATE_EPOCH)
-    if len(asked.state_batches) > RANGES_MAX:
+    if len(entry.state_batches) > RANGES_MAX:
         raise Refused(ErrorCode.INVALID_REQUEST, f"A share partition has at most {RANGES_MAX} state batches.")
-    ranges = states.ranges_in(asked.state_batches)
+    ranges = states.ranges_in(entry.state_batches)
     for first, after, state, count in ranges:
         if not (0 <= first < after and states.AVAILABLE <= state <= states.ARCHIVED and count >= 0):
             raise Refused(ErrorCode.INVALID_REQUEST, f"The state batch at offset {first} is invalid.")
-    start = max(stored.start, asked.start_offset)
+    start = max(stored.start, entry.start_offset)
     kept = states.merged([*stored.ranges, *ranges], start) if ranges or stored.ranges else ()
     if len(kept) > RANGES_MAX:
         raise Refused(ErrorCode.INVALID_REQUEST, f"A share partition has at most {RANGES_MAX} state batches.")
     return stored_now._replace(start=start, ranges=kept)
 
 
-def delete(stored: StoredShare | None, asked: Any, now: Now) -> StoredShare | None:
-    """State that does not exist is no error."""
+def delete(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+    """Delete the state. It is no error if there is none."""
     return None
 
 
-def summarize(stored: StoredShare | None, asked: Any, now: Now) -> StoredShare | None:
-    """Changes nothing."""
+def summarize(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+    """Leave the state unchanged: a summary, unlike a read, fences no leader."""
     return stored
 
 
 class ShareShard:
-    """A `HostedShard`.  `is_deleted` tells whether a topic is known to exist no longer."""
+    """The share states of one partition of `__share_group_state`. It implements `HostedShard`."""
 
     __slots__ = ("_is_deleted", "_restating", "_sweeping", "deadline", "room", "serving", "stored", "weight")
 
     def __init__(self, room: Room, is_deleted: Callable[[TopicId], bool]) -> None:
         self.room = room
+        """The memory budget of all share coordinators of the node."""
         self.stored: dict[ShareKey, StoredShare] = {}
         self.weight = 0
+        """The bytes that this shard has charged to the budget."""
         self.serving = False
         self.deadline: Instant | None = None
         self._is_deleted = is_deleted
+        """Returns whether a topic is known to have been deleted."""
         self._restating: list[ShareKey] = []
+        """The keys that the current checkpoint has still to write."""
         self._sweeping: list[ShareKey] = []
+        """The keys that the current search for deleted topics has still to examine."""
 
-    def ask(self, rule: StateRule, key: ShareKey, asked: Any, ticket: Ticket, now: Now, out: ShardOut) -> None:
-        """Answer one entry of a request with a `StateResult`."""
+    def ask(self, rule: StateRule, key: ShareKey, entry: Any, ticket: Ticket, now: Now, out: ShardOut) -> None:
+        """Apply a rule to one entry of a request, and respond with a `StateResult`."""
         if not self.serving:
             out.reply(ticket, StateResult(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
             return
         before = self.stored.get(key)
         try:
-            after = rule(before, asked, now)
+            after = rule(before, entry, now)
             self._check_room(key, before, after)
         except Refused as refused:
             out.reply(ticket, StateResult(refused.code, refused.message), after_commit=True, current=True)
@@ -154,8 +168,11 @@ class ShareShard:
             self.deadline = now.mono + SWEEP_MS * MS
 
     def wake(self, budget: Budget, now: Now, out: ShardOut) -> None:
-        """Delete the state of deleted topics.  A node that lags cannot take a new topic for a deleted one: the topic
-        of any state here was created before this node became the leader of the shard, or was known to it."""
+        """Delete the state of deleted topics.
+
+        A node whose metadata lags cannot mistake a new topic for a deleted one: the topic of any state here was created
+        before this node became the leader of the shard, or was known to it.
+        """
         self._sweeping = self._sweeping or list(self.stored)
         while self._sweeping and budget.left > 0:
             key = self._sweeping.pop()
@@ -171,46 +188,46 @@ class ShareShard:
             self._arm(now)
 
     def replayed(self, header: Header, records: list[LogRecord]) -> None:
-        """Records of unknown kinds are skipped."""
+        """Apply a batch of the log while the shard loads. Records of unknown kinds are skipped."""
         for record in records:
             if not header.is_control and (named := states.read_state_key(bytes(record.key or b""))) is not None:
                 self._put(named[1], states.state_after(self.stored.get(named[1]), named[0], record.value))
 
     def loaded(self, budget: Budget, now: Now, out: ShardOut) -> bool:
-        """See `HostedShard`."""
+        """Begin to serve requests (see `HostedShard`)."""
         self.serving = True
         self._arm(now)
         return True
 
     def committed(self, steps: list[Any], now: Now, out: ShardOut) -> None:
-        """This shard takes no further steps."""
+        """Do nothing: this shard has no steps that follow a commit."""
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
-        """See `HostedShard`."""
+        """Roll back a batch that could not be appended, and fail its requests (see `HostedShard`)."""
         for key, before in appended.undo:
             self._put(key, before)
         for ticket, body in appended.replies:
             out.reply(ticket, self.failed(body, code))
 
     def failed(self, body: Any, code: ErrorCode) -> StateResult:
-        """See `HostedShard`."""
+        """Return the error result that replaces `body` (see `HostedShard`)."""
         return StateResult(coordinator_error(code))
 
     def restate(self, first: bool, budget: Budget) -> tuple[list[Record], bool]:
-        """See `HostedShard`."""
+        """Return the next snapshots of a checkpoint, and whether they are the last (see `HostedShard`)."""
         if first:
             self._restating = list(self.stored)
-        found = []
+        records = []
         while self._restating and budget.left > 0:
             key = self._restating.pop()
             budget.spend(1)
             if key in self.stored:
-                found.append(states.state_record(key, self.stored[key]))
+                records.append(states.state_record(key, self.stored[key]))
                 budget.spend(len(self.stored[key].ranges) // 5)
-        return found, not self._restating
+        return records, not self._restating
 
     def resign(self, now: Now, out: ShardOut) -> list[dict[Any, Any]]:
-        """No request waits in this shard."""
+        """Stop serving, and return the memory to the budget. No request waits in this shard."""
         self.room.take(-self.weight)
         self.serving, self.weight, self.deadline = False, 0, None
         return [self.stored]

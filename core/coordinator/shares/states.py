@@ -1,9 +1,9 @@
-"""The stored state of one share partition, and the records of `__share_group_state` in Kafka's own schema.
+"""This module defines the stored state of a share partition, and its records in `__share_group_state`.
 
-Knows: keys, values, and how two states are merged.  Does not know: who may write.
-Invariant: the batches of a state ascend, do not overlap, and begin at its start offset or later.
+The records have Kafka's own schema. Only snapshots are written, so the topic can be compacted. The update records that
+Kafka writes can be read too.
 
-Only snapshots are written, so the topic can be compacted.  Kafka's updates are read too.
+Invariant: the ranges of a state ascend, do not overlap, and begin at its start offset or later.
 """
 
 from base64 import urlsafe_b64encode
@@ -43,25 +43,26 @@ class ShareKey(NamedTuple):
 
     @property
     def text(self) -> str:
-        """As FindCoordinator names it."""
+        """The key as a FindCoordinator request spells it."""
         return f"{self.group}:{urlsafe_b64encode(self.topic_id).decode().rstrip('=')}:{self.partition}"
 
 
 class StoredShare(NamedTuple):
-    """Every record before `start` is finished; -1 until a leader has chosen it.  `leader_epoch` is that of the last
-    leader that has read this state; -1 if none has."""
+    """The state of one share partition at its share coordinator."""
 
     state_epoch: int
     created: WallMs
     start: Offset = NO_OFFSET
+    """The start offset: every record before it is finished. It is -1 until a leader has chosen it."""
     leader_epoch: int = NO_EPOCH
+    """The epoch of the last leader that has read this state; -1 if none has."""
     ranges: tuple[StateRange, ...] = ()
     snapshot_epoch: int = 0
     written: WallMs = 0
 
     @property
     def finished(self) -> int:
-        """The finished records from the start on; -1 without a start."""
+        """The number of finished records from the start offset on; -1 without a start offset."""
         count = sum([after - first for first, after, state, _ in self.ranges if state in FINISHED])
         return -1 if self.start < 0 else min(count, 2**31 - 1)
 
@@ -78,7 +79,7 @@ class StoredStateBatch:
 
 @record(versions=(0, 0), flexible=0)
 class ShareSnapshotValue:
-    """The whole state."""
+    """A record that holds the whole state of a share partition."""
 
     snapshot_epoch: int = int32()
     state_epoch: int = int32()
@@ -92,7 +93,7 @@ class ShareSnapshotValue:
 
 @record(versions=(0, 0), flexible=0)
 class ShareUpdateValue:
-    """A change of the snapshot with this epoch."""
+    """A record that changes the snapshot with the epoch `snapshot_epoch`."""
 
     snapshot_epoch: int = int32()
     leader_epoch: int = int32()
@@ -102,7 +103,7 @@ class ShareUpdateValue:
 
 
 def batches_of(ranges: Iterable[StateRange], kind: Any) -> tuple[Any, ...]:
-    """Ranges as messages and records list them, in structs of the class `kind`."""
+    """Convert ranges to the state batches of a message or a record, which are structs of the class `kind`."""
     return tuple(
         [
             kind(first_offset=first, last_offset=after - 1, delivery_state=state, delivery_count=count)
@@ -112,17 +113,24 @@ def batches_of(ranges: Iterable[StateRange], kind: Any) -> tuple[Any, ...]:
 
 
 def ranges_in(batches: Iterable[Any]) -> list[StateRange]:
-    """The reverse."""
-    return [(it.first_offset, it.last_offset + 1, it.delivery_state, it.delivery_count) for it in batches]
+    """Convert the state batches of a message or a record to ranges."""
+    return [
+        (batch.first_offset, batch.last_offset + 1, batch.delivery_state, batch.delivery_count) for batch in batches
+    ]
 
 
 def merged(ranges: Iterable[StateRange], start: Offset) -> tuple[StateRange, ...]:
-    """Where ranges overlap, the higher delivery count wins, and then the higher state.  So the order of writes does not
-    matter, and a write may be repeated."""
-    waiting = sorted({one for one in ranges if one[1] > max(start, one[0])}, reverse=True)
-    edges = sorted({max(start, edge) for one in waiting for edge in one[:2]})
+    """Return the ranges from `start` on, sorted and without overlaps.
+
+    Where ranges overlap, the higher delivery count wins, and then the higher state. So the order of writes does not
+    matter, and a write may be repeated.
+    """
+    waiting = sorted(
+        {state_range for state_range in ranges if state_range[1] > max(start, state_range[0])}, reverse=True
+    )
+    edges = sorted({max(start, edge) for state_range in waiting for edge in state_range[:2]})
     covering: list[tuple[int, int, Offset]] = []
-    found: list[StateRange] = []
+    result: list[StateRange] = []
     for first, after in pairwise(edges):
         while waiting and waiting[-1][0] <= first:
             _, end, state, count = waiting.pop()
@@ -131,13 +139,13 @@ def merged(ranges: Iterable[StateRange], start: Offset) -> tuple[StateRange, ...
             heappop(covering)
         if covering:
             state, count = -covering[0][1], -covering[0][0]
-            joins = found and found[-1][1:] == (first, state, count)
-            found.append((found.pop()[0] if joins else first, after, state, count))
-    return tuple(found)
+            joins = result and result[-1][1:] == (first, state, count)
+            result.append((result.pop()[0] if joins else first, after, state, count))
+    return tuple(result)
 
 
 def state_record(key: ShareKey, stored: StoredShare | None) -> tuple[bytes, bytes | None]:
-    """The snapshot of a state; a tombstone for None."""
+    """Return the key and the value of a state's snapshot record, or of a tombstone for None."""
     group = key.group.encode()
     name = _HEAD.pack(SNAPSHOT, len(group)) + group + _PLACE.pack(key.topic_id, key.partition)
     if stored is None:

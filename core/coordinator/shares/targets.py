@@ -1,8 +1,9 @@
-"""The epoch of a share group, the partitions that have state, and the target assignment that follows them.
+"""This module maintains a share group's epoch, its list of partitions with state, and its target assignment.
 
-Knows: when an epoch begins, and when the target is computed.  Does not know: how state is made (`provision`).
-Invariant: a target has only partitions that have state.  A partition is in the group's row before its state is made,
-and until its state is deleted.
+The state itself is created and deleted by `provision.py`.
+
+Invariant: a target assignment has only partitions that have state. A partition is listed in the group's record from
+before its state is created until after its state is deleted.
 """
 
 from collections.abc import Iterable
@@ -20,12 +21,14 @@ PARTITION_BYTES: Final = 400
 """The memory of one partition in a target and in an assignment."""
 
 AWAITED_TOPICS_MAX: Final = 256
-"""A group remembers so many topics that it reads from their start when they are created.  Those that its members
-subscribe to now are forgotten last."""
+"""The most missing topics that a group remembers, to read them from their start when they are created.
+
+Those that its members subscribe to now are forgotten last.
+"""
 
 
 def begin_epoch(draft: Draft, group: ShareGroup, why: str, **fields: Any) -> None:
-    """The members, their topics or the partitions with state have changed: the target is out of date."""
+    """Increase the group epoch, because the members, their topics or the partitions with state have changed."""
     digest = draft.t.cluster.digest(group.names)
     draft.put(schema.GROUP, "", schema.ShareGroupMetadataValue(epoch=group.epoch + 1, metadata_hash=digest))
     draft.t.tell(group, events.REBALANCE, why=why, generation=group.epoch, members=len(group.members), **fields)
@@ -41,23 +44,23 @@ def put_states(
     deleting: Iterable[TopicId],
     read_from_start: Iterable[str],
 ) -> None:
-    """Set the row of the partitions with state.
+    """Put the record that lists the partitions with state into the draft.
 
-    Deleted topics are left out, because share coordinators drop their state.  Their names join `read_from_start`, so
-    that the group skips no record of the next topic with such a name.  A name leaves that list when its topic exists
-    and no partition of it waits for state.
+    Deleted topics are left out, because share coordinators drop their state. Their names join `read_from_start`, so
+    that the group skips no record of the next topic with such a name. A name leaves that list when its topic exists and
+    no partition of it waits for state.
     """
     cluster = draft.t.cluster
     deleted_names: list[str] = []
 
     def entries(partitions: Iterable[Place]) -> list[schema.SharedPartitions]:
-        found = []
+        topics = []
         for topic_id, indexes in by_topic(partitions).items():
             if name := cluster.name_of(topic_id):
-                found.append(schema.SharedPartitions(topic_id=topic_id, topic_name=name, partitions=indexes))
+                topics.append(schema.SharedPartitions(topic_id=topic_id, topic_name=name, partitions=indexes))
             elif topic_id in group.topic_names:
                 deleted_names.append(group.topic_names[topic_id])
-        return found
+        return topics
 
     waiting = entries(initializing)
     ready = entries(initialized)
@@ -93,7 +96,11 @@ def _add_new_partitions(draft: Draft, group: ShareGroup) -> None:
                 read_from_start[name] = read_from_start.pop(name, None)  # This moves it to the end.
         elif topic.id not in group.deleting:
             partitions = [(topic.id, index) for index in range(topic.partitions)]
-            new = [it for it in partitions if it not in group.initialized and it not in initializing]
+            new = [
+                partition
+                for partition in partitions
+                if partition not in group.initialized and partition not in initializing
+            ]
             initializing.update(dict.fromkeys(new))
             if new and topic.id in group.topic_names:
                 read_from_start[name] = None
@@ -101,8 +108,10 @@ def _add_new_partitions(draft: Draft, group: ShareGroup) -> None:
 
 
 def refresh(draft: Draft, group: ShareGroup) -> None:
-    """Note the subscribed partitions that need state, and begin an epoch if a topic has changed.  Compute the target if
-    it is out of date, but only once in the group's assignment interval (KIP-1263)."""
+    """List the subscribed partitions that need state, and begin an epoch if a topic has changed.
+
+    Then compute the target if it is out of date, but only once in the group's assignment interval (KIP-1263).
+    """
     t = draft.t
     if group.checked != t.cluster.version:
         _add_new_partitions(draft, group)
@@ -120,15 +129,15 @@ def _has_targets(group: ShareGroup) -> bool:
 def _assign(draft: Draft, group: ShareGroup) -> None:
     t = draft.t
     members = [group.members[member_id] for member_id in sorted(group.members)]
-    places: dict[str, list[Place]] = {}
-    for topic_id, those in by_topic(group.initialized).items():
+    partitions: dict[str, list[Place]] = {}
+    for topic_id, indexes in by_topic(group.initialized).items():
         name = t.cluster.name_of(topic_id)
         if name is not None and name in group.names:
-            places[name] = [(topic_id, index) for index in those]
-    candidates = [assignor.ShareCandidate(one.metadata.subscribed_topic_names, one.target) for one in members]
-    targets = assignor.assign(candidates, places)
-    more = sum(map(len, targets)) - sum([len(member.target) for member in members])
-    if not epochs.has_room_for_target(t, group, PARTITION_BYTES * more, len(group.initialized)):
+            partitions[name] = [(topic_id, index) for index in indexes]
+    candidates = [assignor.ShareCandidate(member.metadata.subscribed_topic_names, member.target) for member in members]
+    targets = assignor.assign(candidates, partitions)
+    added = sum(map(len, targets)) - sum([len(member.target) for member in members])
+    if not epochs.has_room_for_target(t, group, PARTITION_BYTES * added, len(group.initialized)):
         return
 
     for member, target in zip(members, targets, strict=True):

@@ -1,8 +1,4 @@
-"""Share groups as ShareGroupDescribe shows them.
-
-Knows: how a group is presented.  Does not know: how it reached its state, who may see it.
-Invariant: nothing is changed.
-"""
+"""This module describes share groups for ShareGroupDescribe. It changes nothing, and checks no ACLs."""
 
 from odradek.core.coordinator.consumers.schema import by_topic
 from odradek.core.coordinator.groups import epochs
@@ -14,7 +10,7 @@ from odradek.core.wire import share as wire
 
 
 def described(cluster: ClusterView, group_id: str, group: AnyGroup | None) -> wire.DescribedGroup:
-    """One group; see `Shard.describe_as`."""
+    """Return the description of one group, or an error if it is no share group (see `Shard.describe_as`)."""
     if not isinstance(group, ShareGroup):
         refused = epochs.no_group(SHARE, group_id, exists=group is not None)
         return wire.DescribedGroup(group_id=group_id, error_code=refused.code, error_message=refused.message)
@@ -29,7 +25,7 @@ def described(cluster: ClusterView, group_id: str, group: AnyGroup | None) -> wi
 
 
 def _member(cluster: ClusterView, member: ShareMember) -> wire.Member:
-    said = member.metadata
+    metadata = member.metadata
     topics = [
         wire.ShareGroupDescribeResponseTopicPartitions(topic_id=topic_id, topic_name=name, partitions=partitions)
         for topic_id, partitions in by_topic(member.assigned).items()
@@ -37,10 +33,10 @@ def _member(cluster: ClusterView, member: ShareMember) -> wire.Member:
     ]
     return wire.Member(
         member_id=member.id,
-        rack_id=said.rack_id,
+        rack_id=metadata.rack_id,
         member_epoch=member.epoch,
-        client_id=said.client_id,
-        client_host=said.client_host,
-        subscribed_topic_names=said.subscribed_topic_names,
+        client_id=metadata.client_id,
+        client_host=metadata.client_host,
+        subscribed_topic_names=metadata.subscribed_topic_names,
         assignment=wire.ShareGroupDescribeResponseAssignment(topic_partitions=tuple(topics)),
     )
