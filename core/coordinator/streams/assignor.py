@@ -1,7 +1,11 @@
-"""The sticky assignor of tasks.
+"""This module is the sticky assignor, which distributes the tasks of a streams group among its members.
 
-Knows: which member had which task, and where its state is.  Does not know: epochs, topics.
-Invariant: every task is active on exactly one member, and no process has a task twice.  The members' numbers of active
+Moving a task with state is expensive, so an active task goes to the first of these members that is below its quota: its
+previous owner, a previous standby, a member that has reported state for it, the least loaded member. Stateful tasks are
+assigned first, then stateless tasks, then standbys. The assignor is a generator, so that a large assignment can be
+computed in slices.
+
+Invariant: every task is active on exactly one member, and no process has a task twice. The members' numbers of active
 tasks differ by at most one, and so do their numbers of active tasks with state.
 """
 
@@ -23,18 +27,24 @@ T = TypeVar("T")
 
 
 class TaskCandidate(NamedTuple):
-    """One member.  `had`: its last target.  `stored`: the tasks whose state its process has, with how much."""
+    """The input of the assignor for one member."""
 
     process: str
+    """The id of the process in which the member is a thread."""
     had: Collection[Duty] = ()
+    """The member's previous target assignment."""
     stored: Collection[tuple[Task, int]] = ()
+    """The tasks whose state the member's process has, each with the offset that the state has reached."""
 
 
 def assign(
     members: Sequence[TaskCandidate], stateful: Sequence[Task], stateless: Sequence[Task], standbys: int
 ) -> Sliced[list[list[Duty]]]:
-    """The target of each member.  A task with state gets `standbys` copies, as far as there are other processes.
-    The work that it yields is the number of tasks that it has looked at."""
+    """Return the target assignment of each member.
+
+    A stateful task gets `standbys` copies, as far as there are other processes. The generator yields its work, which is
+    the number of tasks that it has examined.
+    """
     if not members:
         return []
     placement = TaskPlacement(members)
@@ -49,15 +59,18 @@ def assign(
 
 
 class TaskPlacement:
-    """One run of the assignor.  Members are their indexes.  `threads`: the members of each process.  `hosts`: the
-    processes that each task was given to."""
+    """The state of one run of the assignor. Members are identified by their indexes."""
 
     def __init__(self, members: Sequence[TaskCandidate]) -> None:
         self.process = [member.process for member in members]
         self.duties: list[list[Duty]] = [[] for _ in members]
+        """The tasks that each member has got so far, with their roles."""
         self.hosts: dict[Task, list[str]] = {}
+        """The processes to which each task was assigned."""
         self.placed = 0
+        """The number of tasks assigned so far, in all roles."""
         self.threads: dict[str, list[int]] = {}
+        """The members of each process."""
         self.preferences: tuple[dict[Task, list[int]], ...] = ({}, {}, {})
         """For each task: its last owner; its last standbys; the members with its state, the most advanced first."""
         for index, member in enumerate(members):
@@ -85,11 +98,11 @@ class TaskPlacement:
         self.placed += 1
 
     def place_active(self, tasks: Sequence[Task]) -> Sliced[None]:
-        """Each member gets an equal share.  The remainder is spread over the processes by their sizes."""
+        """Assign active tasks in equal shares. The remainder is spread over the processes by their sizes."""
         duties, count = self.duties, len(self.duties)
         share, remainder = divmod(self.placed + len(tasks), count)
         above = Counter([self.process[index] for index in range(count) if len(duties[index]) > share])
-        extra = {name: -(-remainder * len(those) // count) - above[name] for name, those in self.threads.items()}
+        extra = {name: -(-remainder * len(threads) // count) - above[name] for name, threads in self.threads.items()}
         remainder -= above.total()
 
         def take(index: int, task: Task) -> bool:
@@ -103,53 +116,62 @@ class TaskPlacement:
             self._give(index, ACTIVE, task)
             return True
 
-        left = _by_partition(tasks)
-        yield len(left)
+        unassigned = _by_partition(tasks)
+        yield len(unassigned)
         for preferred in filter(None, self.preferences):
-            waiting, left = left, []
-            for some in slices(waiting):
-                left += [task for task in some if not any(take(index, task) for index in preferred.get(task, ()))]
-                yield len(some)
-        turns = [(len(duties[it]), rank, it) for those in self.threads.values() for rank, it in enumerate(those)]
-        heapify(turns)
-        for some in slices(sorted(left)):
-            for task in some:
-                while not take(turns[0][2], task):
-                    heappop(turns)
-                load, rank, index = turns[0]
-                heapreplace(turns, (load + 1, rank, index))
-            yield len(some)
+            waiting, unassigned = unassigned, []
+            for chunk in slices(waiting):
+                unassigned += [
+                    task for task in chunk if not any(take(index, task) for index in preferred.get(task, ()))
+                ]
+                yield len(chunk)
+        by_load = [
+            (len(duties[member]), rank, member)
+            for threads in self.threads.values()
+            for rank, member in enumerate(threads)
+        ]
+        heapify(by_load)
+        for chunk in slices(sorted(unassigned)):
+            for task in chunk:
+                while not take(by_load[0][2], task):
+                    heappop(by_load)
+                load, rank, index = by_load[0]
+                heapreplace(by_load, (load + 1, rank, index))
+            yield len(chunk)
 
     def keep_standbys(self, tasks: Sequence[Task], copies: int) -> Sliced[None]:
-        """A copy stays where the state is, unless that member has its share of all tasks."""
+        """Assign standbys to members that have the task's state, unless they have their share of all tasks."""
         duties, ordered = self.duties, _by_partition(tasks)
         share = -(-(self.placed + copies * len(tasks)) // len(duties))
         yield len(ordered)
         for preferred in filter(None, (self.preferences[1], self.preferences[0], self.preferences[2])):
-            for some in slices(ordered):
-                for task in some:
+            for chunk in slices(ordered):
+                for task in chunk:
                     hosts = self.hosts[task]
                     for index in preferred.get(task, ()):
                         if len(hosts) <= copies and len(duties[index]) < share and self.process[index] not in hosts:
                             self._give(index, STANDBY, task)
-                yield len(some)
+                yield len(chunk)
 
     def add_standbys(self, tasks: Sequence[Task], copies: int) -> Sliced[None]:
-        """The other copies go to the least loaded member of the least loaded processes."""
-        turns = {name: sorted([(len(self.duties[it]), it) for it in those]) for name, those in self.threads.items()}
-        loads = {name: sum([load for load, _ in those]) for name, those in turns.items()}
-        processes = sorted([(loads[name] / len(turns[name]), name) for name in turns])
+        """Assign the remaining standbys to the least loaded members of the least loaded processes."""
+        by_load = {
+            name: sorted([(len(self.duties[member]), member) for member in threads])
+            for name, threads in self.threads.items()
+        }
+        loads = {name: sum([load for load, _ in threads]) for name, threads in by_load.items()}
+        processes = sorted([(loads[name] / len(by_load[name]), name) for name in by_load])
         for task in tasks:
             hosts, seen = self.hosts[task], []
             while len(hosts) <= copies:
                 seen.append(name := heappop(processes)[1])
                 if name not in hosts:
-                    load, index = turns[name][0]
-                    heapreplace(turns[name], (load + 1, index))
+                    load, index = by_load[name][0]
+                    heapreplace(by_load[name], (load + 1, index))
                     loads[name] += 1
                     self._give(index, STANDBY, task)
             for name in seen:
-                heappush(processes, (loads[name] / len(turns[name]), name))
+                heappush(processes, (loads[name] / len(by_load[name]), name))
             yield 1 + len(seen)
 
 
@@ -161,5 +183,5 @@ def slices(items: Iterable[T]) -> Iterator[list[T]]:
 
 
 def _by_partition(tasks: Iterable[Task]) -> list[Task]:
-    """In this order, a member that keeps only some of its tasks keeps some of each subtopology."""
+    """Sort tasks by partition, so that a member that keeps only some of its tasks keeps some of each subtopology."""
     return sorted(tasks, key=itemgetter(1, 0))

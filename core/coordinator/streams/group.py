@@ -1,7 +1,8 @@
-"""One streams group (KIP-1071) in memory: what its rows say, with indexes.
+"""This module holds a streams group (KIP-1071) in memory: the content of its records, with indexes.
 
-Knows: epochs, the topology, members, targets, and which members hold a task.  Does not know: any rule, time, the log.
-Invariant: only `apply` changes what is durable.  An active task has at most one owner, who has it assigned or is
+The rules that change a group are in the other modules of this package.
+
+Invariant: only `apply` changes what is durable. An active task has at most one owner, which has it assigned or is
 revoking it.
 """
 
@@ -34,15 +35,17 @@ _EPOCH_RANGE: Final = 1 << 31
 
 
 class TargetJob(NamedTuple):
-    """The unfinished computation of a target, for the row of an epoch and for these members."""
+    """The unfinished computation of a target assignment."""
 
     begun: schema.StreamsGroupMetadataValue
+    """The record of the group epoch for which the target is computed."""
     members: dict[str, None]
+    """The ids of the members for which the target is computed."""
     computation: Sliced[TargetRows]
 
 
 class StreamsGroupState(Enum):
-    """With Kafka's names."""
+    """The state of a streams group, with Kafka's names."""
 
     EMPTY = "Empty"
     NOT_READY = "NotReady"
@@ -54,8 +57,11 @@ class StreamsGroupState(Enum):
 
 
 class StreamsMember:
-    """`metadata`, `target`, and the others are three rows; `rows` are the kinds that exist.  No value is changed in
-    place."""
+    """One member of a streams group, which is one thread of an application.
+
+    It is stored in three records: its metadata, its target assignment, and its current assignment with its epochs and
+    state. The values of its fields are replaced, and never mutated.
+    """
 
     __slots__ = ("assigned", "epoch", "id", "metadata", "previous_epoch", "revoking", "rows", "state", "target")
 
@@ -65,6 +71,7 @@ class StreamsMember:
     def __init__(self, member_id: str) -> None:
         self.id = member_id
         self.rows: dict[int, None] = {}
+        """The kinds of record that exist for this member."""
         self.metadata = NO_METADATA
         self.target: Duties = {}
         self.epoch = 0
@@ -72,17 +79,13 @@ class StreamsMember:
         self.state = schema.STABLE
         self.assigned: Duties = {}
         self.revoking: Duties = {}
+        """The tasks that the member must give up, and still owns until it confirms that."""
 
 
 class StreamsGroup:
-    """`begun`: the row of the group epoch.  `inputs`: the input topics of each subtopology; `readers`: the reverse.
-    `static`: member ids by instance id.  `owners`: member ids by active task.  `holders`: the members that have a task
-    in any role.  `target_at`: when the target was computed; in an empty group, when it became empty.
+    """A streams group at its coordinator: its topology, its members, and the tasks that they have.
 
-    Only in memory: `layout` is that of the topics with `digest`, which was compared at the cluster's version `checked`.
-    No target is computed before `delayed_until`.  `shutdown_by`: the member that asked all to stop.  `offsets`: by
-    member, the positions and the ends of its changelogs.  `endpoints`: where the partitions are, if that was computed
-    since `endpoints_epoch` last rose.
+    The fields from `layout` on are only in memory, and are not restored from the log.
     """
 
     __slots__ = (
@@ -99,28 +102,44 @@ class StreamsGroup:
         self.history = GroupHistory(history)
         self.weight = 0
         self.begun = NO_EPOCH
-        self.epoch = self.target_epoch = FIRST_EPOCH
+        """The record of the group epoch, with the topics' hash and the settings with which the epoch began."""
+        self.epoch = FIRST_EPOCH
+        self.target_epoch = FIRST_EPOCH
+        """The group epoch for which the target assignment was computed."""
         self.target_at: WallMs = 0
+        """When the target was computed; in an empty group, when it became empty."""
         self.topology = NO_TOPOLOGY
         self.inputs: dict[str, list[str]] = {}
+        """The input topics of each subtopology."""
         self.readers: dict[str, str] = {}
+        """The subtopology that reads each input topic."""
         self.members: dict[str, StreamsMember] = {}
         self.static: dict[str, str] = {}
+        """The ids of the static members, by instance id."""
         self.owners: dict[Task, str] = {}
+        """The id of the member that owns each active task."""
         self.holders: dict[Task, dict[str, None]] = {}
+        """The ids of the members that have each task, in any role."""
         self.layout = NO_LAYOUT
+        """The topology as it is laid out on the topics of the cluster."""
         self.digest = 0
+        """The hash of the topics from which `layout` was computed."""
         self.checked = -1
+        """The version of the cluster's metadata at which `digest` was last compared."""
         self.creation = TopicCreation(group_id)
         self.delayed_until = 0
+        """The end of the initial rebalance delay. No target is computed before it."""
         self.job: TargetJob | None = None
         self.shutdown_by: str | None = None
+        """The member that has requested the shutdown of the whole application."""
         self.offsets: dict[str, tuple[TaskOffsets, TaskOffsets]] = {}
+        """By member, the reported offsets and end offsets of its tasks' changelogs."""
         self.endpoints: tuple[EndpointToPartitions, ...] | None = None
+        """The partitions that each endpoint serves; None if not computed since `endpoints_epoch` last rose."""
         self.endpoints_epoch = 0
 
     def apply(self, key: RowKey, value: Any) -> None:
-        """See `RowGroup`."""
+        """Apply one record of the group; a value of None is a tombstone (see `RowGroup`)."""
         if key.kind == schema.GROUP:
             self.begun = value or NO_EPOCH
             self.epoch = self.begun.epoch
@@ -144,31 +163,31 @@ class StreamsGroup:
             self._hold(member, value or schema.current_value(0, -1, schema.STABLE, {}, {}))
         count_row(self.members, key, value is not None)
 
-    def _describe(self, member: StreamsMember, said: schema.StreamsGroupMemberMetadataValue) -> None:
-        was, member.metadata = member.metadata, said
-        if was.instance_id is not None and self.static.get(was.instance_id) == member.id:
-            del self.static[was.instance_id]
-        if said.instance_id is not None:
-            self.static[said.instance_id] = member.id
-        if was.user_endpoint != said.user_endpoint:
+    def _describe(self, member: StreamsMember, metadata: schema.StreamsGroupMemberMetadataValue) -> None:
+        old, member.metadata = member.metadata, metadata
+        if old.instance_id is not None and self.static.get(old.instance_id) == member.id:
+            del self.static[old.instance_id]
+        if metadata.instance_id is not None:
+            self.static[metadata.instance_id] = member.id
+        if old.user_endpoint != metadata.user_endpoint:
             self.outdate_endpoints()
 
     def _hold(self, member: StreamsMember, value: schema.StreamsGroupCurrentMemberAssignmentValue) -> None:
-        before, had = member.assigned, member.assigned | member.revoking
+        before, held_before = member.assigned, member.assigned | member.revoking
         member.epoch, member.previous_epoch, member.state = value.member_epoch, value.previous_member_epoch, value.state
         member.assigned = schema.duties_in(schema.lists_of(value), member.epoch)
         member.revoking = schema.duties_in(schema.lists_of(value, "_pending_revocation"), member.epoch)
-        has, owners, holders = member.assigned | member.revoking, self.owners, self.holders
-        for role, task in [duty for duty in had if duty not in has]:
+        held, owners, holders = member.assigned | member.revoking, self.owners, self.holders
+        for role, task in [duty for duty in held_before if duty not in held]:
             if role == ACTIVE and owners.get(task) == member.id:
                 del owners[task]
-            if task in holders and not ((ACTIVE, task) in has or (STANDBY, task) in has or (WARMUP, task) in has):
+            if task in holders and not ((ACTIVE, task) in held or (STANDBY, task) in held or (WARMUP, task) in held):
                 holders[task].pop(member.id, None)
                 if not holders[task]:
                     del holders[task]
-        for duty in has:
+        for duty in held:
             role, task = duty
-            if duty not in had:
+            if duty not in held_before:
                 holders.setdefault(task, {})[member.id] = None
             if role == ACTIVE:
                 owners[task] = member.id
@@ -176,13 +195,13 @@ class StreamsGroup:
             self.outdate_endpoints()
 
     def outdate_endpoints(self) -> None:
-        """Every member must be told again where the partitions are."""
+        """Begin a new epoch of the endpoints, so that they are computed again and sent to every member."""
         self.endpoints, self.endpoints_epoch = None, (self.endpoints_epoch + 1) % _EPOCH_RANGE
 
     # What other modules read --------------------------------------------------------------------------------------
     @property
     def state(self) -> StreamsGroupState:
-        """Follows from the epochs."""
+        """The state that clients see, which is derived from the epochs."""
         if not self.members:
             return StreamsGroupState.EMPTY
         if self.begun.validated_topology_epoch != self.topology.epoch:
@@ -210,5 +229,5 @@ class StreamsGroup:
     retained = topics
 
     def age_from(self, committed: WallMs) -> WallMs:
-        """As in other groups, retention counts from the time at which the group became empty."""
+        """Return when the retention of an offset begins: as in other groups, not before the group became empty."""
         return committed if self.members else max(committed, self.target_at)

@@ -1,7 +1,7 @@
-"""The rules of StreamsGroupHeartbeat (KIP-1071), with which a member joins, stays, acknowledges and leaves.
+"""This module handles StreamsGroupHeartbeat (KIP-1071), with which a member joins, stays, acknowledges and leaves.
 
-Knows: which heartbeats are accepted.  Does not know: rights on the request, the fields of the response.
-Invariant: an epoch or an assignment is sent only after its record is committed.  A rejected heartbeat changes nothing.
+The caller has authorized the request, and `responses.py` builds the response.
+Invariant: an epoch or an assignment is sent only after its record is committed. A rejected heartbeat changes nothing.
 """
 
 from operator import attrgetter
@@ -21,11 +21,11 @@ from odradek.core.types import MS
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
 
 LISTED_MAX: Final = 2 * topology.TASKS_MAX
-"""Tasks in one list of a heartbeat."""
+"""The most tasks or tags in one list of a heartbeat."""
 
 
 def check(request: StreamsGroupHeartbeatRequest) -> None:
-    """Reject what no group accepts."""
+    """Raise `Refused` for a request that is invalid whatever the state of its group."""
     why = epochs.bad_ids(request.member_id, request) or _malformed(request) or _too_long(request)
     if why is not None:
         raise Refused(ErrorCode.INVALID_REQUEST, why)
@@ -51,13 +51,13 @@ def _malformed(request: StreamsGroupHeartbeatRequest) -> str | None:
 
 
 def _too_long(request: StreamsGroupHeartbeatRequest) -> str | None:
-    sizes = [len(those or ()) for those in (request.task_offsets, request.task_end_offsets, request.client_tags)]
-    sizes += [sum([len(it.partitions) or 1 for it in those]) for those in schema.lists_of(request) if those]
+    sizes = [len(entries or ()) for entries in (request.task_offsets, request.task_end_offsets, request.client_tags)]
+    sizes += [sum([len(entry.partitions) or 1 for entry in entries]) for entries in schema.lists_of(request) if entries]
     return f"A list of a heartbeat has at most {LISTED_MAX} tasks or tags." if max(sizes) > LISTED_MAX else None
 
 
 def heartbeat(t: Turn, beat: StreamsBeat) -> StreamsGroup:
-    """Answer a heartbeat that `check` has accepted.  Raises `Refused`."""
+    """Handle a heartbeat that `check` has accepted. Raises `Refused`."""
     request = beat.request
     if request.member_epoch == 0:
         return _join(t, beat)
@@ -77,12 +77,20 @@ def heartbeat(t: Turn, beat: StreamsBeat) -> StreamsGroup:
 
 
 def _owns_only_assigned(member: StreamsMember, owned: Duties | None) -> bool:
-    """The response that the member missed may have made one of its standbys active."""
-    return owned is not None and all(it in member.assigned or (ACTIVE, it[1]) in member.assigned for it in owned)
+    """Return whether all tasks that the member reports are assigned to it.
+
+    A task in another role counts too, because the response that the member missed may have made a standby active.
+    """
+    return owned is not None and all(
+        role_and_task in member.assigned or (ACTIVE, role_and_task[1]) in member.assigned for role_and_task in owned
+    )
 
 
 def _check_owned(t: Turn, group: StreamsGroup, member: StreamsMember, owned: Duties) -> None:
-    """A member may still have tasks of a topic that was created again with fewer partitions."""
+    """Reject reported tasks that do not exist, unless the member holds them.
+
+    A member may still hold tasks of a topic that was created again with fewer partitions.
+    """
     targets.look_at_topics(t.cluster, group)
     for duty in () if group.layout.problem else owned:
         subtopology, partition = duty[1]
@@ -110,7 +118,8 @@ def _said(old: StreamsGroupMemberMetadataValue, beat: StreamsBeat) -> StreamsGro
 
 
 def _join(t: Turn, beat: StreamsBeat) -> StreamsGroup:
-    """An empty group of another type becomes a streams group, and keeps its offsets."""
+    """Handle a heartbeat with epoch 0. An empty group of another type becomes a streams group, and keeps its
+    offsets."""
     request = beat.request
     old = t.table.groups.get(request.group_id)
     if old is None:
@@ -130,8 +139,11 @@ def _join(t: Turn, beat: StreamsBeat) -> StreamsGroup:
 
 
 def _take_topology(draft: Draft, group: StreamsGroup, request: StreamsGroupHeartbeatRequest) -> None:
-    """The first member sets the topology.  Kafka 4.4 keeps it even in an empty group, so that an application can
-    change only by deleting its group, and its offsets with it."""
+    """Store the topology of the first member, and reject a different one unless its epoch is older.
+
+    Kafka 4.4 keeps the topology even in an empty group, so that an application can change there only by deleting its
+    group, and its offsets with it.
+    """
     assert request.topology is not None
     parts = tuple(sorted(request.topology.subtopologies, key=attrgetter("subtopology_id")))
     sent = schema.StreamsGroupTopologyValue(epoch=request.topology.epoch, subtopologies=parts)
@@ -143,13 +155,17 @@ def _take_topology(draft: Draft, group: StreamsGroup, request: StreamsGroupHeart
 
 
 def _advance(
-    draft: Draft, group: StreamsGroup, said: StreamsGroupMemberMetadataValue, owned: Duties | None, beat: StreamsBeat
+    draft: Draft,
+    group: StreamsGroup,
+    metadata: StreamsGroupMemberMetadataValue,
+    owned: Duties | None,
+    beat: StreamsBeat,
 ) -> None:
     """Update the member, the epoch and the target as far as needed; then let the member take its next step."""
     t, request, shutdown_by = draft.t, beat.request, group.shutdown_by
     is_new = t.table.groups.get(group.id) is not group
     try:
-        member = members.update(draft, group, request.member_id, said)
+        member = members.update(draft, group, request.member_id, metadata)
         if request.task_offsets is not None or request.task_end_offsets is not None:
             members.take_offsets(t, group, member.id, request.task_offsets, request.task_end_offsets)
         assigned, revoking = member.assigned, member.revoking
@@ -158,13 +174,13 @@ def _advance(
             reconcile(draft, group, member, owned)
         _take_shutdown(t, group, request)
         # A client that reports other tasks than it was given may have missed the response with them.
-        known = [those.keys() for those in (assigned, owned) if those is not None and those is not member.assigned]
-        unaware = request.member_epoch != member.epoch or any(those != member.assigned.keys() for those in known)
-        body = responses.accepted(t, group, member, beat, unaware, delay)
+        known = [tasks.keys() for tasks in (assigned, owned) if tasks is not None and tasks is not member.assigned]
+        needs_tasks = request.member_epoch != member.epoch or any(tasks != member.assigned.keys() for tasks in known)
+        body = responses.accepted(t, group, member, beat, needs_tasks, delay)
         if draft.changes:
             draft.write([(beat.ticket, body)])
         else:
-            t.out.reply(beat.ticket, body, after_commit=unaware or body.partitions_by_user_endpoint is not None)
+            t.out.reply(beat.ticket, body, after_commit=needs_tasks or body.partitions_by_user_endpoint is not None)
     except Refused:
         group.shutdown_by = shutdown_by
         members.discard(draft, group)

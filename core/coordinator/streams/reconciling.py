@@ -1,8 +1,10 @@
-"""How one member moves from the tasks that it has to its target.
+"""This module reconciles one member of a streams group: it moves the member towards its target assignment.
 
-Knows: the member's target, and who holds each task.  Does not know: requests, how the target is computed.
-Invariant: a task becomes active only while no other member runs it.  A member gets no task that another thread of its
-process holds, because both would lock the same state directory.  Its epoch rises only when it has nothing to revoke.
+The member first revokes the tasks that are not in its target. Then it gets the target's epoch, and each new task as
+soon as other members have released it.
+
+Invariant: a task becomes active only while no other member runs it. A member gets no task that another thread of its
+process holds, because both would lock the same state directory. Its epoch rises only when it has nothing to revoke.
 """
 
 from collections.abc import Collection, Iterable
@@ -16,7 +18,7 @@ from odradek.core.coordinator.streams.schema import ACTIVE, STABLE, STANDBY, UNR
 
 
 def reconcile(draft: Draft, group: StreamsGroup, member: StreamsMember, owned: Collection[Duty] | None) -> None:
-    """Take the next step.  `owned` is what the client says that it has; None if it does not say.
+    """Take the member's next step. `owned` are the tasks that its heartbeat reports; None if it reports none.
 
     A task changes its role on a member without a pause, so its state stays open: a standby remains until the active
     task is free, and an active task that is revoked is a standby at once.
@@ -41,7 +43,7 @@ def reconcile(draft: Draft, group: StreamsGroup, member: StreamsMember, owned: C
 
 
 def _label(t: Turn, group: StreamsGroup, member: StreamsMember, owned: Collection[Duty], revoking: Duties) -> None:
-    """The specification has only active tasks, and is told how the others delay the member."""
+    """Trace the step for the specification, which has only active tasks, with the delays that other tasks cause."""
     wanted = schema.active(member.target)
     waits = any(duty[0] != ACTIVE and duty in owned for duty in revoking)
     locked = [task for task in wanted if _is_locked(group, member, task)]
@@ -85,7 +87,7 @@ def hold(
 
 
 def tell_moved(t: Turn, group: StreamsGroup, member: StreamsMember, text: str, duties: Iterable[Duty]) -> None:
-    """Report the partitions that the active ones of these tasks read."""
+    """Log the event `text` with the input partitions of those of these tasks that are active."""
     if partitions := tuple(partitions_of(t, group, duties, ACTIVE)):
         t.tell(group, text, member=member.id, partitions=partitions)
 
@@ -93,12 +95,14 @@ def tell_moved(t: Turn, group: StreamsGroup, member: StreamsMember, text: str, d
 def partitions_of(t: Turn, group: StreamsGroup, duties: Iterable[Duty], role: int) -> list[tuple[str, int]]:
     """The input partitions of the tasks in one role.  A topic may have fewer partitions than there are tasks."""
     topics, sizes = t.cluster.image.topics, dict[str, list[tuple[str, int]]]()
-    found = []
-    for its_role, (part, partition) in duties:
-        if its_role == role:
+    partitions = []
+    for task_role, (part, partition) in duties:
+        if task_role == role:
             if part not in sizes:
-                sizes[part] = [(it, len(topics[it].partitions)) for it in group.inputs.get(part, ()) if it in topics]
+                sizes[part] = [
+                    (topic, len(topics[topic].partitions)) for topic in group.inputs.get(part, ()) if topic in topics
+                ]
             for name, size in sizes[part]:
                 if partition < size:
-                    found.append((name, partition))
-    return found
+                    partitions.append((name, partition))
+    return partitions

@@ -1,7 +1,6 @@
-"""The response to an accepted StreamsGroupHeartbeat.
+"""This module builds the response to an accepted StreamsGroupHeartbeat: tasks, statuses and endpoints.
 
-Knows: statuses, and which endpoint serves which partitions.  Does not know: how the group reached its state.
-Invariant: no row is changed.
+Invariant: no record of the group is changed.
 """
 
 from collections.abc import Callable, Iterator
@@ -31,7 +30,7 @@ CLIENT_TAGS_STATUS_SINCE: Final = 1
 
 
 class StreamsBeat(NamedTuple):
-    """A heartbeat and its sender."""
+    """A heartbeat request, with its client and the ticket for its response."""
 
     request: StreamsGroupHeartbeatRequest
     version: int
@@ -44,7 +43,7 @@ class StreamsBeat(NamedTuple):
 def accepted(
     t: Turn, group: StreamsGroup, member: StreamsMember, beat: StreamsBeat, with_tasks: bool, delay: str | None
 ) -> StreamsGroupHeartbeatResponse:
-    """`delay`: why the target waits."""
+    """Build the response. `delay` is the reason for which the target assignment is delayed, if it is."""
     request = beat.request
     not_created = (beat.creation_obstacle(group) or group.creation.failure) if group.layout.missing else ""
     statuses = list(_statuses(group, member, delay, not_created))
@@ -85,8 +84,10 @@ def _waits(group: StreamsGroup, member: StreamsMember, not_created: str) -> bool
 def _statuses(
     group: StreamsGroup, member: StreamsMember, delay: str | None, not_created: str
 ) -> Iterator[tuple[int, str]]:
-    """`not_created`: why the internal topics are still missing, if an attempt has failed or this member can make
-    none."""
+    """Yield the code and the text of each status.
+
+    `not_created` is why the internal topics are still missing, if an attempt has failed or this member can make none.
+    """
     own, current = member.metadata.topology_epoch, group.topology.epoch
     if own < current:
         yield StatusCode.STALE_TOPOLOGY, f"The member's topology epoch {own} is behind the group's epoch {current}."
@@ -96,29 +97,29 @@ def _statuses(
         code, text = group.layout.problem
         yield code, f"{text}; {not_created}" if not_created else text
     if group.shutdown_by is not None:
-        who = f"Streams group member {group.shutdown_by[:255]}"
-        yield StatusCode.SHUTDOWN_APPLICATION, f"{who} requested a shutdown for the entire application."
+        requester = f"Streams group member {group.shutdown_by[:255]}"
+        yield StatusCode.SHUTDOWN_APPLICATION, f"{requester} requested a shutdown for the entire application."
 
 
 def _endpoints(t: Turn, group: StreamsGroup) -> tuple[EndpointToPartitions, ...]:
     """For interactive queries: one entry for each `application.server`, with the partitions of all its threads."""
-    duties: dict[tuple[str, int], list[Duty]] = {}
+    by_endpoint: dict[tuple[str, int], list[Duty]] = {}
     for member in group.members.values():
         if (endpoint := member.metadata.user_endpoint) is not None:
-            duties.setdefault((endpoint.host, endpoint.port), []).extend(member.assigned)
-    found = [
+            by_endpoint.setdefault((endpoint.host, endpoint.port), []).extend(member.assigned)
+    endpoints = [
         EndpointToPartitions(
             user_endpoint=StreamsGroupHeartbeatResponseEndpoint(host=host, port=port),
-            active_partitions=_by_topic(partitions_of(t, group, those, schema.ACTIVE)),
-            standby_partitions=_by_topic(partitions_of(t, group, those, schema.STANDBY)),
+            active_partitions=_by_topic(partitions_of(t, group, tasks, schema.ACTIVE)),
+            standby_partitions=_by_topic(partitions_of(t, group, tasks, schema.STANDBY)),
         )
-        for (host, port), those in duties.items()
+        for (host, port), tasks in by_endpoint.items()
     ]
-    return tuple(found)
+    return tuple(endpoints)
 
 
 def _by_topic(partitions: list[tuple[str, int]]) -> tuple[TopicPartition, ...]:
-    found: dict[str, list[int]] = {}
+    by_topic: dict[str, list[int]] = {}
     for topic, partition in sorted(partitions):
-        found.setdefault(topic, []).append(partition)
-    return tuple([TopicPartition(topic=topic, partitions=tuple(those)) for topic, those in found.items()])
+        by_topic.setdefault(topic, []).append(partition)
+    return tuple([TopicPartition(topic=topic, partitions=tuple(indexes)) for topic, indexes in by_topic.items()])

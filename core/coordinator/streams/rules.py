@@ -1,6 +1,6 @@
-"""Streams groups (KIP-1071), as a shard sees them (`groups.kinds.GroupRules`).
+"""This module is the interface through which a shard manages streams groups (`groups.kinds.GroupRules`).
 
-Knows: what the timers do, and which task a committed offset belongs to.  Does not know: heartbeats.
+It handles timers and validates offset commits. Heartbeats are handled in `heartbeats.py`.
 Invariant: a commit with an old epoch is accepted only for active tasks that the member has held since that epoch.
 """
 
@@ -24,19 +24,22 @@ check_fetch, ask_classic = epochs.check_fetch, epochs.refuse_classic
 
 
 def blank(t: Turn, group_id: str) -> StreamsGroup:
-    """A group without members."""
+    """Return a new group without members."""
     return StreamsGroup(group_id, t.limits.group_history)
 
 
 def loaded(t: Turn, group: StreamsGroup) -> None:
-    """Sessions and rebalance timeouts begin anew.  The epoch of the endpoints is not stored: it begins at a value that
-    no member is likely to have, so that each is told the endpoints again."""
+    """Restart the session and rebalance timers of a group that was loaded.
+
+    The epoch of the endpoints is not stored. It begins at a random value that no member is likely to have, so that each
+    gets the endpoints again.
+    """
     group.endpoints_epoch = t.rng.getrandbits(30)
     members.repair(t, group, list(group.members))
 
 
 def wake(t: Turn, group: StreamsGroup, due: Timer, budget: Budget) -> None:
-    """Continue to compute the target, or remove a member that is silent or late."""
+    """Continue to compute the target, or remove a member whose session or rebalance timeout has expired."""
     draft = Draft(t, group)
     if due.kind == targets.ASSIGN:
         targets.compute(draft, group, budget)
@@ -52,20 +55,20 @@ def wake(t: Turn, group: StreamsGroup, due: Timer, budget: Budget) -> None:
 
 
 def refused(t: Turn, group: StreamsGroup, undo: Undo) -> None:
-    """Members that were removed or added by the batch get their timers back, or lose them."""
-    rows = [key for key, _ in undo if isinstance(key, RowKey) and key.group == group.id]
-    members.repair(t, group, [key.name for key in rows if key.name])
+    """Repair the timers of the members that a batch had removed or added, after its append has failed."""
+    keys = [key for key, _ in undo if isinstance(key, RowKey) and key.group == group.id]
+    members.repair(t, group, [key.name for key in keys if key.name])
 
 
 def retire(t: Turn, group: StreamsGroup, resigning: bool) -> None:
-    """No request waits in a streams group."""
+    """Cancel the timers of a group that is dropped. No request waits in a streams group."""
     if not resigning:
         t.disarm(Timer(targets.ASSIGN, group.id))
     epochs.retire(t, group, resigning)
 
 
 def check_commit(t: Turn, group: StreamsGroup, request: OffsetCommitRequest, version: int, transactional: bool) -> None:
-    """See `epochs.check_commit`."""
+    """Validate an offset commit against the active tasks that read its partitions (see `epochs.check_commit`)."""
 
     def held_since(member: StreamsMember, topic: str, partition: int) -> int | None:
         duty = (ACTIVE, (group.readers.get(topic, ""), partition))
@@ -74,5 +77,9 @@ def check_commit(t: Turn, group: StreamsGroup, request: OffsetCommitRequest, ver
     epochs.check_commit(t, group, request, version, transactional, held_since)
     if t.labels is not None and request.member_id in group.members:
         readers = group.readers
-        tasks = [(readers.get(it.name, ""), one.partition_index) for it in request.topics for one in it.partitions]
+        tasks = [
+            (readers.get(committed_topic.name, ""), entry.partition_index)
+            for committed_topic in request.topics
+            for entry in committed_topic.partitions
+        ]
         t.label(group.id, "Consumer", "Commit", request.member_id, request.generation_id_or_member_epoch, tasks)

@@ -1,6 +1,5 @@
-"""The rows of streams groups (KIP-1071), in Kafka's own schema.
+"""This module declares the records that store streams groups (KIP-1071), in Kafka's own schema.
 
-Knows: the kinds and the fields of their values.  Does not know: what they do to a group.
 Invariant: tasks are written in ascending order, so equal assignments have equal bytes.
 """
 
@@ -14,7 +13,7 @@ from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue as Ke
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestSubtopology as Subtopology
 
 GROUP, MEMBER, TARGET_EPOCH, TARGET, CURRENT, TOPOLOGY = 17, 19, 20, 21, 22, 23
-"""Kinds of row."""
+"""The kinds of record, by the numbers in their keys."""
 
 STABLE, UNREVOKED, UNRELEASED = 1, 2, 3
 """States of a member: it has its target; it must give up tasks; it waits for others to give them up."""
@@ -40,7 +39,10 @@ _ROW: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
 
 @record(**_ROW)
 class StreamsGroupMetadataValue:
-    """The epoch, and what it began with.  `validated_topology_epoch` is -1 while the topics do not fit the topology."""
+    """The group epoch, with the hash of the topics and the assignor's settings when it began.
+
+    `validated_topology_epoch` is -1 while the topics do not fit the topology.
+    """
 
     epoch: int = int32()
     metadata_hash: int = int64()
@@ -50,7 +52,7 @@ class StreamsGroupMetadataValue:
 
 @record(**_ROW)
 class StreamsGroupMemberMetadataValue:
-    """What a member has said about itself.  A member is one thread of the process `process_id`."""
+    """The metadata that a member has sent. A member is one thread of the process `process_id`."""
 
     instance_id: str | None = string(default=None, nullable=True)
     rack_id: str | None = string(default=None, nullable=True)
@@ -82,7 +84,7 @@ class StoredTasks:
 
 @record(**_ROW)
 class StreamsGroupTargetAssignmentMemberValue:
-    """The tasks that a member is to get."""
+    """The target assignment of one member: the tasks that it is to get."""
 
     active_tasks: tuple[StoredTasks, ...] = array(StoredTasks)
     standby_tasks: tuple[StoredTasks, ...] = array(StoredTasks)
@@ -91,7 +93,7 @@ class StreamsGroupTargetAssignmentMemberValue:
 
 @record(**_ROW)
 class StreamsGroupCurrentMemberAssignmentValue:
-    """The tasks that a member has."""
+    """The current assignment of one member: its epochs, its state and its tasks."""
 
     member_epoch: int = int32()
     previous_member_epoch: int = int32()
@@ -113,25 +115,28 @@ class StreamsGroupTopologyValue:
 
 
 def task_lists(duties: Iterable[Duty], entry: Any, suffix: str = "") -> dict[str, Any]:
-    """The three fields in which messages and records list tasks, with entries of the class `entry`."""
-    found: tuple[dict[str, list[int]], ...] = ({}, {}, {})
+    """Return the fields that list active, standby and warm-up tasks, with entries of the class `entry`."""
+    by_role: tuple[dict[str, list[int]], ...] = ({}, {}, {})
     for role, (subtopology, partition) in duties:
-        found[role].setdefault(subtopology, []).append(partition)
+        by_role[role].setdefault(subtopology, []).append(partition)
     return {
         f"{name}_tasks{suffix}": tuple(
-            [entry(subtopology_id=it, partitions=tuple(sorted(those[it]))) for it in sorted(those)]
+            [
+                entry(subtopology_id=subtopology_id, partitions=tuple(sorted(partitions[subtopology_id])))
+                for subtopology_id in sorted(partitions)
+            ]
         )
-        for name, those in zip(("active", "standby", "warmup"), found, strict=True)
+        for name, partitions in zip(("active", "standby", "warmup"), by_role, strict=True)
     }
 
 
 def lists_of(holder: Any, suffix: str = "") -> list[Any]:
-    """These three fields of a message or a record, by role."""
+    """Return the lists of active, standby and warm-up tasks of a message or a record, indexed by role."""
     return [getattr(holder, f"{name}_tasks{suffix}") for name in ("active", "standby", "warmup")]
 
 
 def duties_in(lists: Sequence[Any], member_epoch: int = 0) -> Duties:
-    """The reverse of `task_lists`.  Active tasks without epochs of their own have the member's."""
+    """Convert the three lists of tasks to `Duties`. An active task without an epoch of its own gets the member's."""
     duties: Duties = {}
     for role in ROLES:
         for entry in lists[role]:
@@ -144,24 +149,26 @@ def duties_in(lists: Sequence[Any], member_epoch: int = 0) -> Duties:
 
 
 def active(duties: Iterable[Duty]) -> list[Task]:
-    """The active ones of these tasks."""
+    """Return the tasks whose role is ACTIVE."""
     return [task for role, task in duties if role == ACTIVE]
 
 
 def target_value(duties: Iterable[Duty]) -> StreamsGroupTargetAssignmentMemberValue:
-    """The row of a target."""
+    """Return the record value of a member's target assignment."""
     return StreamsGroupTargetAssignmentMemberValue(**task_lists(duties, StoredTasks))
 
 
 def current_value(
     epoch: int, previous: int, state: int, assigned: Mapping[Duty, int], revoking: Mapping[Duty, int]
 ) -> StreamsGroupCurrentMemberAssignmentValue:
-    """The row of a member's epoch and tasks."""
+    """Return the record value of a member's epochs, state and tasks."""
     lists: dict[str, Any] = {}
     for duties, suffix in ((assigned, ""), (revoking, "_pending_revocation")):
         lists |= task_lists(duties, StoredTasks, suffix)
         for entry in lists[f"active_tasks{suffix}"]:
-            entry.assignment_epochs = tuple([duties[ACTIVE, (entry.subtopology_id, it)] for it in entry.partitions])
+            entry.assignment_epochs = tuple(
+                [duties[ACTIVE, (entry.subtopology_id, partition)] for partition in entry.partitions]
+            )
     return StreamsGroupCurrentMemberAssignmentValue(
         member_epoch=epoch, previous_member_epoch=previous, state=state, **lists
     )

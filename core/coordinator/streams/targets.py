@@ -1,10 +1,10 @@
-"""The epoch of a streams group, and the target assignment that follows it.
+"""This module maintains the epoch of a streams group, and computes the target assignment for it.
 
-Knows: when an epoch begins, and when the target is computed.  Does not know: how members reach their targets.
-Invariant: the target epoch is never above the group epoch, and equals it in an empty group.  Its row is written after
-those of the members' targets.  While the topics do not fit the topology, every target is empty.
+A large target would hold up the node, so it is computed in slices, from values that never change. The heartbeat that
+needs it does the first slice, and a timer the others. The result is written only if its epoch is still current.
 
-A large target is computed in slices, from values that never change.  It is written only if its epoch still holds.
+Invariant: the target epoch is never above the group epoch, and equals it in an empty group. Its record is written after
+those of the members' targets. While the topics do not fit the topology, every target is empty.
 """
 
 from collections.abc import Sequence
@@ -27,7 +27,7 @@ TASK_BYTES: Final = 850
 """The memory of one task in a target and in an assignment."""
 
 AT_ONCE_WORK: Final = 5_000
-"""What the heartbeat that needs a target does of its computation; enough for several hundred tasks."""
+"""The work that a heartbeat itself spends on computing a target. It is enough for several hundred tasks."""
 
 WORK_PER_RECORD: Final = 3
 """Work of the assignor that costs as much as one record of a `Budget`."""
@@ -50,11 +50,11 @@ def look_at_topics(cluster: ClusterView, group: StreamsGroup) -> None:
 
 
 def _standbys(t: Turn, group: StreamsGroup) -> int:
-    most = t.cluster.config().group_streams_max_standby_replicas
-    return min(t.cluster.setting(group.id, f"streams.{schema.STANDBYS}"), most)
+    limit = t.cluster.config().group_streams_max_standby_replicas
+    return min(t.cluster.setting(group.id, f"streams.{schema.STANDBYS}"), limit)
 
 
-def _epoch_row(t: Turn, group: StreamsGroup, epoch: int) -> schema.StreamsGroupMetadataValue:
+def _epoch_record(t: Turn, group: StreamsGroup, epoch: int) -> schema.StreamsGroupMetadataValue:
     look_at_topics(t.cluster, group)
     settings = [StreamsGroupHeartbeatRequestKeyValue(key=schema.STANDBYS, value=str(_standbys(t, group)))]
     tags = t.cluster.list_setting(group.id, STANDBY_TAGS)
@@ -69,9 +69,9 @@ def _epoch_row(t: Turn, group: StreamsGroup, epoch: int) -> schema.StreamsGroupM
 
 
 def begin_epoch(draft: Draft, group: StreamsGroup, why: str, **fields: Any) -> None:
-    """The members, the topics or the settings have changed: the target is out of date."""
+    """Increase the group epoch, because the members, the topics or the settings have changed."""
     draft.t.label(group.id, "Consumer", "BeginEpoch")
-    draft.put(schema.GROUP, "", _epoch_row(draft.t, group, group.epoch + 1))
+    draft.put(schema.GROUP, "", _epoch_record(draft.t, group, group.epoch + 1))
     draft.t.tell(group, events.REBALANCE, why=why, generation=group.epoch, members=len(group.members), **fields)
     if not group.members:
         epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
@@ -79,9 +79,11 @@ def begin_epoch(draft: Draft, group: StreamsGroup, why: str, **fields: Any) -> N
 
 def refresh(draft: Draft, group: StreamsGroup) -> str | None:
     """Begin an epoch if a topic or a setting of the assignor has changed, and compute the target if it is out of date.
-    Returns why that must wait, if it must."""
+
+    Returns the reason if the target is delayed, otherwise None.
+    """
     t = draft.t
-    if _epoch_row(t, group, group.epoch) != group.begun:
+    if _epoch_record(t, group, group.epoch) != group.begun:
         same_topics = group.digest == group.begun.metadata_hash
         begin_epoch(draft, group, "settings changed" if same_topics else "topics changed")
     if group.epoch == group.target_epoch:
@@ -106,13 +108,15 @@ def keep_computing(t: Turn, group: StreamsGroup) -> None:
 
 
 def _is_current(group: StreamsGroup, job: TargetJob) -> bool:
-    """A static member is replaced without a new epoch."""
+    """Return whether the job's epoch and members are current. A static member is replaced without a new epoch."""
     return job.begun is group.begun and job.members.keys() == group.members.keys()
 
 
 def compute(draft: Draft, group: StreamsGroup, budget: Budget) -> bool:
-    """Continue the group's job; returns whether it has put the target.  A job that is out of date is dropped: the next
-    heartbeat begins another."""
+    """Continue the group's job, and return whether it has put the target into the draft.
+
+    A job that is out of date is dropped: the next heartbeat begins another.
+    """
     job, group.job = group.job, None
     if job is None or not _is_current(group, job):
         return False
@@ -121,15 +125,15 @@ def compute(draft: Draft, group: StreamsGroup, budget: Budget) -> bool:
         while work < max(1, budget.left * WORK_PER_RECORD):
             work += next(job.computation)
     except StopIteration as stop:
-        rows: TargetRows = stop.value
+        records: TargetRows = stop.value
     else:
         budget.spend(work // WORK_PER_RECORD)
         group.job = job
         return False
     if not _has_room(draft.t, group):
         return False
-    _put_target(draft, group, rows)
-    budget.spend((work + sum([len(group.members[member_id].target) for member_id, _ in rows])) // WORK_PER_RECORD)
+    _put_target(draft, group, records)
+    budget.spend((work + sum([len(group.members[member_id].target) for member_id, _ in records])) // WORK_PER_RECORD)
     return True
 
 
@@ -143,12 +147,18 @@ def _has_room(t: Turn, group: StreamsGroup) -> bool:
 def _begin(t: Turn, group: StreamsGroup) -> Sliced[TargetRows]:
     parts = () if group.layout.problem else group.topology.subtopologies
     sizes = [
-        (it.subtopology_id, group.layout.tasks[it.subtopology_id], bool(it.state_changelog_topics)) for it in parts
+        (part.subtopology_id, group.layout.tasks[part.subtopology_id], bool(part.state_changelog_topics))
+        for part in parts
     ]
     reported = group.offsets
     members = [
-        (name, one.metadata.process_id, one.target if schema.TARGET in one.rows else None, reported.get(name, ((),))[0])
-        for name, one in sorted(group.members.items())
+        (
+            name,
+            member.metadata.process_id,
+            member.target if schema.TARGET in member.rows else None,
+            reported.get(name, ((),))[0],
+        )
+        for name, member in sorted(group.members.items())
     ]
     return _rows(sizes, members, _standbys(t, group))
 
@@ -158,30 +168,33 @@ def _rows(
     members: Sequence[tuple[str, str, Duties | None, TaskOffsets]],
     standbys: int,
 ) -> Sliced[TargetRows]:
-    """The targets that change.  `sizes`: each subtopology, its tasks, and whether they have state.  `members`: the id,
-    the process, the last target and the reported offsets."""
+    """Run the assignor, and return the records of the targets that change.
+
+    `sizes` has for each subtopology its id, its number of tasks, and whether they have state. `members` has for each
+    member its id, its process, its previous target and its reported offsets.
+    """
     stateful: list[Task] = []
     stateless: list[Task] = []
     for name, count, has_state in sizes:
         (stateful if has_state else stateless).extend([(name, partition) for partition in range(count)])
     candidates = []
-    for _, process, had, offsets in members:
-        stored = [((it.subtopology_id, it.partition), it.offset) for it in offsets]
-        candidates.append(assignor.TaskCandidate(process, had or (), stored))
+    for _, process, previous, offsets in members:
+        stored = [((entry.subtopology_id, entry.partition), entry.offset) for entry in offsets]
+        candidates.append(assignor.TaskCandidate(process, previous or (), stored))
         yield 1 + len(stored) // WORK_PER_RECORD
     targets = yield from assignor.assign(candidates, stateful, stateless, standbys)
 
-    rows = []
-    for (member_id, _, had, _), duties in zip(members, targets, strict=True):
-        if had is None or len(had) != len(duties) or not all(map(had.__contains__, duties)):
-            rows.append((member_id, schema.target_value(duties)))
+    records = []
+    for (member_id, _, previous, _), duties in zip(members, targets, strict=True):
+        if previous is None or len(previous) != len(duties) or not all(map(previous.__contains__, duties)):
+            records.append((member_id, schema.target_value(duties)))
         yield 1 + len(duties)
-    return rows
+    return records
 
 
-def _put_target(draft: Draft, group: StreamsGroup, rows: TargetRows) -> None:
-    for member_id, row in rows:
-        draft.put(schema.TARGET, member_id, row)
+def _put_target(draft: Draft, group: StreamsGroup, records: TargetRows) -> None:
+    for member_id, record in records:
+        draft.put(schema.TARGET, member_id, record)
     epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
     if draft.t.labels is not None:
         active = {member_id: schema.active(group.members[member_id].target) for member_id in sorted(group.members)}

@@ -1,6 +1,6 @@
-"""The topology of a streams group: which are accepted, and what one needs from the topics of the cluster.
+"""This module validates the topology of a streams group, and lays it out on the topics of the cluster.
 
-Knows: how many partitions each internal topic needs, and how many tasks each subtopology has.  Does not know: members.
+The layout gives the number of partitions of each internal topic, and the number of tasks of each subtopology.
 Invariant: `lay_out` succeeds for every topology that `check` accepts, in time linear in its size.
 """
 
@@ -14,20 +14,20 @@ from odradek.core.wire.streams import StreamsGroupHeartbeatRequestSubtopology as
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestTopicInfo as TopicInfo
 
 ENTRIES_MAX: Final = 10_000
-"""Subtopologies, topics, settings of topics and references to topics in one topology, together."""
+"""The most subtopologies, topics, settings of topics and references to topics in one topology, together."""
 
 TASKS_MAX: Final = 10_000
-"""Active tasks of one group.  A target is computed in one step."""
+"""The most active tasks of one group. It bounds the size of a target assignment."""
 
 INPUTS_MAX: Final = 100_000
-"""The sum over all tasks of the number of their input topics."""
+"""The limit of the sum, over all tasks, of the number of their input topics."""
 
 ID_CHARS_MAX: Final = 255
 NAMES_SHOWN: Final = 3
 
 
 class StatusCode(IntEnum):
-    """What a heartbeat's response says beside the assignment."""
+    """The conditions that a heartbeat response reports beside the assignment."""
 
     STALE_TOPOLOGY = 0
     MISSING_SOURCE_TOPICS = 1
@@ -40,13 +40,16 @@ class StatusCode(IntEnum):
 
 
 class TopicLayout(NamedTuple):
-    """A topology on the topics of one moment.  With a `problem`, no task can run.  `tasks`: their number by
-    subtopology.  `partitions`: by topic.  `missing`: the internal topics to create."""
+    """A topology, applied to the topics as they are at one moment."""
 
     problem: tuple[StatusCode, str] | None
+    """The status that keeps all tasks from running, with its text; None if the topology is ready."""
     tasks: dict[str, int]
+    """The number of tasks of each subtopology."""
     partitions: dict[str, int]
+    """The number of partitions of each topic."""
     missing: tuple[TopicInfo, ...] = ()
+    """The internal topics that must be created."""
 
 
 def inputs_of(part: Subtopology) -> list[str]:
@@ -55,7 +58,9 @@ def inputs_of(part: Subtopology) -> list[str]:
 
 
 def _internal(parts: Iterable[Subtopology]) -> dict[str, TopicInfo]:
-    return {it.name: it for part in parts for it in (*part.repartition_source_topics, *part.state_changelog_topics)}
+    return {
+        topic.name: topic for part in parts for topic in (*part.repartition_source_topics, *part.state_changelog_topics)
+    }
 
 
 def topics_of(parts: Sequence[Any]) -> dict[str, None]:
@@ -88,7 +93,7 @@ def _entries(part: Subtopology) -> int:
     count = 1 + len(part.source_topics) + len(part.repartition_sink_topics)
     count += sum([1 + len(topic.topic_configs) for topic in internal])
     joins = part.copartition_groups
-    return count + sum([1 + len(it.source_topics) + len(it.repartition_source_topics) for it in joins])
+    return count + sum([1 + len(join.source_topics) + len(join.repartition_source_topics) for join in joins])
 
 
 def _bad_names(parts: Sequence[Subtopology]) -> str | None:
@@ -128,9 +133,14 @@ def _bad_flow(parts: Sequence[Subtopology]) -> str | None:
 
 
 def _propagated(parts: Sequence[Subtopology], sources: dict[str, int]) -> dict[str, int]:
-    """A repartition topic without a count of its own gets the largest one upstream.  The largest counts spread first,
-    so each subtopology is visited once, also in a loop."""
-    fixed = {it.name: it.partitions for part in parts for it in part.repartition_source_topics if it.partitions}
+    """Return the partition counts of the topics that the source topics lead to.
+
+    A repartition topic without a count of its own gets the largest one upstream. The largest counts spread first, so
+    each subtopology is visited once, also in a loop.
+    """
+    fixed = {
+        topic.name: topic.partitions for part in parts for topic in part.repartition_source_topics if topic.partitions
+    }
     counts = fixed | sources
     readers: dict[str, list[Subtopology]] = {}
     for part in parts:

@@ -1,8 +1,4 @@
-"""Streams groups as StreamsGroupDescribe shows them.
-
-Knows: how a group is presented.  Does not know: how it reached its state, who may see it.
-Invariant: no row is changed.
-"""
+"""This module describes streams groups for StreamsGroupDescribe. It changes no record, and checks no ACLs."""
 
 from collections.abc import Iterable
 from operator import attrgetter
@@ -22,8 +18,11 @@ DESCRIPTION_NOT_STORED: Final = 1
 def described(
     cluster: ClusterView, group_id: str, group: AnyGroup | None, with_description: bool = False
 ) -> wire.DescribedGroup:
-    """One group.  Internal topics show their numbers of partitions when the topology is ready.  `with_description`:
-    the client has asked for the processors of the topology (KIP-1331), which Kafka stores only with a plug-in."""
+    """Return the description of one group. Internal topics show their partition counts when the topology is ready.
+
+    `with_description` means that the client has requested the processors of the topology (KIP-1331), which Kafka stores
+    only with a plug-in.
+    """
     if not isinstance(group, StreamsGroup):
         refused = epochs.no_group(STREAMS, group_id, exists=group is not None)
         return wire.DescribedGroup(group_id=group_id, error_code=refused.code, error_message=refused.message)
@@ -69,28 +68,35 @@ def _topics(
 def _pairs(
     pairs: Iterable[wire.StreamsGroupHeartbeatRequestKeyValue],
 ) -> tuple[wire.StreamsGroupDescribeResponseKeyValue, ...]:
-    return tuple([wire.StreamsGroupDescribeResponseKeyValue(key=it.key, value=it.value) for it in pairs])
+    return tuple([wire.StreamsGroupDescribeResponseKeyValue(key=pair.key, value=pair.value) for pair in pairs])
 
 
 def _offsets(offsets: TaskOffsets) -> tuple[wire.StreamsGroupDescribeResponseTaskOffset, ...]:
-    shown = wire.StreamsGroupDescribeResponseTaskOffset
-    return tuple([shown(subtopology_id=it.subtopology_id, partition=it.partition, offset=it.offset) for it in offsets])
+    entry_class = wire.StreamsGroupDescribeResponseTaskOffset
+    return tuple(
+        [
+            entry_class(subtopology_id=entry.subtopology_id, partition=entry.partition, offset=entry.offset)
+            for entry in offsets
+        ]
+    )
 
 
 def _member(group: StreamsGroup, member: StreamsMember) -> wire.Member:
-    said, at = member.metadata, member.metadata.user_endpoint
+    metadata, endpoint = member.metadata, member.metadata.user_endpoint
     offsets, ends = group.offsets.get(member.id, ((), ()))
     return wire.Member(
         member_id=member.id,
         member_epoch=member.epoch,
-        instance_id=said.instance_id,
-        rack_id=said.rack_id,
-        client_id=said.client_id,
-        client_host=said.client_host,
-        topology_epoch=said.topology_epoch,
-        process_id=said.process_id,
-        user_endpoint=None if at is None else wire.StreamsGroupDescribeResponseEndpoint(host=at.host, port=at.port),
-        client_tags=_pairs(said.client_tags),
+        instance_id=metadata.instance_id,
+        rack_id=metadata.rack_id,
+        client_id=metadata.client_id,
+        client_host=metadata.client_host,
+        topology_epoch=metadata.topology_epoch,
+        process_id=metadata.process_id,
+        user_endpoint=None
+        if endpoint is None
+        else wire.StreamsGroupDescribeResponseEndpoint(host=endpoint.host, port=endpoint.port),
+        client_tags=_pairs(metadata.client_tags),
         task_offsets=_offsets(offsets),
         task_end_offsets=_offsets(ends),
         assignment=wire.Assignment(**schema.task_lists(member.assigned, wire.StreamsGroupDescribeResponseTaskIds)),
