@@ -1,11 +1,12 @@
-"""The assignors `uniform` and `range`: which member is to get which partition.
+"""This module has the assignors `uniform` and `range`, which compute the target assignment of a consumer group.
 
-Knows: subscriptions, racks and the last target.  Does not know: epochs, which member holds a partition now.
-Invariant: each partition of a subscribed topic goes to exactly one subscriber.  Given their own result as the last
-target, they return it.
+Both work on pools: a pool is the set of topics that have the same subscribers. What they assign is called a unit: one
+partition for `uniform`, and the partitions with the same number in co-partitioned topics for `range`. They first decide
+how many units of a pool each member gets (its quota), and then which ones. So balance comes first, then racks, then the
+previous owner.
 
-Both work on pools: the topics that have the same subscribers.  They first decide how many partitions of a pool each
-member gets, and then which.  So balance comes first, then racks, then the last owner.
+Invariant: each partition of a subscribed topic goes to exactly one subscriber. Given their own result as the previous
+target, the assignors return it unchanged.
 """
 
 from collections import deque
@@ -23,7 +24,7 @@ LEVELLING_WORK_MAX: Final = 200_000
 
 
 class Subscriber(NamedTuple):
-    """One member.  `target` is its last target."""
+    """The input of an assignor for one member. `target` is the member's previous target assignment."""
 
     topics: frozenset[str]
     rack: str | None
@@ -31,13 +32,13 @@ class Subscriber(NamedTuple):
 
 
 Targets = list[list[Place]]
-"""For each member, in the order in which they were given."""
+"""The partitions of each member, in the order in which the members were given."""
 
 Assignor = Callable[[Sequence[Subscriber], Mapping[str, TopicShape]], Targets]
 
 
 class Pool(NamedTuple):
-    """Topics, and the indexes of the members that subscribe to them, in ascending order."""
+    """Topics that have the same subscribers, and the indexes of those members in ascending order."""
 
     topics: list[TopicShape]
     members: list[int]
@@ -45,44 +46,51 @@ class Pool(NamedTuple):
 
 def uniform(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -> Targets:
     """Spread all partitions evenly: no partition could go to a subscriber that has two fewer than its owner."""
-    last, loads = _last_owners(members), [0] * len(members)
+    previous, loads = _last_owners(members), [0] * len(members)
     pools = sorted(_pools(members, topics), key=lambda pool: len(pool.members))
     dealt = []
     for pool in pools:
         # The topics are interleaved, so that consecutive units have some partitions of each.
         units = sorted(
-            [(one / it.partitions, at, one) for at, it in enumerate(pool.topics) for one in range(it.partitions)]
+            [
+                (number / topic.partitions, at, number)
+                for at, topic in enumerate(pool.topics)
+                for number in range(topic.partitions)
+            ]
         )
-        places = [(pool.topics[at].id, number) for _, at, number in units]
+        partitions = [(pool.topics[at].id, number) for _, at, number in units]
         racks = [pool.topics[at].racks[number] for _, at, number in units] if pool.topics[0].racks else []
-        owners = [_if_subscribed(members, last.get(place), pool) for place in places]
-        dealt.append((places, racks, owners, _counted(owners, loads)))
+        owners = [_if_subscribed(members, previous.get(partition), pool) for partition in partitions]
+        dealt.append((partitions, racks, owners, _counted(owners, loads)))
     work = 0
     for _ in range(PASSES_MAX):
-        changed = [_level(it.members, len(one[0]), one[3], loads) for it, one in zip(pools, dealt, strict=True)]
+        changed = [
+            _level(each_pool.members, len(plan[0]), plan[3], loads)
+            for each_pool, plan in zip(pools, dealt, strict=True)
+        ]
         work += sum([len(pool.members) for pool in pools])
         if not any(changed) or len(pools) == 1 or work > LEVELLING_WORK_MAX:
             break
     targets: Targets = [[] for _ in members]
-    for places, racks, owners, quotas in dealt:
-        for place, owner in zip(places, _deal(members, quotas, owners, racks), strict=True):
-            targets[owner].append(place)
+    for partitions, racks, owners, quotas in dealt:
+        for partition, owner in zip(partitions, _deal(members, quotas, owners, racks), strict=True):
+            targets[owner].append(partition)
     return targets
 
 
 def in_ranges(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -> Targets:
     """Spread each topic evenly.  Topics with the same subscribers and size are co-partitioned: partitions with the same
     number go to one member.  Without a last target and racks, the members get consecutive ranges."""
-    last = _last_owners(members)
+    previous = _last_owners(members)
     targets: Targets = [[] for _ in members]
     for pool in _pools(members, topics):
         by_size: dict[int, list[TopicShape]] = {}
         for topic in pool.topics:
             by_size.setdefault(topic.partitions, []).append(topic)
         for size, alike in by_size.items():
-            known = next((topic for topic in alike if (topic.id, 0) in last), alike[0])
-            owners = [_if_subscribed(members, last.get((known.id, number)), pool) for number in range(size)]
-            racks = [_common(each) for each in zip(*[topic.racks for topic in alike], strict=True)]
+            known = next((topic for topic in alike if (topic.id, 0) in previous), alike[0])
+            owners = [_if_subscribed(members, previous.get((known.id, number)), pool) for number in range(size)]
+            racks = [_common(replica_racks) for replica_racks in zip(*[topic.racks for topic in alike], strict=True)]
             loads = [0] * len(members)
             quotas = _counted(owners, loads)
             _level(pool.members, size, quotas, loads)
@@ -95,7 +103,7 @@ ASSIGNORS: Final[dict[str, Assignor]] = {"uniform": uniform, "range": in_ranges}
 
 
 def _last_owners(members: Sequence[Subscriber]) -> dict[Place, int]:
-    return {place: index for index, member in enumerate(members) for place in member.target}
+    return {partition: index for index, member in enumerate(members) for partition in member.target}
 
 
 def _if_subscribed(members: Sequence[Subscriber], owner: int | None, pool: Pool) -> int | None:
@@ -120,12 +128,15 @@ def _pools(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -> l
         if subscribed:
             pools.setdefault(tuple(subscribed), []).append(topics[name])
     if len(kinds) == len(members):
-        return [Pool(those, list(key)) for key, those in pools.items()]
-    return [Pool(those, sorted(chain.from_iterable(map(kinds.__getitem__, key)))) for key, those in pools.items()]
+        return [Pool(pool_topics, list(key)) for key, pool_topics in pools.items()]
+    return [
+        Pool(pool_topics, sorted(chain.from_iterable(map(kinds.__getitem__, key))))
+        for key, pool_topics in pools.items()
+    ]
 
 
 def _counted(owners: Sequence[int | None], loads: list[int]) -> dict[int, int]:
-    """How many units each member has; they are added to its load."""
+    """Return how many units each member owns, and add these numbers to `loads`."""
     counts: dict[int, int] = {}
     for owner in owners:
         if owner is not None:
@@ -165,22 +176,24 @@ def _level(subscribers: list[int], units: int, quotas: dict[int, int], loads: li
 
 
 class Dealer:
-    """The units of one pool while they get owners.  `room`: how many more each member gets."""
+    """The units of one pool while they are being assigned to members."""
 
     __slots__ = ("owners", "room")
 
     def __init__(self, quotas: Mapping[int, int], units: int) -> None:
         self.room = dict(sorted(quotas.items()))
+        """How many more units each member is to get."""
         self.owners = [-1] * units
+        """The index of the member that owns each unit; -1 while it has none."""
 
     def keep(self, unit: int, owner: int | None) -> None:
-        """Leave a unit with its last owner, if that has room."""
+        """Leave a unit with its previous owner, unless it is assigned already or that member's quota is used up."""
         if owner is not None and self.owners[unit] < 0 and self.room.get(owner):
             self.owners[unit] = owner
             self.room[owner] -= 1
 
     def give(self, unit: int, takers: deque[int]) -> None:
-        """Give a unit to the first of the members that have room."""
+        """Assign a unit to the first of `takers`, the members whose quotas are not used up."""
         self.keep(unit, takers[0])
         if not self.room[takers[0]]:
             takers.popleft()
@@ -191,37 +204,41 @@ class Dealer:
 
 
 def _deal(
-    members: Sequence[Subscriber], quotas: dict[int, int], last: list[int | None], racks: list[Racks]
+    members: Sequence[Subscriber], quotas: dict[int, int], previous: list[int | None], racks: list[Racks]
 ) -> list[int]:
-    """The owner of each unit of a pool."""
-    dealer = Dealer(quotas, len(last))
+    """Return the owner of each unit of a pool. `previous` has the previous owners."""
+    dealer = Dealer(quotas, len(previous))
     if racks and any(members[index].rack for index in quotas):
-        _deal_in_racks(dealer, members, last, racks)
-    for unit, owner in enumerate(last):
+        _deal_in_racks(dealer, members, previous, racks)
+    for unit, owner in enumerate(previous):
         dealer.keep(unit, owner)
-    takers = deque([index for index, room in dealer.room.items() if room])
+    takers = deque([index for index, quota_left in dealer.room.items() if quota_left])
     for unit in dealer.free():
         dealer.give(unit, takers)
     return dealer.owners
 
 
-def _deal_in_racks(dealer: Dealer, members: Sequence[Subscriber], last: list[int | None], racks: list[Racks]) -> None:
-    """Give units to members in a rack with one of their replicas, as far as these have room."""
-    had = _counted(last, [0] * len(members))
-    gaining = frozenset([members[index].rack for index, room in dealer.room.items() if room > had.get(index, 0)])
+def _deal_in_racks(
+    dealer: Dealer, members: Sequence[Subscriber], previous: list[int | None], racks: list[Racks]
+) -> None:
+    """Assign units to members in a rack that has one of their replicas, as far as the quotas allow."""
+    previous_counts = _counted(previous, [0] * len(members))
+    gaining = frozenset(
+        [members[index].rack for index, room in dealer.room.items() if room > previous_counts.get(index, 0)]
+    )
     # A member that must give up units keeps first those that are of no use to the racks that gain.
-    for unit in sorted(range(len(last)), key=lambda unit: not gaining.isdisjoint(racks[unit])):
-        if (owner := last[unit]) is not None and members[owner].rack in racks[unit]:
+    for unit in sorted(range(len(previous)), key=lambda unit: not gaining.isdisjoint(racks[unit])):
+        if (owner := previous[unit]) is not None and members[owner].rack in racks[unit]:
             dealer.keep(unit, owner)
     takers: dict[str | None, deque[int]] = {}
-    rooms: dict[str | None, int] = {}
+    rack_quotas: dict[str | None, int] = {}
     for index, room in dealer.room.items():
         if room:
             rack = members[index].rack
             takers.setdefault(rack, deque()).append(index)
-            rooms[rack] = rooms.get(rack, 0) + room
+            rack_quotas[rack] = rack_quotas.get(rack, 0) + room
     for unit in sorted(dealer.free(), key=lambda unit: sum(map(takers.__contains__, racks[unit]))):
-        rack = max(racks[unit], key=lambda rack: rooms.get(rack, 0), default=None)
-        if rack is not None and rooms.get(rack):
-            rooms[rack] -= 1
+        rack = max(racks[unit], key=lambda rack: rack_quotas.get(rack, 0), default=None)
+        if rack is not None and rack_quotas.get(rack):
+            rack_quotas[rack] -= 1
             dealer.give(unit, takers[rack])

@@ -1,10 +1,10 @@
-"""Members that speak the classic protocol in a consumer group: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+"""This module serves members that use the classic protocol in a consumer group (KIP-848).
 
-Knows: how these requests stand for the steps of a member.  Does not know: ConsumerGroupHeartbeat.
-Invariant: no request waits for other members, and no member is told that it leads.  Its generation is its epoch.
+Their JoinGroup, SyncGroup, Heartbeat and LeaveGroup requests are mapped to the steps of reconciliation. Whenever the
+member has a step to take, its heartbeat gets REBALANCE_IN_PROGRESS, so that it joins again. The JoinGroup reports which
+partitions it still owns, and the SyncGroup returns its assignment.
 
-A heartbeat tells the member to join again whenever it has a step to take.  The join says which partitions it still
-has, and the sync returns its assignment.
+Invariant: no request waits for other members, and no member is made the leader. A member's generation is its epoch.
 """
 
 from odradek.core.coordinator.consumers import members, migration, schema, targets
@@ -33,49 +33,54 @@ from odradek.core.wire.membership import (
 from odradek.core.wire.primitives import WireError
 
 
-def join(t: Turn, group: ConsumerGroup, ask: Join) -> None:
-    """Add a member or let it take its next step.  Raises `Refused`."""
-    request, instance_id = ask.request, ask.request.group_instance_id
+def join(t: Turn, group: ConsumerGroup, joining: Join) -> None:
+    """Handle a JoinGroup: add a member, or let it take its next step. Raises `Refused`."""
+    request, instance_id = joining.request, joining.request.group_instance_id
     epochs.check_size(t, group, request.member_id, instance_id)
-    if not _is_welcome(t, group, ask):
+    if not _is_welcome(t, group, joining):
         raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-    chosen, timeouts_ms = next(iter(ask.protocols)), (request.session_timeout_ms, ask.rebalance_timeout_ms)
+    chosen, timeouts_ms = next(iter(joining.protocols)), (request.session_timeout_ms, joining.rebalance_timeout_ms)
     try:
-        said, subscription = migration.classic_metadata(ask.client, instance_id, timeouts_ms, ask.protocols, chosen)
+        metadata, subscription = migration.classic_metadata(
+            joining.client, instance_id, timeouts_ms, joining.protocols, chosen
+        )
     except WireError:
         raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL) from None  # KAFKA-20662
     if request.member_id and (instance_id is not None or request.member_id in group.members):
         _find(group, request.member_id, instance_id)
-    member_id = request.member_id or new_id(t, ask)
-    if not request.member_id and instance_id is None and ask.version >= KNOWN_ID_SINCE:
-        t.out.reply(ask.waiting.ticket, join_error(ErrorCode.MEMBER_ID_REQUIRED, ask.version, member_id))
+    member_id = request.member_id or new_id(t, joining)
+    if not request.member_id and instance_id is None and joining.version >= KNOWN_ID_SINCE:
+        t.out.reply(joining.waiting.ticket, join_error(ErrorCode.MEMBER_ID_REQUIRED, joining.version, member_id))
         return
 
     draft = Draft(t, group)
     try:
-        member = members.update(draft, group, member_id, said, reason=request.reason)
+        member = members.update(draft, group, member_id, metadata, reason=request.reason)
         targets.refresh(draft, group)
         reconcile(draft, group, member, migration.places_of(t, subscription.owned_partitions))
         body = JoinGroupResponse(
             generation_id=member.epoch, protocol_type=CONSUMER, protocol_name=chosen, member_id=member_id
         )
-        draft.write([(ask.waiting.ticket, body)])
+        draft.write([(joining.waiting.ticket, body)])
     except Refused:
         members.discard(draft, group)
         raise
     epochs.rearm(t, group, member)
-    t.arm(Timer(epochs.REVOKE, group.id, member_id), said.rebalance_timeout_ms)
+    t.arm(Timer(epochs.REVOKE, group.id, member_id), metadata.rebalance_timeout_ms)
     if instance_id is not None and not request.member_id:
         migration.downgrade_if_due(t, group)
 
 
-def _is_welcome(t: Turn, group: ConsumerGroup, ask: Join) -> bool:
-    """All classic members must share a protocol: they need it when the group becomes classic again."""
-    is_known = ask.request.member_id in group.members
+def _is_welcome(t: Turn, group: ConsumerGroup, joining: Join) -> bool:
+    """Return whether the migration policy and the member's protocols allow it to join.
+
+    All classic members must share a protocol, because they need one when the group becomes classic again.
+    """
+    is_known = joining.request.member_id in group.members
     if t.cluster.config().group_consumer_migration_policy.lower() == "disabled" and not is_known:
         return False
-    shared = any(group.protocols[name] == group.classic_members for name in ask.protocols)
-    return ask.request.protocol_type == CONSUMER and shared
+    shared = any(group.protocols[name] == group.classic_members for name in joining.protocols)
+    return joining.request.protocol_type == CONSUMER and shared
 
 
 def _find(group: ConsumerGroup, member_id: str, instance_id: str | None, epoch: int | None = None) -> ConsumerMember:
@@ -88,12 +93,12 @@ def _find(group: ConsumerGroup, member_id: str, instance_id: str | None, epoch: 
 
 
 def sync(t: Turn, group: ConsumerGroup, request: SyncGroupRequest, ticket: Ticket) -> None:
-    """Answer with the member's partitions.  Raises `Refused`."""
+    """Handle a SyncGroup: respond with the member's partitions. Raises `Refused`."""
     member = _find(group, request.member_id, request.group_instance_id, request.generation_id)
     assert member.metadata.classic_member_metadata is not None
     protocols = member.metadata.classic_member_metadata.supported_protocols
     name = request.protocol_name or protocols[0].name
-    if request.protocol_type not in (None, CONSUMER) or all(one.name != name for one in protocols):
+    if request.protocol_type not in (None, CONSUMER) or all(protocol.name != name for protocol in protocols):
         raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     if member.epoch < group.target_epoch and member.state != schema.UNREVOKED:
         raise Refused(ErrorCode.REBALANCE_IN_PROGRESS)
@@ -106,8 +111,10 @@ def sync(t: Turn, group: ConsumerGroup, request: SyncGroupRequest, ticket: Ticke
 
 
 def heartbeat(t: Turn, group: ConsumerGroup, request: HeartbeatRequest, ticket: Ticket) -> None:
-    """Restart the session, and answer whether the member must join again.  The target is computed here too: the group
-    may have no other members.  Raises `Refused`."""
+    """Handle a Heartbeat: restart the session, and report whether the member must join again. Raises `Refused`.
+
+    The target assignment is computed here too, because the group may have no members of the new protocol.
+    """
     member = _find(group, request.member_id, request.group_instance_id, request.generation_id)
 
     epochs.rearm(t, group, member)
@@ -134,17 +141,20 @@ def _has_a_step(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> bool:
 
 
 def leave(t: Turn, group: ConsumerGroup, request: LeaveGroupRequest, version: int, ticket: Ticket) -> None:
-    """Remove members of either protocol, each with its own error code: administration tools use this request."""
+    """Handle a LeaveGroup. Administration tools use it too, so it removes members of either protocol.
+
+    Each member gets its own error code.
+    """
     draft = Draft(t, group)
     if version < BATCHED_LEAVE_SINCE:
         body = LeaveGroupResponse(error_code=_leave_one(draft, group, MemberIdentity(member_id=request.member_id)))
     else:
-        codes = [(who, _leave_one(draft, group, who)) for who in request.members]
-        each = [
-            MemberResponse(member_id=who.member_id, group_instance_id=who.group_instance_id, error_code=code)
-            for who, code in codes
+        codes = [(identity, _leave_one(draft, group, identity)) for identity in request.members]
+        results = [
+            MemberResponse(member_id=identity.member_id, group_instance_id=identity.group_instance_id, error_code=code)
+            for identity, code in codes
         ]
-        body = LeaveGroupResponse(members=tuple(each))
+        body = LeaveGroupResponse(members=tuple(results))
     removed = bool(draft.changes)
     try:
         draft.write([(ticket, body)])
@@ -155,12 +165,12 @@ def leave(t: Turn, group: ConsumerGroup, request: LeaveGroupRequest, version: in
         migration.downgrade_if_due(t, group)
 
 
-def _leave_one(draft: Draft, group: ConsumerGroup, who: MemberIdentity) -> ErrorCode:
-    holder = group.holder_of(who.group_instance_id)
-    member_id = who.member_id or ("" if holder is None else holder.id)
+def _leave_one(draft: Draft, group: ConsumerGroup, identity: MemberIdentity) -> ErrorCode:
+    holder = group.holder_of(identity.group_instance_id)
+    member_id = identity.member_id or ("" if holder is None else holder.id)
     try:
-        member = epochs.find(group, member_id, who.group_instance_id)
+        member = epochs.find(group, member_id, identity.group_instance_id)
     except Refused as refused:
         return refused.code
-    members.remove(draft, group, member, events.LEFT, reason=who.reason)
+    members.remove(draft, group, member, events.LEFT, reason=identity.reason)
     return ErrorCode.NONE

@@ -1,7 +1,8 @@
-"""One consumer group (KIP-848) in memory: what its rows say, with indexes.
+"""This module holds a consumer group (KIP-848) in memory: the content of its records, with indexes.
 
-Knows: epochs, members, targets, and which member holds which partition.  Does not know: any rule, time, the log.
-Invariant: only `apply` changes what is durable.  A partition has at most one owner, who has it assigned or is revoking
+The rules that change a group are in the other modules of this package.
+
+Invariant: only `apply` changes what is durable. A partition has at most one owner, which has it assigned or is revoking
 it.
 """
 
@@ -23,7 +24,7 @@ NO_METADATA: Final = ConsumerGroupMemberMetadataValue()
 
 
 class ConsumerGroupState(Enum):
-    """With Kafka's names."""
+    """The state of a consumer group, with Kafka's names."""
 
     EMPTY = "Empty"
     ASSIGNING = "Assigning"
@@ -36,8 +37,11 @@ class ConsumerGroupState(Enum):
 
 
 class ConsumerMember:
-    """`metadata`, `target`, and the others are three rows; `rows` are the kinds that exist.  No value is changed in
-    place.  `viewer` is only in memory: it is known from the member's first heartbeat at this coordinator."""
+    """One member of a consumer group.
+
+    It is stored in three records: its metadata, its target assignment, and its current assignment with its epochs and
+    state. The values of its fields are replaced, and never mutated.
+    """
 
     __slots__ = (
         "assigned", "by_name", "epoch", "id", "metadata", "previous_epoch", "revoking", "rows", "state", "target",
@@ -47,40 +51,42 @@ class ConsumerMember:
     def __init__(self, member_id: str) -> None:
         self.id = member_id
         self.rows: dict[int, None] = {}
+        """The kinds of record that exist for this member."""
         self.metadata = NO_METADATA
         self.by_name: frozenset[str] = frozenset()
+        """The topics that the member subscribes to by name."""
         self.target: dict[Place, None] = {}
         self.epoch = 0
         self.previous_epoch = -1
         self.state = schema.STABLE
         self.assigned: Held = {}
         self.revoking: Held = {}
+        """The partitions that the member must give up, and still owns until it confirms that."""
         self.viewer: Viewer | None = None
+        """The member's identity for ACL checks. It is not stored, so it is None until the member's first heartbeat at
+        this coordinator."""
 
     @property
     def is_classic(self) -> bool:
-        """Whether it speaks the classic protocol."""
+        """Whether the member uses the classic protocol."""
         return self.metadata.classic_member_metadata is not None
 
     @property
     def session_timeout_ms(self) -> int | None:
-        """Only a classic member has one of its own."""
+        """The member's own session timeout, which only a classic member has."""
         classic = self.metadata.classic_member_metadata
         return None if classic is None else classic.session_timeout_ms
 
     @property
     def regex(self) -> str:
-        """The expression that it subscribes with; empty for none."""
+        """The regular expression with which the member subscribes; empty for none."""
         return self.metadata.subscribed_topic_regex or ""
 
 
 class ConsumerGroup:
-    """`static`: member ids by instance id.  `owners`: member ids by partition.  `names`, `regexes`, `votes`,
-    `protocols`: how many members have each topic name, expression, assignor and classic protocol.  `resolved`: the
-    topics of each expression.  `target_at`: when the target was computed; in an empty group, when it became empty.
+    """A consumer group at its coordinator: its epochs, its members, and the partitions that they own.
 
-    Only in memory: `checked` is the version of the cluster that `digest` was compared with; see `regexes` for
-    `resolution`, `resolved_at` and `visible`.
+    The fields from `checked` on are only in memory, and are not restored from the log.
     """
 
     __slots__ = (
@@ -96,25 +102,40 @@ class ConsumerGroup:
         self.kind = CONSUMER
         self.history = GroupHistory(history)
         self.weight = 0
-        self.epoch = self.target_epoch = FIRST_EPOCH
+        self.epoch = FIRST_EPOCH
+        self.target_epoch = FIRST_EPOCH
+        """The group epoch for which the target assignment was computed."""
         self.digest = 0
+        """The hash of the subscribed topics when the group epoch began."""
         self.target_at: WallMs = 0
+        """When the target was computed; in an empty group, when it became empty."""
         self.members: dict[str, ConsumerMember] = {}
         self.static: dict[str, str] = {}
+        """The ids of the static members, by instance id."""
         self.owners: dict[Place, str] = {}
+        """The id of the member that owns each partition."""
         self.names: Counter[str] = Counter()
+        """The number of members that subscribe to each topic by name."""
         self.regexes: Counter[str] = Counter()
+        """The number of members that subscribe with each regular expression."""
         self.votes: Counter[str] = Counter()
+        """The number of members that request each assignor."""
         self.protocols: Counter[str] = Counter()
+        """The number of classic members that support each protocol."""
         self.classic_members = 0
         self.resolved: dict[str, tuple[str, ...]] = {}
+        """The topics that each regular expression matches."""
         self.checked = -1
+        """The version of the cluster's metadata at which `digest` was last compared."""
         self.resolution: Any = None
+        """The `regexes.RegexResolution` in progress, if there is one."""
         self.resolved_at: tuple[int, int] | None = None
+        """The versions of the metadata and of the ACLs for which the expressions were last resolved."""
         self.visible: dict[tuple[str, str], tuple[str, ...]] = {}
+        """By regular expression and principal, the matching topics that the principal may describe."""
 
     def apply(self, key: RowKey, value: Any) -> None:
-        """See `RowGroup`."""
+        """Apply one record of the group; a value of None is a tombstone (see `RowGroup`)."""
         if key.kind == schema.GROUP:
             self.epoch, self.digest = (FIRST_EPOCH, 0) if value is None else (value.epoch, value.metadata_hash)
         elif key.kind == schema.TARGET_EPOCH:
@@ -141,22 +162,22 @@ class ConsumerGroup:
         count_row(self.members, key, value is not None)
 
     def _count(self, member: ConsumerMember, change: int) -> None:
-        said, classic = member.metadata, member.metadata.classic_member_metadata
-        _add(self.names, said.subscribed_topic_names, change)
-        _add(self.regexes, filter(None, [said.subscribed_topic_regex]), change)
-        _add(self.votes, filter(None, [said.server_assignor]), change)
+        metadata, classic = member.metadata, member.metadata.classic_member_metadata
+        _add(self.names, metadata.subscribed_topic_names, change)
+        _add(self.regexes, filter(None, [metadata.subscribed_topic_regex]), change)
+        _add(self.votes, filter(None, [metadata.server_assignor]), change)
         if classic is not None:
             self.classic_members += change
-            _add(self.protocols, [one.name for one in classic.supported_protocols], change)
-        if said.instance_id is not None and change > 0:
-            self.static[said.instance_id] = member.id
-        elif said.instance_id is not None and self.static.get(said.instance_id) == member.id:
-            del self.static[said.instance_id]
+            _add(self.protocols, [protocol.name for protocol in classic.supported_protocols], change)
+        if metadata.instance_id is not None and change > 0:
+            self.static[metadata.instance_id] = member.id
+        elif metadata.instance_id is not None and self.static.get(metadata.instance_id) == member.id:
+            del self.static[metadata.instance_id]
 
     def _hold(self, member: ConsumerMember, value: schema.ConsumerGroupCurrentMemberAssignmentValue) -> None:
-        for place in (*member.assigned, *member.revoking):
-            if self.owners.get(place) == member.id:
-                del self.owners[place]
+        for partition in (*member.assigned, *member.revoking):
+            if self.owners.get(partition) == member.id:
+                del self.owners[partition]
         member.epoch, member.previous_epoch, member.state = value.member_epoch, value.previous_member_epoch, value.state
         member.assigned = schema.held_in(value.assigned_partitions, member.epoch)
         member.revoking = schema.held_in(value.partitions_pending_revocation, member.epoch)
@@ -165,7 +186,7 @@ class ConsumerGroup:
     # What other modules read --------------------------------------------------------------------------------------
     @property
     def state(self) -> ConsumerGroupState:
-        """Follows from the epochs."""
+        """The state that clients see, which is derived from the epochs."""
         if not self.members:
             return ConsumerGroupState.EMPTY
         if self.epoch > self.target_epoch:
@@ -188,7 +209,7 @@ class ConsumerGroup:
 
     @property
     def is_idle(self) -> bool:
-        """The same: no member id is handed out before its member joins."""
+        """Whether the group has no members. Unlike a classic group, it hands out no ids for pending members."""
         return not self.members
 
     def known_topics(self) -> dict[str, None]:
@@ -196,16 +217,18 @@ class ConsumerGroup:
         return dict.fromkeys([*self.names, *[name for names in self.resolved.values() for name in names]])
 
     def topics(self) -> tuple[str, ...] | None:
-        """See `AnyGroup`."""
+        """Return the subscribed topics, or None while a regular expression is not resolved (see `AnyGroup`)."""
         return tuple(self.known_topics()) if all(regex in self.resolved for regex in self.regexes) else None
 
     def retained(self) -> tuple[str, ...] | None:
-        """The offsets of subscribed topics do not expire."""
+        """Return the topics whose offsets do not expire, which are the subscribed ones."""
         return self.topics()
 
     def age_from(self, committed: WallMs) -> WallMs:
-        """Kafka counts from the commit, so the offset of a quiet partition may expire while its consumers restart.
-        Here, as for classic groups, retention counts from the time at which the group became empty."""
+        """Return when the retention of an offset begins: as for classic groups, not before the group became empty.
+
+        Kafka counts from the commit, so there the offset of a quiet partition may expire while its consumers restart.
+        """
         return committed if self.members else max(committed, self.target_at)
 
 

@@ -1,7 +1,7 @@
-"""The rules of ConsumerGroupHeartbeat (KIP-848), with which a member joins, stays, acknowledges and leaves.
+"""This module handles ConsumerGroupHeartbeat (KIP-848), with which a member joins, stays, acknowledges and leaves.
 
-Knows: which heartbeats are accepted, and what is answered.  Does not know: classic members, rights on the request.
-Invariant: an epoch or an assignment is sent only after its record is committed.  A rejected heartbeat changes nothing.
+The caller has authorized the request. Members of the classic protocol are served by `classic_members.py`.
+Invariant: an epoch or an assignment is sent only after its record is committed. A rejected heartbeat changes nothing.
 """
 
 from typing import Final, NamedTuple
@@ -29,13 +29,13 @@ from odradek.core.wire.consumer_groups import (
 from odradek.core.wire.schema import maker
 
 OWN_ID_SINCE: Final = 1
-"""From this version on the client makes its member id (KIP-1082)."""
+"""From this version of the request on, the client generates its member id (KIP-1082)."""
 
 _answer = maker(ConsumerGroupHeartbeatResponse)
 
 
 class MemberBeat(NamedTuple):
-    """A heartbeat and its sender."""
+    """A heartbeat request, with its client, the client's identity for ACL checks, and the ticket for its response."""
 
     request: ConsumerGroupHeartbeatRequest
     client: Client
@@ -44,7 +44,7 @@ class MemberBeat(NamedTuple):
 
 
 def check(t: Turn, request: ConsumerGroupHeartbeatRequest, version: int) -> None:
-    """Reject what no group accepts."""
+    """Raise `Refused` for a request that is invalid whatever the state of its group."""
     why = _malformed(t, request, version)
     if why is not None:
         raise Refused(ErrorCode.INVALID_REQUEST, why)
@@ -78,7 +78,7 @@ def _malformed(t: Turn, request: ConsumerGroupHeartbeatRequest, version: int) ->
 
 
 def heartbeat(t: Turn, beat: MemberBeat) -> None:
-    """Answer a heartbeat that `check` has accepted.  Raises `Refused`."""
+    """Handle a heartbeat that `check` has accepted. Raises `Refused`."""
     request = beat.request
     group = t.table.groups.get(request.group_id)
     if request.member_epoch == 0:
@@ -90,14 +90,14 @@ def heartbeat(t: Turn, beat: MemberBeat) -> None:
     else:
         member = epochs.find(group, request.member_id, request.instance_id)
         _check_epoch(t, group, member, request)
-        said = _said(member.metadata, beat)
-        _check_regex(group, said)
-        if said is member.metadata and group.is_reconciled(member) and targets.is_current(t, group):
+        metadata = _said(member.metadata, beat)
+        _check_regex(group, metadata)
+        if metadata is member.metadata and group.is_reconciled(member) and targets.is_current(t, group):
             _stay(t, group, member, beat)
             body = _response(t, group, member, beat, changed=False)
             t.out.reply(beat.ticket, body, after_commit=body.assignment is not None)
         else:
-            _advance(Draft(t, group), group, member.id, said, beat)
+            _advance(Draft(t, group), group, member.id, metadata, beat)
 
 
 def _check_epoch(t: Turn, group: ConsumerGroup, member: ConsumerMember, request: ConsumerGroupHeartbeatRequest) -> None:
@@ -105,7 +105,7 @@ def _check_epoch(t: Turn, group: ConsumerGroup, member: ConsumerMember, request:
         raise Refused(ErrorCode.UNKNOWN_MEMBER_ID, "The member with this id uses the classic protocol.")
     sent, owned = request.member_epoch, request.topic_partitions
     if sent != member.epoch:
-        harmless = owned is not None and all(place in member.assigned for place in schema.places_in(owned))
+        harmless = owned is not None and all(partition in member.assigned for partition in schema.places_in(owned))
         epochs.check_other_epoch(t, group, member, sent, harmless)
 
 
@@ -125,34 +125,41 @@ def _said(old: schema.ConsumerGroupMemberMetadataValue, beat: MemberBeat) -> sch
     return epochs.updated(old, sent)
 
 
-def _check_regex(group: ConsumerGroup | None, said: schema.ConsumerGroupMemberMetadataValue) -> None:
-    regex = said.subscribed_topic_regex
+def _check_regex(group: ConsumerGroup | None, metadata: schema.ConsumerGroupMemberMetadataValue) -> None:
+    regex = metadata.subscribed_topic_regex
     if regex and (group is None or regex not in group.regexes):
         regexes.check(regex)
 
 
 def _join(t: Turn, beat: MemberBeat) -> None:
-    """A member that the group still has may join again with its id (KAFKA-19233).  It says everything anew."""
+    """Handle a heartbeat with epoch 0, which replaces all metadata of its member.
+
+    A member that the group still has may join again with its id (KAFKA-19233).
+    """
     request = beat.request
     member_id = request.member_id or str(UUID(int=t.rng.getrandbits(128), version=4))
-    group, said = t.table.groups.get(request.group_id), _said(NO_METADATA, beat)
+    group, metadata = t.table.groups.get(request.group_id), _said(NO_METADATA, beat)
     if isinstance(group, ConsumerGroup):
-        _check_regex(group, said)
+        _check_regex(group, metadata)
         draft = Draft(t, group)
     else:
-        _check_regex(None, said)
+        _check_regex(None, metadata)
         draft, group = migration.upgraded(t, request.group_id, group)
     epochs.check_join(t, group, member_id, request.instance_id)
-    _advance(draft, group, member_id, said, beat)
+    _advance(draft, group, member_id, metadata, beat)
 
 
 def _advance(
-    draft: Draft, group: ConsumerGroup, member_id: str, said: schema.ConsumerGroupMemberMetadataValue, beat: MemberBeat
+    draft: Draft,
+    group: ConsumerGroup,
+    member_id: str,
+    metadata: schema.ConsumerGroupMemberMetadataValue,
+    beat: MemberBeat,
 ) -> None:
     """Update the member, the epoch and the target as far as needed; then let the member take its next step."""
     t, owned = draft.t, beat.request.topic_partitions
     try:
-        member = members.update(draft, group, member_id, said)
+        member = members.update(draft, group, member_id, metadata)
         member.viewer = beat.viewer
         if beat.request.member_epoch == 0 and targets.hidden_topics(t.cluster, member):
             targets.begin_epoch(draft, group, "member has other rights than its predecessor", member=member_id)
@@ -178,7 +185,7 @@ def _stay(t: Turn, group: ConsumerGroup, member: ConsumerMember, beat: MemberBea
 def _response(
     t: Turn, group: ConsumerGroup, member: ConsumerMember, beat: MemberBeat, changed: bool
 ) -> ConsumerGroupHeartbeatResponse:
-    """The assignment is sent if it has changed, or if the member may not know it."""
+    """Build the response. It has the assignment if that has changed, or if the member may not know it."""
     request = beat.request
     full = request.rebalance_timeout_ms != -1 and request.topic_partitions is not None
     full = full and (request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None)

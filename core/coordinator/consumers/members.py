@@ -1,6 +1,6 @@
-"""How members of both protocols enter, change and leave a consumer group.
+"""This module adds, updates and removes the members of a consumer group, whichever protocol they use.
 
-Knows: which change begins an epoch, and the bounds of a group.  Does not know: requests.
+It decides which of these changes begin a group epoch, and enforces the limits of a group.
 Invariant: an instance id belongs to at most one member (KIP-345).
 """
 
@@ -19,55 +19,60 @@ RESOLVE: Final = "resolve"
 """The timer of a group whose expressions must be resolved."""
 
 REGEXES_MAX: Final = 100
-"""Different expressions in one group."""
+"""The most different regular expressions in one group."""
 
 NAMES_MAX: Final = 20_000
-"""Different topics that the members of one group name.  Each epoch looks at all of them."""
+"""The most different topics that the members of one group may name. Each epoch examines all of them."""
 
 
 def update(
-    draft: Draft, group: ConsumerGroup, member_id: str, said: ConsumerGroupMemberMetadataValue, **fields: Any
+    draft: Draft, group: ConsumerGroup, member_id: str, metadata: ConsumerGroupMemberMetadataValue, **fields: Any
 ) -> ConsumerMember:
-    """Add a member, or take what it says now.  It replaces another member with its instance id, and inherits its
-    partitions.  Raises `Refused(GROUP_MAX_SIZE_REACHED)`: discard the draft then."""
+    """Add a member, or update its metadata.
+
+    A new member replaces another member with the same instance id, and inherits its partitions. If this raises
+    `Refused` (GROUP_MAX_SIZE_REACHED or FENCED_INSTANCE_ID), the caller must discard the draft.
+    """
     t, before = draft.t, group.members.get(member_id)
-    if before is not None and before.metadata == said:
+    if before is not None and before.metadata == metadata:
         return before
-    holder = group.holder_of(said.instance_id)
+    holder = group.holder_of(metadata.instance_id)
     old = before or holder or ConsumerMember(member_id)
-    was, rows = old.metadata, _rows_of(old)
+    old_metadata, records = old.metadata, _rows_of(old)
     old_assignor = targets.assignor_of(t.cluster, group)
     if holder is not None and holder.id != member_id:
         if before is not None:
             raise Refused(ErrorCode.FENCED_INSTANCE_ID, "Another member has taken this instance id.")
         _erase(draft, holder.id)
-    draft.put(schema.MEMBER, member_id, said)
+    draft.put(schema.MEMBER, member_id, metadata)
     if old.id != member_id:
-        for kind, value in rows.items():
+        for kind, value in records.items():
             draft.put(kind, member_id, value)
     _check_bounds(draft, group)
 
     if old.id != member_id:
         epochs.disarm(t, group, old.id)
         t.label(group.id, "Consumer", "Replace", old.id, member_id)
-        t.tell(group, events.REPLACED, member=member_id, old=old.id, instance=said.instance_id)
+        t.tell(group, events.REPLACED, member=member_id, old=old.id, instance=metadata.instance_id)
     elif before is None:
         t.label(group.id, "Consumer", "Join", member_id)
-        t.tell(group, events.JOINED, member=member_id, instance=said.instance_id, client=said.client_id, **fields)
-    _forget_regex(draft, group, was.subscribed_topic_regex)
+        t.tell(
+            group, events.JOINED, member=member_id, instance=metadata.instance_id, client=metadata.client_id, **fields
+        )
+    _forget_regex(draft, group, old_metadata.subscribed_topic_regex)
     is_new = before is None and holder is None
-    if _changes_topics(group, was, said):
+    if _changes_topics(group, old_metadata, metadata):
         why = "member joined" if is_new else "member changed its subscription"
         targets.begin_epoch(draft, group, why, member=member_id)
     elif (assignor := targets.assignor_of(t.cluster, group)) != old_assignor:  # KAFKA-20434
         targets.begin_epoch(draft, group, "assignor changed", member=member_id, assignor=assignor)
-    elif not is_new and was.rack_id != said.rack_id and t.cluster.has_racks:
+    elif not is_new and old_metadata.rack_id != metadata.rack_id and t.cluster.has_racks:
         targets.begin_epoch(draft, group, "member changed its rack", member=member_id)
     return group.members[member_id]
 
 
 def _rows_of(member: ConsumerMember) -> dict[int, Any]:
-    """What a static member leaves to its successor."""
+    """Return, by kind, the records that a static member leaves to its successor."""
     current = schema.current_value(0, 0, schema.STABLE, dict.fromkeys(member.assigned, 0), {})
     return {schema.TARGET: schema.target_value(member.target), schema.CURRENT: current}
 
@@ -81,11 +86,14 @@ def _check_bounds(draft: Draft, group: ConsumerGroup) -> None:
 
 
 def _changes_topics(
-    group: ConsumerGroup, was: ConsumerGroupMemberMetadataValue, said: ConsumerGroupMemberMetadataValue
+    group: ConsumerGroup, old_metadata: ConsumerGroupMemberMetadataValue, metadata: ConsumerGroupMemberMetadataValue
 ) -> bool:
-    """An expression that is not resolved begins an epoch when it is; one that is removed, at once (KAFKA-19891)."""
-    old, new = was.subscribed_topic_regex or "", said.subscribed_topic_regex or ""
-    return was.subscribed_topic_names != said.subscribed_topic_names or (
+    """Return whether a change of subscription begins an epoch now.
+
+    A new regular expression begins one only when it is resolved. Removing an expression does so at once (KAFKA-19891).
+    """
+    old, new = old_metadata.subscribed_topic_regex or "", metadata.subscribed_topic_regex or ""
+    return old_metadata.subscribed_topic_names != metadata.subscribed_topic_names or (
         old != new and (not new or new in group.resolved)
     )
 
@@ -102,24 +110,24 @@ def _erase(draft: Draft, member_id: str) -> None:
 
 
 def pause(draft: Draft, group: ConsumerGroup, member: ConsumerMember) -> None:
-    """See `epochs.LeavingSteps`."""
+    """Keep the partitions of a static member that leaves temporarily (see `epochs.LeavingSteps`)."""
     hold(draft, group, member, epochs.PAUSED, schema.STABLE, member.assigned, {})
 
 
 def remove(draft: Draft, group: ConsumerGroup, member: ConsumerMember, text: str, **fields: Any) -> None:
-    """Remove a member, because of the event `text`.  Its partitions are free at once."""
-    t, said = draft.t, member.metadata
-    t.tell(group, text, member=member.id, instance=said.instance_id, **fields)
+    """Remove a member, and log the event `text`. Its partitions are free at once."""
+    t, metadata = draft.t, member.metadata
+    t.tell(group, text, member=member.id, instance=metadata.instance_id, **fields)
     tell_moved(t, group, member, events.REVOKED, member.assigned, member.revoking)
     t.label(group.id, "Consumer", "Remove", member.id)
     _erase(draft, member.id)
     epochs.disarm(t, group, member.id)
-    _forget_regex(draft, group, said.subscribed_topic_regex)
+    _forget_regex(draft, group, metadata.subscribed_topic_regex)
     targets.begin_epoch(draft, group, text, member=member.id)
 
 
 def repair(t: Turn, group: ConsumerGroup, member_ids: list[str]) -> None:
-    """Rows of the group were taken back: bring what is only in memory in line with them."""
+    """Bring timers and caches in line with the group's records, which were loaded or rolled back."""
     group.checked, group.resolved_at, group.resolution = -1, None, None
     group.visible = {}
     for member_id in member_ids:
@@ -127,7 +135,7 @@ def repair(t: Turn, group: ConsumerGroup, member_ids: list[str]) -> None:
 
 
 def discard(draft: Draft, group: ConsumerGroup) -> None:
-    """Take back a draft that cannot be written."""
+    """Roll back a draft that cannot be written."""
     named = [key.name for key in draft.changes if key.kind in (schema.MEMBER, schema.CURRENT)]
     had_changes = bool(draft.changes)
     draft.t.label(group.id, "Consumer", "Discard")

@@ -1,7 +1,7 @@
-"""A classic group becomes a consumer group, and the reverse, while its members go on reading.
+"""This module converts a classic group to a consumer group, and back, while its members go on consuming.
 
-Knows: `group.consumer.migration.policy`, and how the state of one type is said in the other.  Does not know: requests.
-Invariant: a conversion is one batch.  Every partition that a member may be reading stays that member's.
+`group.consumer.migration.policy` decides which of the two directions are allowed for a group with members.
+Invariant: a conversion is one batch. Every partition that a member may be reading stays with that member.
 """
 
 from collections.abc import Iterable
@@ -33,7 +33,7 @@ from odradek.core.wire.structs import decode_versioned, encode_versioned, peek_v
 
 
 def allows(t: Turn, direction: str) -> bool:
-    """Whether groups with members may `upgrade` or `downgrade`."""
+    """Return whether the policy allows a group with members to migrate in this direction: "upgrade" or "downgrade"."""
     return t.cluster.config().group_consumer_migration_policy.lower() in (direction, "bidirectional")
 
 
@@ -43,14 +43,16 @@ def allows(t: Turn, direction: str) -> bool:
 def classic_metadata(
     client: Client, instance_id: str | None, timeouts_ms: tuple[int, int], protocols: Protocols, chosen: str
 ) -> tuple[schema.ConsumerGroupMemberMetadataValue, ConsumerProtocolSubscription]:
-    """The row of a classic member with this session and rebalance timeout, and its subscription.  Raises
-    `WireError`."""
+    """Return the metadata record of a classic member, and its decoded subscription. Raises `WireError`.
+
+    `timeouts_ms` are its session timeout and its rebalance timeout.
+    """
     subscription = decode_versioned(ConsumerProtocolSubscription, protocols[chosen])[0]
     if len(subscription.topics) > members.NAMES_MAX:
         raise WireError("too many topics")
     supported = tuple([schema.ClassicProtocol(name=name, metadata=data) for name, data in protocols.items()])
     own = schema.ClassicMemberMetadata(session_timeout_ms=timeouts_ms[0], supported_protocols=supported)
-    said = schema.ConsumerGroupMemberMetadataValue(
+    metadata = schema.ConsumerGroupMemberMetadataValue(
         instance_id=instance_id,
         rack_id=subscription.rack_id or None,
         client_id=client.id,
@@ -59,19 +61,27 @@ def classic_metadata(
         rebalance_timeout_ms=timeouts_ms[1],
         classic_member_metadata=own,
     )
-    return said, subscription
+    return metadata, subscription
 
 
 def places_of(t: Turn, topics: Iterable[ConsumerProtocolTopicPartition]) -> dict[Place, None]:
-    """Those of the partitions that exist."""
-    found = [(t.cluster.topic(topic.topic), topic.partitions) for topic in topics]
-    return {(it.id, one): None for it, those in found if it is not None for one in those if 0 <= one < it.partitions}
+    """Convert partitions from topic names to topic ids, and leave out those that do not exist."""
+    shapes = [(t.cluster.topic(topic.topic), topic.partitions) for topic in topics]
+    return {
+        (shape.id, index): None
+        for shape, indexes in shapes
+        if shape is not None
+        for index in indexes
+        if 0 <= index < shape.partitions
+    }
 
 
-def assignment_bytes(t: Turn, places: Iterable[Place], subscription: bytes) -> bytes:
-    """An assignment, in the version of the member's subscription."""
-    named = [(t.cluster.name_of(topic_id), those) for topic_id, those in schema.by_topic(places).items()]
-    topics = [ConsumerProtocolTopicPartition(topic=name, partitions=those) for name, those in named if name is not None]
+def assignment_bytes(t: Turn, partitions: Iterable[Place], subscription: bytes) -> bytes:
+    """Encode an assignment for a classic member, in the version of its subscription."""
+    named = [(t.cluster.name_of(topic_id), indexes) for topic_id, indexes in schema.by_topic(partitions).items()]
+    topics = [
+        ConsumerProtocolTopicPartition(topic=name, partitions=indexes) for name, indexes in named if name is not None
+    ]
     version = min(peek_version(subscription), shape(ConsumerProtocolAssignment).versions[1])
     return encode_versioned(ConsumerProtocolAssignment(assigned_partitions=tuple(topics)), version)
 
@@ -80,8 +90,11 @@ def assignment_bytes(t: Turn, places: Iterable[Place], subscription: bytes) -> b
 
 
 def upgraded(t: Turn, group_id: str, old: AnyGroup | None) -> tuple[Draft, ConsumerGroup]:
-    """A consumer group in place of `old`, and the draft of its rows.  Nothing has changed before `write`.  It has
-    no hash of its topics, so `targets.refresh` begins an epoch unless the new member does.  Raises `Refused`."""
+    """Return the draft of the records of a consumer group that replaces `old`, and that group. Raises `Refused`.
+
+    Nothing changes before `write`. The group has no hash of its topics, so `targets.refresh` begins an epoch unless the
+    new member does.
+    """
     if old is None:
         t.table.check_room(group_id)
     group = ConsumerGroup(group_id, t.limits.group_history)
@@ -108,25 +121,39 @@ def _cannot_upgrade(t: Turn, old: AnyGroup, why: str) -> Refused:
 
 
 def _take_over(draft: Draft, old: Group, epoch: int) -> None:
-    """A member holds what the last stored generation gave it.  A cooperative member may also still have partitions
-    that it named when it joined: it must give them up, which Kafka does not wait for."""
+    """Put the members of a classic group into the draft, each with its partitions of the last stored generation.
+
+    A cooperative member may also still own partitions that it reported when it joined. It must revoke those first;
+    Kafka does not wait for that.
+    """
     t = draft.t
     if not allows(t, "upgrade"):
         raise _cannot_upgrade(t, old, "online upgrade is disabled (group.consumer.migration.policy)")
     if len(old.members) >= epochs.size_max(t, CONSUMER):
         raise _cannot_upgrade(t, old, "the group size exceeds the consumer group maximum size")
     stored = t.ledger.metadata.get(old.id)
-    last = {one.group_instance_id or one.member_id: one for one in stored.members} if stored else {}
-    read = [_read(t, old, one, last.get(one.instance_id or one.id) or MemberMetadata()) for one in old.members.values()]
+    last = (
+        {stored_member.group_instance_id or stored_member.member_id: stored_member for stored_member in stored.members}
+        if stored
+        else {}
+    )
+    converted = [
+        _read(t, old, member, last.get(member.instance_id or member.id) or MemberMetadata())
+        for member in old.members.values()
+    ]
     owners: dict[Place, str] = {}
-    for member_id, places in [(it[0], it[3]) for it in read] + [(it[0], it[2]) for it in read]:
-        for place in places:
-            owners.setdefault(place, member_id)
-    for member_id, said, given, owned in read:
-        assigned = {place: epoch for place in given if owners[place] == member_id}
-        revoking = {place: epoch for place in owned if owners[place] == member_id and place not in assigned}
+    for member_id, partitions in [(fields[0], fields[3]) for fields in converted] + [
+        (fields[0], fields[2]) for fields in converted
+    ]:
+        for partition in partitions:
+            owners.setdefault(partition, member_id)
+    for member_id, metadata, given, owned in converted:
+        assigned = {partition: epoch for partition in given if owners[partition] == member_id}
+        revoking = {
+            partition: epoch for partition in owned if owners[partition] == member_id and partition not in assigned
+        }
         state = schema.UNREVOKED if revoking else schema.STABLE
-        draft.put(schema.MEMBER, member_id, said)
+        draft.put(schema.MEMBER, member_id, metadata)
         draft.put(schema.TARGET, member_id, schema.target_value(assigned))
         draft.put(schema.CURRENT, member_id, schema.current_value(epoch, epoch, state, assigned, revoking))
 
@@ -134,13 +161,15 @@ def _take_over(draft: Draft, old: Group, epoch: int) -> None:
 def _read(
     t: Turn, old: Group, member: GroupMember, stored: MemberMetadata
 ) -> tuple[str, schema.ConsumerGroupMemberMetadataValue, dict[Place, None], dict[Place, None]]:
-    """A member's id, its row, the partitions that it was given, and those that it named as its own."""
+    """Return a member's id, its metadata record, its assigned partitions, and those that it reported as owned."""
     chosen = old.protocol if old.protocol in member.protocols else next(iter(member.protocols), None)
     timeouts_ms = (member.session_timeout_ms, member.rebalance_timeout_ms)
     try:
         if chosen is None:
             raise WireError("no protocol")
-        said, subscription = classic_metadata(member.client, member.instance_id, timeouts_ms, member.protocols, chosen)
+        metadata, subscription = classic_metadata(
+            member.client, member.instance_id, timeouts_ms, member.protocols, chosen
+        )
         given = decode_versioned(ConsumerProtocolAssignment, stored.assignment)[0] if stored.assignment else None
     except WireError:
         raise _cannot_upgrade(t, old, "the embedded consumer protocol is malformed") from None
@@ -149,7 +178,7 @@ def _read(
     if data and data not in bytes(stored.subscription):
         raise _cannot_upgrade(t, old, "an unsupported custom assignor is in use")
     held = places_of(t, given.assigned_partitions if given is not None else ())
-    return member.id, said, held, places_of(t, subscription.owned_partitions)
+    return member.id, metadata, held, places_of(t, subscription.owned_partitions)
 
 
 def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, Any]]) -> None:
@@ -169,8 +198,10 @@ def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, Any]])
 
 
 def downgrade_if_due(t: Turn, group: ConsumerGroup) -> None:
-    """A group that has only classic members left becomes classic, and rebalances.  Its record names no leader, so that
-    it also rebalances after a fail-over."""
+    """Convert a group that has only classic members left to a classic group, and begin a rebalance.
+
+    Its record names no leader, so that it also rebalances after a fail-over.
+    """
     if not 0 < len(group.members) == group.classic_members or not allows(t, "downgrade"):
         return
     new = _as_classic(t, group)
@@ -189,18 +220,18 @@ def downgrade_if_due(t: Turn, group: ConsumerGroup) -> None:
 
 
 def _as_classic(t: Turn, group: ConsumerGroup) -> Group:
-    """The generation is the newest epoch of a member: the members that have it can still commit."""
+    """Build the classic group. Its generation is the newest member epoch, so members with that epoch can commit."""
     new = classic.blank(t, group.id)
     for member in group.members.values():
-        said, own = member.metadata, member.metadata.classic_member_metadata
+        metadata, own = member.metadata, member.metadata.classic_member_metadata
         assert own is not None
-        protocols = {one.name: bytes(one.metadata) for one in own.supported_protocols}
-        client = Client(said.client_id, said.client_host)
-        one = GroupMember(
-            member.id, said.instance_id, client, own.session_timeout_ms, said.rebalance_timeout_ms, protocols
+        protocols = {classic_member.name: bytes(classic_member.metadata) for classic_member in own.supported_protocols}
+        client = Client(metadata.client_id, metadata.client_host)
+        protocol = GroupMember(
+            member.id, metadata.instance_id, client, own.session_timeout_ms, metadata.rebalance_timeout_ms, protocols
         )
-        one.assignment = assignment_bytes(t, (*member.assigned, *member.revoking), next(iter(protocols.values())))
-        new.add(one, CONSUMER)
+        protocol.assignment = assignment_bytes(t, (*member.assigned, *member.revoking), next(iter(protocols.values())))
+        new.add(protocol, CONSUMER)
         new.generation = max(new.generation, member.epoch)
     new.state = GroupState.STABLE
     if len(new.members) in new.supporters.values():

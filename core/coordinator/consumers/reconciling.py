@@ -1,7 +1,9 @@
-"""How one member moves from the partitions that it has to its target.
+"""This module reconciles one member of a consumer group: it moves the member towards its target (KIP-848).
 
-Knows: the member's target, and who holds each partition.  Does not know: requests, how the target is computed.
-Invariant: a partition is assigned only while no other member holds it (KAFKA-16147).  A member's epoch rises only when
+The member first revokes the partitions that are not in its target. Then it gets the target's epoch, and each new
+partition as soon as its previous owner has released it.
+
+Invariant: a partition is assigned only while no other member holds it (KAFKA-16147). A member's epoch rises only when
 it has nothing left to revoke (KAFKA-19974).
 """
 
@@ -16,33 +18,32 @@ from odradek.core.coordinator.groups.turn import Turn
 
 
 def reconcile(draft: Draft, group: ConsumerGroup, member: ConsumerMember, owned: Collection[Place] | None) -> None:
-    """Take the next step.  `owned` is what the client says that it has; None if it does not say."""
+    """Take the member's next step. `owned` are the partitions that its request reports; None if it has no such list."""
     if _still_owns(owned, member.revoking):
         return
     wanted = wanted_by(draft.t, group, member)
     draft.t.label(group.id, "Consumer", "Reconcile", member.id, member.assigned if owned is None else owned, wanted)
-    kept = {place: epoch for place, epoch in member.assigned.items() if place in wanted}
-    revoking = {place: epoch for place, epoch in member.assigned.items() if place not in wanted}
+    kept = {partition: epoch for partition, epoch in member.assigned.items() if partition in wanted}
+    revoking = {partition: epoch for partition, epoch in member.assigned.items() if partition not in wanted}
     if _still_owns(owned, revoking):
         hold(draft, group, member, member.epoch, UNREVOKED, kept, revoking)
         return
     # A partition that this member was revoking is free for it (KAFKA-19449).
-    free = [place for place in wanted if group.owners.get(place, member.id) == member.id]
-    assigned = {place: kept.get(place, group.target_epoch) for place in free}
+    free = [partition for partition in wanted if group.owners.get(partition, member.id) == member.id]
+    assigned = {partition: kept.get(partition, group.target_epoch) for partition in free}
     hold(draft, group, member, group.target_epoch, STABLE if len(free) == len(wanted) else UNRELEASED, assigned, {})
 
 
-def _still_owns(owned: Collection[Place] | None, places: Held) -> bool:
-    return bool(places) and (owned is None or any(place in owned for place in places))
+def _still_owns(owned: Collection[Place] | None, partitions: Held) -> bool:
+    return bool(partitions) and (owned is None or any(partition in owned for partition in partitions))
 
 
 def wanted_by(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> dict[Place, None]:
-    """The member's target.  While that is out of date: without topics that the member no longer subscribes to
-    (KAFKA-19431)."""
+    """Return the member's target. If that is out of date, leave out topics it has unsubscribed from (KAFKA-19431)."""
     if group.epoch == group.target_epoch:
         return member.target
     topics = member.by_name.union(targets.matched(t.cluster, group, member))
-    return {place: None for place in member.target if t.cluster.name_of(place[0]) in topics}
+    return {partition: None for partition in member.target if t.cluster.name_of(partition[0]) in topics}
 
 
 def hold(
@@ -51,17 +52,32 @@ def hold(
     """Give a member this epoch and these partitions, and report those that move."""
     if (epoch, state, assigned, revoking) == (member.epoch, member.state, member.assigned, member.revoking):
         return
-    released = [place for place in (*member.assigned, *member.revoking) if place not in assigned]
-    tell_moved(draft.t, group, member, events.REVOKED, [it for it in released if it not in revoking], member.revoking)
+    released = [partition for partition in (*member.assigned, *member.revoking) if partition not in assigned]
+    tell_moved(
+        draft.t,
+        group,
+        member,
+        events.REVOKED,
+        [partition for partition in released if partition not in revoking],
+        member.revoking,
+    )
     tell_moved(draft.t, group, member, events.REVOKING, revoking)
-    tell_moved(draft.t, group, member, events.ASSIGNED, [place for place in assigned if place not in member.assigned])
+    tell_moved(
+        draft.t,
+        group,
+        member,
+        events.ASSIGNED,
+        [partition for partition in assigned if partition not in member.assigned],
+    )
     previous = member.previous_epoch if epoch == member.epoch else member.epoch
     draft.put(schema.CURRENT, member.id, schema.current_value(epoch, previous, state, assigned, revoking))
 
 
-def tell_moved(t: Turn, group: ConsumerGroup, member: ConsumerMember, text: str, *places: Iterable[Place]) -> None:
-    """Report partitions by the names of their topics; a deleted topic has its id."""
-    each = dict.fromkeys([place for those in places for place in those])
-    if each:
-        named = tuple([(t.cluster.name_of(topic_id) or topic_id.hex(), partition) for topic_id, partition in each])
+def tell_moved(t: Turn, group: ConsumerGroup, member: ConsumerMember, text: str, *collections: Iterable[Place]) -> None:
+    """Log the event `text` with these partitions, by topic name. A deleted topic is shown by its id."""
+    partitions = dict.fromkeys([key for collection in collections for key in collection])
+    if partitions:
+        named = tuple(
+            [(t.cluster.name_of(topic_id) or topic_id.hex(), partition) for topic_id, partition in partitions]
+        )
         t.tell(group, text, member=member.id, partitions=named)

@@ -1,10 +1,11 @@
-"""Resolves the regular expressions of a group to topics, in slices and not on the path of a request.
+"""This module resolves the regular expressions of a consumer group to topics.
 
-Knows: which topics and rights a result was made for.  Does not know: assignments.
+Matching every topic may take long, so it is done in slices by a timer, and never while a request is handled.
+
+The record of an expression has the topics that any of its subscribers may describe. With ACLs, `group.visible` has
+those of each principal; it is only in memory, as the principals are.
+
 Invariant: a member gets only those of the matching topics that its own principal may describe.
-
-The row of an expression has the topics that any of its subscribers may describe.  With ACLs, `group.visible` has those
-of each principal; it is only in memory, as the principals are.
 """
 
 from typing import Final
@@ -23,7 +24,7 @@ COMPILE_WORK: Final = 100
 
 
 def check(regex: str) -> None:
-    """Raise `Refused(INVALID_REGULAR_EXPRESSION)`."""
+    """Raise `Refused(INVALID_REGULAR_EXPRESSION)` unless the expression compiles."""
     try:
         Pattern(regex)
     except ValueError as error:
@@ -39,7 +40,7 @@ def is_resolved(cluster: ClusterView, group: ConsumerGroup, member: ConsumerMemb
 
 
 def watch(t: Turn, group: ConsumerGroup, member: ConsumerMember, viewer: Viewer) -> None:
-    """A member with an expression has sent a heartbeat: resolve it if it is new, or if topics or ACLs have changed."""
+    """On a member's heartbeat, schedule a resolution if its expression is new, or if topics or ACLs have changed."""
     member.viewer = viewer
     if group.resolved_at != _versions(t.cluster) or not is_resolved(t.cluster, group, member):
         timer = Timer(members.RESOLVE, group.id)
@@ -52,24 +53,30 @@ def _versions(cluster: ClusterView) -> tuple[int, int]:
 
 
 class RegexResolution:
-    """One look at every topic, for every expression of a group.  `viewers` are by expression and principal."""
+    """One pass that matches every topic against every regular expression of a group."""
 
     __slots__ = ("_at", "_left", "_names", "_pattern", "found", "versions", "viewers", "visible")
 
     def __init__(self, cluster: ClusterView, group: ConsumerGroup) -> None:
         self.versions = _versions(cluster)
+        """The versions of the metadata and of the ACLs when the pass began."""
         self.viewers: dict[str, dict[str, Viewer]] = {regex: {} for regex in group.regexes}
+        """The identities of the subscribers for ACL checks, by expression and principal."""
         for member in group.members.values() if cluster.has_rights else ():
             if member.regex and member.viewer is not None:
                 self.viewers[member.regex].setdefault(member.viewer.principal, member.viewer)
         self.found: dict[str, list[str]] = {regex: [] for regex in group.regexes}
+        """The topics that each expression has matched so far."""
         self.visible: dict[tuple[str, str], list[str]] = {
             (regex, principal): [] for regex, viewers in self.viewers.items() for principal in viewers
         }
+        """By expression and principal, the matched topics that the principal may describe."""
         self._names = sorted(cluster.image.topics)
         self._left = list(group.regexes)
+        """The expressions that are not finished. The current one is the last."""
         self._pattern: Pattern | None = None
         self._at = 0
+        """The index in `_names` of the next topic to match."""
 
     def work(self, cluster: ClusterView, budget: Budget) -> bool:
         """Do a slice.  Returns whether the resolution is complete."""
@@ -95,7 +102,7 @@ class RegexResolution:
 
 
 def _compiled(regex: str) -> Pattern | None:
-    """An expression that another broker has stored may be too large for this one: it matches nothing."""
+    """Compile an expression. One that another broker has stored may be too large here: then it matches nothing."""
     try:
         return Pattern(regex)
     except ValueError:
@@ -103,7 +110,7 @@ def _compiled(regex: str) -> Pattern | None:
 
 
 def resolve(t: Turn, group: ConsumerGroup, budget: Budget) -> None:
-    """The timer RESOLVE is due."""
+    """Handle the timer RESOLVE: do one slice of the resolution, and store the result when it is complete."""
     if group.resolution is None:
         budget.spend((len(group.members) + len(t.cluster.image.topics)) // STEPS_PER_WORK)
         group.resolution = RegexResolution(t.cluster, group)

@@ -1,7 +1,7 @@
-"""Consumer groups (KIP-848), as a shard sees them (`groups.kinds.GroupRules`).
+"""This module is the interface through which a shard manages consumer groups (`groups.kinds.GroupRules`).
 
-Knows: what the timers do.  Does not know: heartbeats.
-Invariant: a member whose timer is due is removed, unless its rows cannot be written.
+It handles timers, validates offset commits, and routes the requests of classic members.
+Invariant: a member whose timer is due is removed, unless its records cannot be written.
 """
 
 from typing import Any, Final
@@ -25,17 +25,17 @@ check_fetch = epochs.check_fetch
 
 
 def blank(t: Turn, group_id: str) -> ConsumerGroup:
-    """A group without members."""
+    """Return a new group without members."""
     return ConsumerGroup(group_id, t.limits.group_history)
 
 
 def loaded(t: Turn, group: ConsumerGroup) -> None:
-    """Sessions and rebalance timeouts begin anew."""
+    """Restart the session and rebalance timers of a group that was loaded."""
     members.repair(t, group, list(group.members))
 
 
 def wake(t: Turn, group: ConsumerGroup, due: Timer, budget: Budget) -> None:
-    """Resolve expressions, or remove a member that is silent or late."""
+    """Resolve regular expressions, or remove a member whose session or rebalance timeout has expired."""
     if due.kind == members.RESOLVE:
         regexes.resolve(t, group, budget)
         return
@@ -52,46 +52,48 @@ def wake(t: Turn, group: ConsumerGroup, due: Timer, budget: Budget) -> None:
 
 
 def refused(t: Turn, group: ConsumerGroup, undo: Undo) -> None:
-    """Members that were removed or added by the batch get their timers back, or lose them."""
-    rows = [name for name, _ in undo if isinstance(name, RowKey) and name.group == group.id]
-    if rows:
-        members.repair(t, group, [key.name for key in rows if key.kind in (schema.MEMBER, schema.CURRENT)])
+    """Repair the timers of the members that a batch had removed or added, after its append has failed."""
+    keys = [name for name, _ in undo if isinstance(name, RowKey) and name.group == group.id]
+    if keys:
+        members.repair(t, group, [key.name for key in keys if key.kind in (schema.MEMBER, schema.CURRENT)])
 
 
 def retire(t: Turn, group: ConsumerGroup, resigning: bool) -> None:
-    """No request waits in a consumer group."""
+    """Cancel the timers of a group that is dropped. No request waits in a consumer group."""
     if not resigning:
         t.disarm(Timer(members.RESOLVE, group.id))
         for member_id in group.members:
             epochs.disarm(t, group, member_id)
 
 
-def ask_classic(t: Turn, group: ConsumerGroup, ask: Any, version: int, ticket: Ticket) -> None:
-    """Answer a request of a classic member.  Raises `Refused`."""
-    if isinstance(ask, HeartbeatRequest):
-        classic_members.heartbeat(t, group, ask, ticket)
-    elif isinstance(ask, Join):
-        classic_members.join(t, group, ask)
-    elif isinstance(ask, SyncGroupRequest):
-        classic_members.sync(t, group, ask, ticket)
+def ask_classic(t: Turn, group: ConsumerGroup, request: Any, version: int, ticket: Ticket) -> None:
+    """Handle a request of a classic member. Raises `Refused`."""
+    if isinstance(request, HeartbeatRequest):
+        classic_members.heartbeat(t, group, request, ticket)
+    elif isinstance(request, Join):
+        classic_members.join(t, group, request)
+    elif isinstance(request, SyncGroupRequest):
+        classic_members.sync(t, group, request, ticket)
     else:
-        classic_members.leave(t, group, ask, version, ticket)
+        classic_members.leave(t, group, request, version, ticket)
 
 
 def check_commit(
     t: Turn, group: ConsumerGroup, request: OffsetCommitRequest, version: int, transactional: bool
 ) -> None:
-    """See `epochs.check_commit`."""
+    """Validate an offset commit against the partitions that its member holds (see `epochs.check_commit`)."""
 
     def place_of(topic: str, partition: int) -> schema.Place:
         shape = t.cluster.topic(topic)
         return b"" if shape is None else shape.id, partition
 
     def held_since(member: ConsumerMember, topic: str, partition: int) -> int | None:
-        place = place_of(topic, partition)
-        return member.assigned.get(place, member.revoking.get(place))
+        key = place_of(topic, partition)
+        return member.assigned.get(key, member.revoking.get(key))
 
     epochs.check_commit(t, group, request, version, transactional, held_since)
     if t.labels is not None and request.member_id in group.members:
-        places = [place_of(topic.name, one.partition_index) for topic in request.topics for one in topic.partitions]
-        t.label(group.id, "Consumer", "Commit", request.member_id, request.generation_id_or_member_epoch, places)
+        partitions = [
+            place_of(topic.name, entry.partition_index) for topic in request.topics for entry in topic.partitions
+        ]
+        t.label(group.id, "Consumer", "Commit", request.member_id, request.generation_id_or_member_epoch, partitions)

@@ -1,6 +1,5 @@
-"""The rows of consumer groups (KIP-848), in Kafka's own schema.
+"""This module declares the records that store consumer groups (KIP-848), in Kafka's own schema.
 
-Knows: the kinds and the fields of their values.  Does not know: what they do to a group.
 Invariant: partitions are written in ascending order, so equal assignments have equal bytes.
 """
 
@@ -17,7 +16,7 @@ STABLE, UNREVOKED, UNRELEASED = 0, 1, 2
 """States of a member: it has its target; it must give up partitions; it waits for others to give them up."""
 
 Place = tuple[TopicId, int]
-"""One partition."""
+"""A partition, identified by its topic id and its index."""
 
 Held = dict[Place, int]
 """Partitions of a member, each with the member epoch in which it was assigned (KIP-1251)."""
@@ -27,7 +26,7 @@ _ROW: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
 
 @record(**_ROW)
 class ConsumerGroupMetadataValue:
-    """`metadata_hash` covers the subscribed topics as they were when the epoch began."""
+    """The group epoch. `metadata_hash` covers the subscribed topics as they were when the epoch began."""
 
     epoch: int = int32()
     metadata_hash: int = int64(tag=0, tagged=0)
@@ -43,7 +42,7 @@ class ClassicProtocol:
 
 @struct
 class ClassicMemberMetadata:
-    """What only a member that speaks the classic protocol has."""
+    """The metadata that only a member of the classic protocol has."""
 
     session_timeout_ms: int = int32()
     supported_protocols: tuple[ClassicProtocol, ...] = array(ClassicProtocol)
@@ -51,7 +50,7 @@ class ClassicMemberMetadata:
 
 @record(**_ROW)
 class ConsumerGroupMemberMetadataValue:
-    """What a member has said about itself."""
+    """The metadata that a member has sent in its requests."""
 
     instance_id: str | None = string(default=None, nullable=True)
     rack_id: str | None = string(default=None, nullable=True)
@@ -84,7 +83,7 @@ class TargetPartitions:
 
 @record(**_ROW)
 class ConsumerGroupTargetAssignmentMemberValue:
-    """The partitions that a member is to get."""
+    """The target assignment of one member: the partitions that it is to get."""
 
     topic_partitions: tuple[TargetPartitions, ...] = array(TargetPartitions)
 
@@ -100,7 +99,7 @@ class HeldPartitions:
 
 @record(**_ROW)
 class ConsumerGroupCurrentMemberAssignmentValue:
-    """The partitions that a member has."""
+    """The current assignment of one member: its epochs, its state and its partitions."""
 
     member_epoch: int = int32()
     previous_member_epoch: int = int32()
@@ -118,12 +117,12 @@ class ConsumerGroupRegularExpressionValue:
     timestamp: int = int64()
 
 
-def by_topic(places: Iterable[Place]) -> dict[TopicId, tuple[int, ...]]:
-    """Partitions as messages and records list them."""
-    found: dict[TopicId, list[int]] = {}
-    for topic_id, partition in sorted(places):
-        found.setdefault(topic_id, []).append(partition)
-    return {topic_id: tuple(partitions) for topic_id, partitions in found.items()}
+def by_topic(topic_partitions: Iterable[Place]) -> dict[TopicId, tuple[int, ...]]:
+    """Sort partitions and group them by topic id, as messages and records list them."""
+    indexes: dict[TopicId, list[int]] = {}
+    for topic_id, partition in sorted(topic_partitions):
+        indexes.setdefault(topic_id, []).append(partition)
+    return {topic_id: tuple(partitions) for topic_id, partitions in indexes.items()}
 
 
 def places_in(topics: Iterable[Any]) -> dict[Place, None]:
@@ -131,16 +130,18 @@ def places_in(topics: Iterable[Any]) -> dict[Place, None]:
     return {(topic.topic_id, partition): None for topic in topics for partition in topic.partitions}
 
 
-def target_value(places: Iterable[Place]) -> ConsumerGroupTargetAssignmentMemberValue:
-    """The row of a target."""
-    topics = [TargetPartitions(topic_id=topic_id, partitions=those) for topic_id, those in by_topic(places).items()]
+def target_value(partitions: Iterable[Place]) -> ConsumerGroupTargetAssignmentMemberValue:
+    """Return the record value of a member's target assignment."""
+    topics = [
+        TargetPartitions(topic_id=topic_id, partitions=indexes) for topic_id, indexes in by_topic(partitions).items()
+    ]
     return ConsumerGroupTargetAssignmentMemberValue(topic_partitions=tuple(topics))
 
 
 def current_value(
     epoch: int, previous: int, state: int, assigned: Mapping[Place, int], revoking: Mapping[Place, int]
 ) -> ConsumerGroupCurrentMemberAssignmentValue:
-    """The row of a member's epoch and partitions."""
+    """Return the record value of a member's epochs, state and partitions."""
     return ConsumerGroupCurrentMemberAssignmentValue(
         member_epoch=epoch,
         previous_member_epoch=previous,
@@ -153,18 +154,20 @@ def current_value(
 def _with_epochs(held: Mapping[Place, int]) -> tuple[HeldPartitions, ...]:
     return tuple(
         [
-            HeldPartitions(topic_id=topic, partitions=those, assignment_epochs=tuple([held[topic, it] for it in those]))
-            for topic, those in by_topic(held).items()
+            HeldPartitions(
+                topic_id=topic, partitions=indexes, assignment_epochs=tuple([held[topic, index] for index in indexes])
+            )
+            for topic, indexes in by_topic(held).items()
         ]
     )
 
 
 def held_in(topics: Iterable[HeldPartitions], member_epoch: int) -> Held:
-    """The reverse.  Partitions without epochs of their own have the member's."""
+    """Convert the partitions of a record to `Held`. A partition without an epoch of its own gets the member's."""
     held: Held = {}
     for topic in topics:
         epochs = topic.assignment_epochs or ()
         if len(epochs) != len(topic.partitions):
             epochs = (max(member_epoch, 0),) * len(topic.partitions)
-        held.update({(topic.topic_id, it): epoch for it, epoch in zip(topic.partitions, epochs, strict=True)})
+        held.update({(topic.topic_id, index): epoch for index, epoch in zip(topic.partitions, epochs, strict=True)})
     return held

@@ -1,8 +1,8 @@
-"""The group epoch, and the target assignment that follows it.
+"""This module maintains the epoch of a consumer group, and computes the target assignment for it.
 
-Knows: when an epoch begins, and when and with which assignor the target is computed.  Does not know: how members reach
-their targets.
-Invariant: the target epoch is never above the group epoch, and equals it in an empty group (KAFKA-20442).  Its row is
+Members then move towards their targets in `reconciling.py`.
+
+Invariant: the target epoch is never above the group epoch, and equals it in an empty group (KAFKA-20442). Its record is
 written after those of the members' targets, so a target that was written in part is computed again.
 """
 
@@ -22,7 +22,7 @@ PARTITION_BYTES: Final = 400
 
 
 def begin_epoch(draft: Draft, group: ConsumerGroup, why: str, **fields: Any) -> None:
-    """The members or their topics have changed: the target is out of date."""
+    """Increase the group epoch, because the members or their topics have changed. The target is then out of date."""
     t = draft.t
     t.label(group.id, "Consumer", "BeginEpoch")
     group.checked = t.cluster.version
@@ -51,33 +51,35 @@ def refresh(draft: Draft, group: ConsumerGroup) -> None:
 
 
 def _has_room(t: Turn, group: ConsumerGroup) -> bool:
-    """Whether the node has memory for the partitions that the group does not have yet.  Until it has, the members keep
-    what they have."""
-    room = t.ledger.room
-    if room.has(PARTITION_BYTES * t.cluster.image.partition_count):
+    """Return whether the memory budget allows the group's new partitions. Until it does, members keep theirs."""
+    budget = t.ledger.room
+    if budget.has(PARTITION_BYTES * t.cluster.image.partition_count):
         return True
     partitions = sum([shape.partitions for shape in filter(None, map(t.cluster.topic, group.known_topics()))])
-    more = partitions - sum([len(one.target) for one in group.members.values()])
-    return epochs.has_room_for_target(t, group, PARTITION_BYTES * more, partitions)
+    added = partitions - sum([len(member.target) for member in group.members.values()])
+    return epochs.has_room_for_target(t, group, PARTITION_BYTES * added, partitions)
 
 
 def assignor_of(cluster: ClusterView, group: ConsumerGroup) -> str:
-    """The assignor with the most votes; on a tie, the first in `group.consumer.assignors`."""
+    """Return the assignor that most members request; on a tie, the first in `group.consumer.assignors`."""
     return max(assignors_named(cluster.config().group_consumer_assignors), key=group.votes.__getitem__)
 
 
 def matched(cluster: ClusterView, group: ConsumerGroup, member: ConsumerMember) -> tuple[str, ...]:
-    """The topics that a member subscribes to by its expression.  Until that is resolved with the member's rights, these
-    are the topics of its target that it may describe: it neither loses partitions nor gets new topics."""
+    """Return the topics that a member subscribes to by its regular expression.
+
+    Until the expression is resolved with the member's permissions, these are the topics of its target that it may
+    describe. So the member neither loses partitions nor gets new topics meanwhile.
+    """
     if not member.regex:
         return ()
-    found = group.resolved.get(member.regex)
+    topics = group.resolved.get(member.regex)
     if cluster.has_rights:
-        found = None if member.viewer is None else group.visible.get((member.regex, member.viewer.principal))
-    if found is None:
+        topics = None if member.viewer is None else group.visible.get((member.regex, member.viewer.principal))
+    if topics is None:
         hidden = hidden_topics(cluster, member)
-        found = tuple([name for name in _target_topics(cluster, member) if name not in hidden])
-    return found
+        topics = tuple([name for name in _target_topics(cluster, member) if name not in hidden])
+    return topics
 
 
 def _target_topics(cluster: ClusterView, member: ConsumerMember) -> list[str]:
@@ -101,17 +103,17 @@ def _assign(draft: Draft, group: ConsumerGroup) -> None:
         key = (member.by_name, matched(t.cluster, group, member))
         topics = unions.get(key) or unions.setdefault(key, member.by_name.union(key[1]) if key[1] else member.by_name)
         subscribers.append(Subscriber(topics, member.metadata.rack_id, member.target))
-    names = [*group.names, *[name for _, those in unions for name in those]]
+    names = [*group.names, *[name for _, matches in unions for name in matches]]
     shapes = {name: shape for name in dict.fromkeys(names) if (shape := t.cluster.topic(name)) is not None}
     name = assignor_of(t.cluster, group)
-    for member, places in zip(members, ASSIGNORS[name](subscribers, shapes), strict=True):
-        if schema.TARGET not in member.rows or dict.fromkeys(places) != member.target:
-            draft.put(schema.TARGET, member.id, schema.target_value(places))
+    for member, partitions in zip(members, ASSIGNORS[name](subscribers, shapes), strict=True):
+        if schema.TARGET not in member.rows or dict.fromkeys(partitions) != member.target:
+            draft.put(schema.TARGET, member.id, schema.target_value(partitions))
     epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
     t.label(group.id, "Consumer", "Assign", {member.id: member.target for member in members})
     t.tell(group, events.GENERATION, generation=group.epoch, members=len(members), protocol=name)
 
 
 def _rank(member: ConsumerMember) -> tuple[bool, str]:
-    """Static members come first, as in Kafka's range assignor."""
+    """Return the sort key of a member. Static members come first, as in Kafka's range assignor."""
     return member.metadata.instance_id is None, member.metadata.instance_id or member.id

@@ -1,8 +1,4 @@
-"""Consumer groups as ConsumerGroupDescribe shows them.
-
-Knows: how a group is presented.  Does not know: how it reached its state, who may see it.
-Invariant: nothing is changed.
-"""
+"""This module describes consumer groups for ConsumerGroupDescribe. It changes nothing, and checks no ACLs."""
 
 from collections.abc import Iterable
 
@@ -21,7 +17,7 @@ from odradek.core.wire.consumer_groups import (
 
 
 def described(cluster: ClusterView, group_id: str, group: AnyGroup | None) -> DescribedGroup:
-    """One group; see `Shard.describe_as`."""
+    """Return the description of one group, or an error if it is no consumer group (see `Shard.describe_as`)."""
     if not isinstance(group, ConsumerGroup):
         refused = epochs.no_group(CONSUMER, group_id, exists=group is not None)
         return DescribedGroup(group_id=group_id, error_code=refused.code, error_message=refused.message)
@@ -36,26 +32,28 @@ def described(cluster: ClusterView, group_id: str, group: AnyGroup | None) -> De
 
 
 def _member(cluster: ClusterView, member: ConsumerMember) -> Member:
-    said = member.metadata
+    metadata = member.metadata
     return Member(
         member_id=member.id,
-        instance_id=said.instance_id,
-        rack_id=said.rack_id,
+        instance_id=metadata.instance_id,
+        rack_id=metadata.rack_id,
         member_epoch=member.epoch,
-        client_id=said.client_id,
-        client_host=said.client_host,
-        subscribed_topic_names=said.subscribed_topic_names,
-        subscribed_topic_regex=said.subscribed_topic_regex,
+        client_id=metadata.client_id,
+        client_host=metadata.client_host,
+        subscribed_topic_names=metadata.subscribed_topic_names,
+        subscribed_topic_regex=metadata.subscribed_topic_regex,
         assignment=_assignment(cluster, (*member.assigned, *member.revoking)),
         target_assignment=_assignment(cluster, member.target),
         member_type=0 if member.is_classic else 1,
     )
 
 
-def _assignment(cluster: ClusterView, places: Iterable[schema.Place]) -> ConsumerGroupDescribeResponseAssignment:
+def _assignment(
+    cluster: ClusterView, topic_partitions: Iterable[schema.Place]
+) -> ConsumerGroupDescribeResponseAssignment:
     topics = [
         ConsumerGroupDescribeResponseTopicPartitions(topic_id=topic_id, topic_name=name, partitions=partitions)
-        for topic_id, partitions in schema.by_topic(places).items()
+        for topic_id, partitions in schema.by_topic(topic_partitions).items()
         if (name := cluster.name_of(topic_id)) is not None
     ]
     return ConsumerGroupDescribeResponseAssignment(topic_partitions=tuple(topics))
