@@ -1,8 +1,11 @@
-"""Lets a transaction write to a partition only if its coordinator knows of that partition (KIP-890).
+"""This module lets a transaction write to a partition only if its coordinator knows of that partition (KIP-890).
 
-Knows: the calls that wait for a coordinator's answer.  Does not know: what they write.
-Invariant: the answer holds at the append: a marker or a change of leader in between makes it void (KAFKA-14884).  So
-every open transaction gets a marker.  The calls of a connection are served in their order.
+The coordinator sends markers only to the partitions that it knows, so a write to any other would leave the transaction
+open there for ever. Before the first write, the leader therefore sends AddPartitionsToTxn to the coordinator. In
+version 1 of the transaction protocol that only verifies the partition; in version 2 it adds the partition.
+
+Invariant: the coordinator's response still holds at the append, because a marker or a change of leader in between
+invalidates it (KAFKA-14884). So every open transaction gets a marker. The calls of a connection are served in order.
 """
 
 from __future__ import annotations
@@ -45,12 +48,11 @@ FINAL: Final[dict[int, tuple[ErrorCode, str]]] = {
     ),
     ErrorCode.INVALID_REQUEST: (ErrorCode.INVALID_REQUEST, "the transactional id is empty"),
 }
-"""What a producer is told for these answers of a coordinator.  After any other it must try again."""
+"""The coordinator's errors that are not retriable, each with the code and the message that the producer gets."""
 
 
 class Admission:
-    """One call that writes in a transaction.  `adds`: its partitions are added, not only verified (version 2).
-    `then` serves it."""
+    """The verification of one request that writes in a transaction."""
 
     __slots__ = ("adds", "asked", "broker", "call", "codes", "epoch", "producer_id", "queued", "then", "txn_id")
 
@@ -67,31 +69,39 @@ class Admission:
         self.txn_id: str = call.body.transactional_id
         self.producer_id, self.epoch = producer
         self.adds = adds
+        """Whether the partitions are added to the transaction (version 2), and not only verified."""
         self.then = then
+        """The callback that serves the request when the verification has ended."""
         self.codes: dict[Leader, int] = {}
+        """The result for each partition, by its leader."""
         self.asked: dict[TxnPartition, Leader] = {}
-        """The partitions for which the coordinator has not answered yet."""
+        """The partitions for which the coordinator has not responded yet."""
         self.queued = False
+        """Whether the request had to wait in the queue of its connection."""
 
     def check(self, leader: Leader, again: ErrorCode, abortable: bool) -> None:
-        """Raise `Refused` unless the call may append to this leader now.  `again` is the code after which the client
-        tries again; `abortable`: whether it knows TRANSACTION_ABORTABLE.  Clients of version 2 also try again after
-        CONCURRENT_TRANSACTIONS."""
+        """Raise `Refused` unless the request may append to this leader now.
+
+        `again` is the error code after which the client retries, and `abortable` is whether the client knows
+        TRANSACTION_ABORTABLE. Clients of version 2 also retry after CONCURRENT_TRANSACTIONS.
+        """
         code = self.codes.get(leader, ErrorCode.NOT_LEADER_OR_FOLLOWER)
         if not code:
             return
         if code == ErrorCode.CONCURRENT_TRANSACTIONS and self.adds:
             raise Refused(ErrorCode.CONCURRENT_TRANSACTIONS, "the last transaction has not ended yet; try again")
-        told, why = FINAL.get(code, (again, f"the transaction cannot be checked now (error {code:d}); try again"))
-        unknown = told is ErrorCode.TRANSACTION_ABORTABLE and not abortable
-        raise Refused(ErrorCode.INVALID_TXN_STATE if unknown else told, why)
+        client_code, why = FINAL.get(
+            code, (again, f"the transaction cannot be checked now (error {code:d}); try again")
+        )
+        unknown = client_code is ErrorCode.TRANSACTION_ABORTABLE and not abortable
+        raise Refused(ErrorCode.INVALID_TXN_STATE if unknown else client_code, why)
 
     def told(self, body: TxnAnswer, out: Out) -> None:
-        """A shard of this node answered."""
+        """Take the response of a coordinator on this node."""
         self.settle({partition: body.code_of(partition) for partition in self.asked}, out)
 
     def settle(self, codes: dict[TxnPartition, int], out: Out) -> None:
-        """Take the coordinator's answer.  A partition that it lacks must be tried again."""
+        """Take the coordinator's results. A partition that is missing from them gets a retriable error."""
         for partition, leader in self.asked.items():
             self.codes[leader] = self.codes[leader] or codes.get(partition, ErrorCode.COORDINATOR_NOT_AVAILABLE)
         self.asked.clear()
@@ -100,7 +110,7 @@ class Admission:
 
 
 class Admissions:
-    """All of one node.  The bounds on requests in flight bound them too."""
+    """The admissions in progress on one node. They are bounded by the limits on requests in flight."""
 
     __slots__ = ("_batcher", "_broker", "_by_conn", "_by_producer", "_settled", "turned_away")
 
@@ -108,13 +118,16 @@ class Admissions:
         self._broker = broker
         self._batcher = Batcher(broker, LANE, self)
         self._by_conn: dict[ConnId, deque[Admission]] = {}
+        """The waiting admissions of each connection, in the order of their requests."""
         self._by_producer: dict[int, dict[Admission, None]] = {}
+        """The admissions that a marker would invalidate, by producer id."""
         self._settled: dict[ConnId, None] = {}
+        """The connections on which an admission has got its result, and that are to be served next."""
         self.turned_away: OrderedDict[tuple[str, int, int], int] = OrderedDict()
         """By log, producer id and epoch: the sequence of a first batch that was not admitted."""
 
     def begin(self, admission: Admission, leaders: list[Leader], now: Now, out: Out) -> None:
-        """Ask the coordinator about the partitions in which the transaction is not open yet, then serve the call."""
+        """Verify the partitions in which the transaction is not open yet, and then serve the request."""
         for leader in leaders:
             known = leader.log.producers.get(admission.producer_id)
             admission.codes[leader] = ErrorCode.NONE
@@ -131,7 +144,7 @@ class Admissions:
             self._serve(admission, now, out)
 
     def watch(self, admission: Admission) -> None:
-        """From now on, a marker of its producer makes the answers of this admission void."""
+        """From now on, let a marker of the same producer invalidate the results of this admission."""
         self._by_producer.setdefault(admission.producer_id, {})[admission] = None
 
     def unwatch(self, admission: Admission) -> None:
@@ -152,21 +165,26 @@ class Admissions:
             return
         node = topic.partitions[txn_shard_of(admission.txn_id, len(topic.partitions))].leader
         if node == broker.config.node_id:
-            ask = AddAsk(admission.producer_id, admission.epoch, tuple(admission.asked), not admission.adds)
-            broker.transactions.ask(admission.txn_id, ask, admission, now, out)
+            request = AddAsk(admission.producer_id, admission.epoch, tuple(admission.asked), not admission.adds)
+            broker.transactions.ask(admission.txn_id, request, admission, now, out)
         else:
             self._batcher.add(node, admission)
             self._batcher.flush(now, out)
 
     def marked(self, leader: Leader, marker: TxnMarker) -> None:
-        """A marker was appended: the answers that are on their way may be about the transaction that it ended.  After
-        a marker with a raised epoch, the log itself refuses the batches of that transaction."""
-        for one in () if marker.bumped else self._by_producer.get(marker.producer_id, ()):
-            if leader in one.codes:
-                one.codes[leader] = ErrorCode.CONCURRENT_TRANSACTIONS if one.adds else ErrorCode.TRANSACTION_ABORTABLE
+        """Invalidate the producer's pending admissions to a partition, because a marker was appended there.
+
+        Their responses may be about the transaction that the marker has ended. After a marker with a bumped epoch this
+        is not needed: the log itself rejects the batches of that transaction.
+        """
+        for admission in () if marker.bumped else self._by_producer.get(marker.producer_id, ()):
+            if leader in admission.codes:
+                admission.codes[leader] = (
+                    ErrorCode.CONCURRENT_TRANSACTIONS if admission.adds else ErrorCode.TRANSACTION_ABORTABLE
+                )
 
     def settled(self, conn: ConnId, out: Out) -> None:
-        """A call of this connection has its answer."""
+        """Schedule the queue of a connection to be served, because one of its admissions has its result."""
         if not self._settled:
             out.tell(Returned(self, None))
         self._settled[conn] = None
@@ -190,17 +208,17 @@ class Admissions:
             admission.then(admission, now, out)
 
     def request_for(self, items: list[Admission]) -> AddPartitionsToTxnRequest:
-        """See `BatchOwner`."""
+        """Build the AddPartitionsToTxn request for these admissions (see `BatchOwner`)."""
         return AddPartitionsToTxnRequest(transactions=tuple([_transaction(admission) for admission in items]))
 
     def ended(self, items: list[Admission], response: AddPartitionsToTxnResponse | None, now: Now, out: Out) -> None:
-        """See `BatchOwner`.  The results are in the order of the transactions."""
+        """Pass each admission its results, which are in the order of the request (see `BatchOwner`)."""
         results = () if response is None else response.results_by_transaction
         for index, admission in enumerate(items):
             codes = {
-                (topic.name, one.partition_index): one.partition_error_code
+                (topic.name, result.partition_index): result.partition_error_code
                 for topic in (results[index].topic_results if len(results) == len(items) else ())
-                for one in topic.results_by_partition
+                for result in topic.results_by_partition
             }
             admission.settle(codes, out)
 
@@ -211,5 +229,7 @@ def _transaction(admission: Admission) -> AddPartitionsToTxnTransaction:
         producer_id=admission.producer_id,
         producer_epoch=admission.epoch,
         verify_only=not admission.adds,
-        topics=tuple([AddPartitionsToTxnTopic(name=name, partitions=some) for name, some in by_topic(admission.asked)]),
+        topics=tuple(
+            [AddPartitionsToTxnTopic(name=name, partitions=indexes) for name, indexes in by_topic(admission.asked)]
+        ),
     )

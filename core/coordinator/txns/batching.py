@@ -1,7 +1,9 @@
-"""Sends items of many transactions to other brokers, several in one request when they are busy.
+"""This module batches the items that transactions send to other brokers, such as markers and verifications.
 
-Knows: what waits for each broker.  Does not know: what an item is.
-Invariant: every item ends once, and never inside `add`.
+An item is sent at once while few requests to its broker are in flight. Otherwise it waits, and shares the next request
+with the other items that wait.
+
+Invariant: every item completes once, and never inside `add`.
 """
 
 from __future__ import annotations
@@ -19,22 +21,28 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 IN_FLIGHT_MAX: Final = 4
+"""The most requests in flight to one broker."""
 ITEMS_MAX: Final = 500
+"""The most items in one request."""
 ANSWER_MS: Final = 8_000
+"""The timeout of a request."""
 
 
 class BatchOwner(Protocol[T]):
-    """Makes the requests, and takes their results."""
+    """The user of a `Batcher`, which builds the requests and handles their responses."""
 
     def request_for(self, items: list[T]) -> Any:
         """The request that carries these items."""
 
     def ended(self, items: list[T], response: Any | None, now: Now, out: Out) -> None:
-        """The response to that request; None if there is none."""
+        """Handle the response to the request for these items; None if the request failed."""
 
 
 class Batcher(Generic[T]):
-    """One lane to every broker.  Each item belongs to a call or a transaction, whose bounds also bound the queues."""
+    """A queue of items for each broker, sent over one lane of the links between brokers.
+
+    The queues need no bound of their own: each item belongs to a call or a transaction, and those are bounded.
+    """
 
     __slots__ = ("_broker", "_in_flight", "_lane", "_owner", "_queues")
 
@@ -60,7 +68,7 @@ class Batcher(Generic[T]):
                 Neighbour(self._broker, node, self._lane).ask(request, ANSWER_MS, sent, now, out)
 
     def ended(self, sent: SentBatch[T], response: Any | None, now: Now, out: Out) -> None:
-        """A request ended.  If it failed, the items behind it fail too: another broker may be the right one by now."""
+        """Complete a request. If it failed, the items queued behind it fail too: their broker may have changed."""
         self._in_flight[sent.node] -= 1
         behind = self._queues.pop(sent.node, []) if response is None else []
         self._owner.ended(sent.items + behind, response, now, out)

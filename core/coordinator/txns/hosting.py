@@ -1,7 +1,4 @@
-"""Everything that one node has for transactions.  It is made when the node first meets one.
-
-Knows: its parts, and how a request reaches its shard.  Does not know: any rule.
-"""
+"""This module holds everything that one node has for transactions, and routes each request to its shard."""
 
 from __future__ import annotations
 
@@ -37,13 +34,13 @@ PATIENCE_MS: Final = 3_000
 20 ms to 1 s, and kafkajs gives up (KAFKA-5477)."""
 
 FORGOTTEN_MAX: Final = 128
-"""Idle ids that are forgotten at once to make room; never more than an eighth of their family."""
+"""The most idle ids that are evicted at once to free memory; never more than an eighth of their family."""
 
 WARN_EVERY_MS: Final = 600_000
 
 
 class Transactions:
-    """`shards` coordinate transactions; `admissions` guard the partitions that this node leads."""
+    """The transaction state of one node (`broker.transactions`). It is created when it is first needed."""
 
     __slots__ = ("_first_epochs", "_warn_at", "admissions", "context", "forgotten", "listings", "newest", "shards")
 
@@ -53,10 +50,12 @@ class Transactions:
         self.context = TxnContext(limits, expiration_ms, room, open_room, MarkerSender(broker), Counter())
         kind = ShardKind(TRANSACTIONS_TOPIC, txn_shard_of, self._shard, entry_record("", None)[0])
         self.shards = ShardHosts(broker, kind, Random(0), room)
+        """The transaction coordinators on this node."""
         self.admissions = Admissions(broker)
+        """The verifications of writes to the partitions that this node leads."""
         self.listings = TxnListings(broker)
         self.forgotten = 0
-        """Idle ids that were forgotten before they expired."""
+        """The number of idle ids that were evicted before they expired."""
         self._warn_at: Instant = 0
         self.newest = NewestConnections(limits.txn_senders_max)
         self._first_epochs: dict[int, int] = {}
@@ -67,7 +66,7 @@ class Transactions:
         return TxnShard(leader.partition.partition, leader.epoch, self.context)
 
     def host_of(self, txn_id: str) -> ShardHost[TxnShard]:
-        """Refuses as `ShardHosts.host_of` does, and an empty id with INVALID_REQUEST."""
+        """Return the host of an id's shard. Raises as `ShardHosts.host_of` does; INVALID_REQUEST for an empty id."""
         if not txn_id:
             raise Refused(ErrorCode.INVALID_REQUEST)
         return self.shards.host_of(txn_id)
@@ -82,34 +81,34 @@ class Transactions:
         return was_away and host.leader.since > then and txn_id in host.shard.inherited
 
     def ask(
-        self, txn_id: str, ask: TxnAsk, ticket: ShardAsker, now: Now, out: Out, patience_ms: int = PATIENCE_MS
+        self, txn_id: str, request: TxnAsk, ticket: ShardAsker, now: Now, out: Out, patience_ms: int = PATIENCE_MS
     ) -> None:
-        """Pass a request to its shard.  The ticket is told one `TxnAnswer`, at once or later."""
+        """Pass a request to its shard. The ticket gets one `TxnAnswer`, at once or later."""
         try:
             host = self.host_of(txn_id)
         except Refused as refused:
             ticket.told(TxnAnswer(refused.code), out)
             return
         step = ShardOut()
-        host.shard.ask(txn_id, ask, ticket, now.mono + patience_ms * MS, now, step)
+        host.shard.ask(txn_id, request, ticket, now.mono + patience_ms * MS, now, step)
         host.perform(step, now, out)
-        room = self.context.room
-        if room.became_nearly_full():
-            out.note(NEARLY_FULL, level="warning", setting=TXN_IDS, used=room.used, bound=room.bytes_max)
-        if room.used > room.bytes_max:
+        budget = self.context.room
+        if budget.became_nearly_full():
+            out.note(NEARLY_FULL, level="warning", setting=TXN_IDS, used=budget.used, bound=budget.bytes_max)
+        if budget.used > budget.bytes_max:
             self._make_room(now, out)
 
     def _make_room(self, now: Now, out: Out) -> None:
-        """Forget the oldest ids of the largest family of any shard."""
-        found: list[tuple[IdFamily, ShardHost[TxnShard]]] = [
+        """Free memory by evicting the oldest idle ids of the largest family of any shard."""
+        families: list[tuple[IdFamily, ShardHost[TxnShard]]] = [
             (family, host)
             for host in self.shards.hosts.values()
             if host.shard.serving and host.shard.rests_until <= now.mono + MS
             for family in host.shard.entries.families.values()
         ]
-        if not found:
+        if not families:
             return
-        family, host = max(found, key=lambda one: one[0].bytes)
+        family, host = max(families, key=lambda candidate: candidate[0].bytes)
         oldest = next_slice(family.oldest(min(FORGOTTEN_MAX, 1 + len(family.packed) // 8))[::-1])
 
         step = ShardOut()

@@ -1,11 +1,11 @@
-"""The transactional ids of one shard.  An idle id is packed, so that a million of them fit.
+"""This module is the table of the transactional ids of one shard. Idle ids are packed, so that a million fit.
 
-Knows: which ids are idle, their bytes, and the families of their names.  Does not know: rules, timers, the log.
-Invariant: an id is in `active` or in one family, and its bytes are taken from the room of that place.
+Some applications never use an id twice: Flink takes `PREFIX-SUBTASK-CHECKPOINT`, others append a UUID. Names that
+differ only in such digits are one family. When idle ids must be evicted, the largest family loses its oldest, so that
+an application with a few ids keeps them, however long they are idle.
 
-Some applications never use an id twice: Flink takes `PREFIX-SUBTASK-CHECKPOINT`, others append a UUID.  Names that
-differ only in such digits are one family.  When idle ids must be forgotten, the largest family loses its oldest, so
-that an application with a few ids keeps them, however long they are idle.
+Invariant: an id is either in `active` or in one family. Its bytes are charged to the memory budget for open
+transactions or to the one for idle ids, accordingly.
 """
 
 from collections.abc import Iterator, Mapping
@@ -19,7 +19,7 @@ from odradek.core.coordinator.txns.schema import TxnEntry, TxnState
 from odradek.core.types import NO_PRODUCER, WallMs
 
 IDLE_OVERHEAD: Final = 180
-"""Bytes in memory of an idle id without its name: a string, its packed state, and a place in a dictionary."""
+"""Bytes in memory of an idle id without its name: a string, its packed state, and an entry in a dictionary."""
 
 ACTIVE_OVERHEAD, PARTITION_OVERHEAD = 600, 200
 """Bytes in memory of an id in a transaction without its name, and of a partition in that transaction."""
@@ -30,13 +30,14 @@ _updated = Struct(">q").unpack_from
 
 
 class IdFamily:
-    """Idle ids with similar names, in the order of their last change.  The garbage collector does not walk `packed`,
-    because it holds only strings and bytes."""
+    """A family is a set of idle ids with similar names."""
 
     __slots__ = ("bytes", "packed")
 
     def __init__(self) -> None:
         self.packed: dict[str, bytes] = {}
+        """The packed state of each id, in the order of their last change. The garbage collector does not walk this
+        dictionary, because it holds only strings and bytes."""
         self.bytes = 0
 
     def updated(self, txn_id: str) -> WallMs | None:
@@ -45,13 +46,16 @@ class IdFamily:
         return None if packed is None else _updated(packed)[0]
 
     def oldest(self, count: int) -> list[str]:
-        """Ids that are idle for longest.  The times decide among the first, because a replay can disturb the order."""
+        """Return the ids that have been idle longest.
+
+        A replay can disturb the order of `packed`, so its first entries are compared by their timestamps.
+        """
         first = islice(self.packed.items(), 8 * count)
         return [txn_id for txn_id, _ in nsmallest(count, first, key=lambda item: _updated(item[1]))]
 
 
 class TxnIds(Mapping[str, TxnEntry]):
-    """The state of each id.  `active` are those with an open or a prepared transaction."""
+    """A mapping from each transactional id of a shard to its state."""
 
     __slots__ = ("_idle_room", "_open_room", "active", "families")
 
@@ -59,7 +63,9 @@ class TxnIds(Mapping[str, TxnEntry]):
         self._idle_room = idle_room
         self._open_room = open_room
         self.active: dict[str, TxnEntry] = {}
+        """The ids that have an open or a prepared transaction."""
         self.families: dict[int, IdFamily] = {}
+        """The idle ids, by the number of their family (see `family_of`)."""
 
     def __getitem__(self, txn_id: str) -> TxnEntry:
         entry = self.active.get(txn_id)
@@ -134,7 +140,7 @@ def open_weight(txn_id: str, entry: TxnEntry | None) -> int:
 
 
 def _packed(entry: TxnEntry) -> bytes:
-    """An idle id has neither partitions nor a next producer id."""
+    """Pack the state of an idle id, which has neither partitions nor a next producer id."""
     producer_id, epoch, timeout_ms, state, _, updated, started, previous_id, _, version, last_epoch = entry
     return _PACKED.pack(updated, producer_id, epoch, timeout_ms, state, started, previous_id, version, last_epoch)
 

@@ -1,8 +1,9 @@
-"""Reads the transactional ids of a node for ListTransactions, a slice in each step.
+"""This module reads the transactional ids of a node for ListTransactions, one slice in each step.
 
-Knows: the filters, and the bytes of a row.  Does not know: the rest of the response (`requests.txn_views`).
-Invariant: one listing runs at a time.  An id that exists during the whole listing is read exactly once, as committed.
-Ids that the client may not see are left out here, because the guard cannot look into encoded rows.
+The entries of the response are encoded slice by slice, and `requests/txn_views.py` builds the rest of it. Ids that the
+client may not describe are left out here, because the later check of the response cannot look into encoded entries.
+
+Invariant: one listing runs at a time. An id that exists during the whole listing is read exactly once, as committed.
 """
 
 from __future__ import annotations
@@ -27,12 +28,13 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 LOADING: Final = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-"""The one error after which clients ask the same broker again."""
+"""The only error after which clients retry at the same broker."""
 
 _row = maker(ListTransactionsResponseTransactionState)
 
 MATCH_STEPS_MAX: Final = 400_000
-"""For the ids of one step.  Only a large pattern together with very long ids needs more; it is refused."""
+"""The most matching steps for the ids of one step. Only a large pattern together with very long ids needs more, and its
+request is rejected."""
 
 
 def _compiled(text: str) -> Pattern:
@@ -43,7 +45,7 @@ def _compiled(text: str) -> Pattern:
 
 
 class TxnListing:
-    """One request.  `chunks` are `count` encoded rows.  `then` is called at the end, also if `code` is an error."""
+    """One ListTransactions request in progress."""
 
     __slots__ = ("_left", "_matcher", "_next", "_pattern", "_producers", "_states", "broker", "call", "chunks", "code",
                  "count", "shards", "then")  # fmt: skip
@@ -54,15 +56,19 @@ class TxnListing:
         self.broker = broker
         self.call = call
         self.then = then
+        """The callback that is called at the end, also if `code` is an error."""
         self._states, self._producers = frozenset(body.state_filters), frozenset(body.producer_id_filters)
         self._pattern = _compiled(body.transactional_id_pattern) if body.transactional_id_pattern else None
         self._matcher = Matcher(0)
         self.shards: list[TxnShard] = [host.shard for host in broker.transactions.shards.hosts.values()]
         self._next = 0
+        """The index of the next shard to read."""
         self._left: list[str] = []
         """The ids of the shard before `_next` that are not read yet."""
         self.chunks: list[bytes] = []
+        """The encoded entries of the response so far."""
         self.count = 0
+        """The number of entries in `chunks`."""
         self.code = ErrorCode.NONE
 
     def go_on(self, now: Now) -> None:
@@ -82,16 +88,16 @@ class TxnListing:
         try:
             if not shard.serving:
                 raise Refused(LOADING)
-            rows = [row for txn_id in names if (row := self._row_of(shard, txn_id, now)) is not None]
+            entries = [row for txn_id in names if (row := self._row_of(shard, txn_id, now)) is not None]
         except Refused as refused:
             self.code = refused.code
             return len(names)
         except OutOfSteps:
             self.code = ErrorCode.INVALID_REGULAR_EXPRESSION
             return len(names)
-        if rows:
-            self.chunks.append(encode_rows(ListTransactionsResponse, rows, self.call.version))
-            self.count += len(rows)
+        if entries:
+            self.chunks.append(encode_rows(ListTransactionsResponse, entries, self.call.version))
+            self.count += len(entries)
         return len(names)
 
     @property

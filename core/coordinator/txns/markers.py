@@ -1,8 +1,7 @@
-"""Writes the marker of a transaction into a partition that this node leads.
+"""This module writes the marker of a transaction into a partition that this node leads.
 
-Knows: what a marker ends on this node, and when it is safe.  Does not know: who decided it.
 Invariant: a marker is acknowledged when it is committed, and the offsets of its transaction are visible by then
-(KAFKA-17507).  If no other replica has it, it is also synced, whatever the topic's durability: the coordinator forgets
+(KAFKA-17507). If no other replica has it, it is also synced, whatever the topic's durability: the coordinator forgets
 the transaction, so a lost marker would leave it open for ever.
 """
 
@@ -28,7 +27,7 @@ if TYPE_CHECKING:
 def write_marker(
     broker: Broker, partition: TxnPartition, marker: TxnMarker, waiter: Waiter, number: int, now: Now, out: Out
 ) -> None:
-    """Append the marker.  `waiter` is told the result under `number`; a refusal at once."""
+    """Append the marker. `waiter` gets the result under the index `number`; a rejection is reported at once."""
     try:
         leader = broker.leader_of(*partition)
         groups = broker.coordinator.host_at(leader)
@@ -59,7 +58,10 @@ def write_marker(
 
 
 class MarkerCommit(NamedTuple):
-    """Waits for the commit of a marker, and passes the result on to `then` (see `Waiter`)."""
+    """A waiter for the commit of a marker (see `Waiter`), which passes the result on to `then`.
+
+    If the leader is the only in-sync replica, the result first waits until the marker is synced.
+    """
 
     broker: Broker
     leader: Leader

@@ -1,11 +1,10 @@
-"""Recognises requests that their sender has given up: it has used a newer connection since.
-
-Knows: the newest connection of each sender.  Does not know: what is sent.
-Invariant: bounded; a sender that was forgotten is served on any connection.
+"""This module recognises delayed requests, by the fact that their sender has used a newer connection since.
 
 In version 1 of the protocol all transactions of a producer have one epoch, so a delayed request of one transaction
-looks like a request of the next (KAFKA-17754).  A sender opens a new connection when it gives up waiting on the old
-one.  If it does use both, closing the old one only makes it connect and send again.
+looks like a request of the next (KAFKA-17754). A sender opens a new connection when it gives up waiting on the old one.
+If it does use both, closing the old one only makes it connect and send again.
+
+Invariant: the table of senders is bounded. A sender that was evicted from it is served on any connection.
 """
 
 from collections import OrderedDict
@@ -19,12 +18,18 @@ ID_CHARS_MAX = 255
 
 
 def sender_of(txn_id: str, producer_id: int, epoch: int) -> Hashable:
-    """A producer as a sender.  With the id in it, a client cannot close the connections of ids that it may not use."""
+    """Return the key that identifies a producer as a sender.
+
+    It contains the transactional id, so that a client cannot close the connections of ids that it may not use.
+    """
     return txn_id[:ID_CHARS_MAX], producer_id, epoch
 
 
 class NewestConnections:
-    """Remembers the `senders_max` senders that were seen last.  Connections are numbered as they are accepted."""
+    """The newest connection of each of the `senders_max` senders that were seen last.
+
+    Connections are numbered as they are accepted, so the highest number is the newest.
+    """
 
     __slots__ = ("_conns", "_senders_max")
 
@@ -33,7 +38,7 @@ class NewestConnections:
         self._conns: OrderedDict[Hashable, ConnId] = OrderedDict()
 
     def saw(self, sender: Hashable, conn: ConnId) -> bool:
-        """The sender used this connection.  Returns whether it is its newest."""
+        """Record that the sender has used this connection, and return whether it is the sender's newest."""
         conns = self._conns
         newest = conns[sender] = max(conn, conns.pop(sender, conn))
         if len(conns) > self._senders_max:
@@ -41,8 +46,10 @@ class NewestConnections:
         return conn == newest
 
     def admits(self, call: Call, sender: Hashable, out: Out) -> bool:
-        """Whether to serve the call.  If not, its connection is closed.  Each API counts by itself: clients have
-        different connections for different APIs."""
+        """Return whether to serve the call. If not, its connection is closed.
+
+        Each API is tracked separately, because clients have different connections for different APIs.
+        """
         if self.saw((call.api_key, sender), call.session.conn):
             return True
         drop_delayed(call, out)

@@ -1,8 +1,13 @@
-"""The rules of a transactional id: what each request makes of its state, and the answer.
+"""This module is the state machine of one transactional id (KIP-98, KIP-360, KIP-890), as pure functions.
 
-Knows: states and epochs (KIP-98, KIP-360, KIP-890).  Does not know: logs, timers, versions of requests.
-Invariant: a prepared transaction changes in nothing but being completed.  No producer gets an epoch above `epoch_max`,
-so one more is always left to fence it (KAFKA-19367).
+`decide` takes the id's state and a request, and returns the next state and the response. `shard.py` writes that state
+to the log and runs the timers.
+
+    EMPTY, COMPLETE_COMMIT or COMPLETE_ABORT --add--> ONGOING
+    ONGOING --end, or fenced--> PREPARE_COMMIT or PREPARE_ABORT --completed--> COMPLETE_COMMIT or COMPLETE_ABORT
+
+Invariant: the only change to a prepared transaction is its completion. No producer gets an epoch above `epoch_max`, so
+one more is always left to fence it (KAFKA-19367).
 """
 
 from typing import Final, NamedTuple
@@ -16,16 +21,17 @@ COMMITTING: Final = (TxnState.PREPARE_COMMIT, TxnState.COMPLETE_COMMIT)
 
 
 class InitAsk(NamedTuple):
-    """InitProducerId.  A new instance of the application has no producer id yet.  `fresh_id`: see `TxnAnswer`."""
+    """An InitProducerId request. A new instance of the application has no producer id yet."""
 
     producer_id: int
     epoch: int
     timeout_ms: int
     fresh_id: int = NO_PRODUCER
+    """An unused producer id, supplied after a response with `TxnAnswer.needs_id`."""
 
 
 class AddAsk(NamedTuple):
-    """Add partitions to the transaction, or only tell which of them are not in it."""
+    """A request to add partitions to the transaction or, with `verify_only`, to report which are not in it."""
 
     producer_id: int
     epoch: int
@@ -34,38 +40,43 @@ class AddAsk(NamedTuple):
 
 
 class EndAsk(NamedTuple):
-    """EndTxn.  `bumps`: the client takes a new epoch from the answer (version 2)."""
+    """An EndTxn request."""
 
     producer_id: int
     epoch: int
     commit: bool
     bumps: bool
+    """Whether the client takes a new epoch from the response (version 2 of the transaction protocol)."""
     fresh_id: int = NO_PRODUCER
+    """An unused producer id, supplied after a response with `TxnAnswer.needs_id`."""
 
 
 TxnAsk = InitAsk | AddAsk | EndAsk
 
 
 class TxnAnswer(NamedTuple):
-    """`missing`: verified partitions that are not in the transaction.  `needs_id`: nothing was decided; ask again with
-    an unused producer id as `fresh_id`."""
+    """The coordinator's response to any of the three requests."""
 
     code: ErrorCode = ErrorCode.NONE
     producer_id: int = NO_PRODUCER
     epoch: int = NO_EPOCH
     missing: frozenset[TxnPartition] = frozenset()
+    """The partitions of a verification that are not in the transaction."""
     needs_id: bool = False
+    """If set, nothing was decided: repeat the request with an unused producer id as `fresh_id`."""
 
     def code_of(self, partition: TxnPartition) -> ErrorCode:
-        """The answer to an `AddAsk` for one of its partitions."""
+        """Return the result of an `AddAsk` for one of its partitions."""
         return ErrorCode.TRANSACTION_ABORTABLE if partition in self.missing else self.code
 
 
 class Ruling(NamedTuple):
-    """The state to write, if any.  Without an answer, the request waits until the transaction is complete."""
+    """The decision about one request."""
 
     entry: TxnEntry | None
+    """The state to write; None if it does not change."""
     answer: TxnAnswer | None
+    """The response. With None, the request waits until the transaction is complete, and is decided again."""
 
 
 OK: Final = TxnAnswer()
@@ -73,91 +84,94 @@ WAIT: Final = Ruling(None, None)
 NEEDS_ID: Final = Ruling(None, TxnAnswer(needs_id=True))
 
 
-def decide(entry: TxnEntry | None, ask: TxnAsk, wall: WallMs, epoch_max: int) -> Ruling:
+def decide(entry: TxnEntry | None, request: TxnAsk, wall: WallMs, epoch_max: int) -> Ruling:
     """Decide one request.  Raises `Refused`."""
-    if isinstance(ask, InitAsk):
-        return init(entry, ask, wall, epoch_max)
+    if isinstance(request, InitAsk):
+        return init(entry, request, wall, epoch_max)
     if entry is None:
         raise Refused(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
-    return add(entry, ask, wall, epoch_max) if isinstance(ask, AddAsk) else end(entry, ask, wall, epoch_max)
+    return add(entry, request, wall, epoch_max) if isinstance(request, AddAsk) else end(entry, request, wall, epoch_max)
 
 
-def init(entry: TxnEntry | None, ask: InitAsk, wall: WallMs, epoch_max: int) -> Ruling:
+def init(entry: TxnEntry | None, request: InitAsk, wall: WallMs, epoch_max: int) -> Ruling:
     """Give the producer a new epoch, which fences all others.  An open transaction is aborted first."""
     if entry is None:
-        first = TxnEntry(ask.fresh_id, 0, ask.timeout_ms, updated=wall)
-        return NEEDS_ID if ask.fresh_id == NO_PRODUCER else _granted(first)
+        first = TxnEntry(request.fresh_id, 0, request.timeout_ms, updated=wall)
+        return NEEDS_ID if request.fresh_id == NO_PRODUCER else _granted(first)
     if entry.state in PREPARED:
         return WAIT
-    again = is_retry(entry, ask)
-    if not again and ask.producer_id != NO_PRODUCER and ask[:2] != entry[:2]:
+    is_repeated = is_retry(entry, request)
+    if not is_repeated and request.producer_id != NO_PRODUCER and request[:2] != entry[:2]:
         raise Refused(ErrorCode.PRODUCER_FENCED)
     if entry.state is ONGOING:
-        return Ruling(fenced(entry, ask.epoch, wall), None)
+        return Ruling(fenced(entry, request.epoch, wall), None)
     empty = entry._replace(
-        epoch=entry.epoch if again else entry.epoch + 1,
-        timeout_ms=ask.timeout_ms,
+        epoch=entry.epoch if is_repeated else entry.epoch + 1,
+        timeout_ms=request.timeout_ms,
         state=TxnState.EMPTY,
         updated=wall,
         started=NO_TIMESTAMP,
-        last_epoch=ask.epoch,
+        last_epoch=request.epoch,
     )
-    return _granted(empty) if empty.epoch <= epoch_max else _rotate(empty, ask.fresh_id)
+    return _granted(empty) if empty.epoch <= epoch_max else _rotate(empty, request.fresh_id)
 
 
-def add(entry: TxnEntry, ask: AddAsk, wall: WallMs, epoch_max: int) -> Ruling:
-    """The first partitions begin a transaction."""
+def add(entry: TxnEntry, request: AddAsk, wall: WallMs, epoch_max: int) -> Ruling:
+    """Add partitions to the transaction, or verify them. The first partitions begin a transaction."""
     prepared = entry.state in PREPARED
-    if prepared and not ask.verify_only:
+    if prepared and not request.verify_only:
         return WAIT
-    check_current(entry, ask, epoch_max)
+    check_current(entry, request, epoch_max)
     if prepared:
         raise Refused(ErrorCode.CONCURRENT_TRANSACTIONS)
-    missing = frozenset(ask.partitions).difference(entry.partitions)
+    missing = frozenset(request.partitions).difference(entry.partitions)
     if not missing:
         return Ruling(None, OK)
-    if ask.verify_only:
+    if request.verify_only:
         return Ruling(None, TxnAnswer(missing=missing))
     partitions = tuple(sorted([*entry.partitions, *sorted(missing)]))
     started = entry.started if entry.state is ONGOING else wall
     return Ruling(TxnEntry(*entry[:3], ONGOING, partitions, wall, started, entry.previous_id), OK)
 
 
-def end(entry: TxnEntry, ask: EndAsk, wall: WallMs, epoch_max: int) -> Ruling:
-    """Decide the outcome, or repeat the answer for an outcome that is decided."""
+def end(entry: TxnEntry, request: EndAsk, wall: WallMs, epoch_max: int) -> Ruling:
+    """Decide the outcome of the transaction, or repeat the response for an outcome that is decided."""
     state = entry.state
-    same = state is not TxnState.EMPTY and ask.commit == (state in COMMITTING)
-    if ask.bumps and is_retry(entry, ask):
-        if not same:
+    same_outcome = state is not TxnState.EMPTY and request.commit == (state in COMMITTING)
+    if request.bumps and is_retry(entry, request):
+        if not same_outcome:
             raise Refused(ErrorCode.PRODUCER_FENCED if state is TxnState.EMPTY else ErrorCode.INVALID_TXN_STATE)
         if entry.epoch <= epoch_max or entry.next_id != NO_PRODUCER:
             return Ruling(None, _next_epoch(entry))
         # It timed out in its last epoch.
-        return WAIT if state in PREPARED else _rotate(entry._replace(updated=wall), ask.fresh_id)
-    if ask.bumps and state in PREPARED:
+        return WAIT if state in PREPARED else _rotate(entry._replace(updated=wall), request.fresh_id)
+    if request.bumps and state in PREPARED:
         return WAIT  # KAFKA-18464
-    check_current(entry, ask, epoch_max)
+    check_current(entry, request, epoch_max)
     # A client of version 2 may abort without knowing whether any partition was added.
-    if state is not ONGOING and (ask.commit or not ask.bumps):
-        if ask.bumps or not same:
+    if state is not ONGOING and (request.commit or not request.bumps):
+        if request.bumps or not same_outcome:
             raise Refused(ErrorCode.INVALID_TXN_STATE)
         return Ruling(None, OK)
 
-    outcome = TxnState.PREPARE_COMMIT if ask.commit else TxnState.PREPARE_ABORT
+    outcome = TxnState.PREPARE_COMMIT if request.commit else TxnState.PREPARE_ABORT
     started = entry.started if state is ONGOING else wall
     prepared = TxnEntry(*entry[:3], outcome, entry.partitions, wall, started, entry.previous_id)
-    if not ask.bumps:
+    if not request.bumps:
         return Ruling(prepared, OK)
     if entry.epoch == epoch_max:
-        if ask.fresh_id == NO_PRODUCER:
+        if request.fresh_id == NO_PRODUCER:
             return NEEDS_ID
-        prepared = prepared._replace(next_id=ask.fresh_id)
+        prepared = prepared._replace(next_id=request.fresh_id)
     return _granted(prepared._replace(epoch=entry.epoch + 1, last_epoch=entry.epoch, version=BUMPING))
 
 
 def fenced(entry: TxnEntry, last_epoch: int, wall: WallMs) -> TxnEntry:
-    """The coordinator aborts the open transaction.  The higher epoch keeps its producer from continuing it
-    (KAFKA-6119).  With `last_epoch` that producer may ask for the new epoch (KIP-588)."""
+    """Return the state in which the coordinator aborts the open transaction.
+
+    The higher epoch keeps its producer from continuing it (KAFKA-6119). With `last_epoch`, that producer may request
+    the new epoch (KIP-588).
+    """
     assert entry.state is ONGOING
     return entry._replace(
         epoch=entry.epoch + 1, state=TxnState.PREPARE_ABORT, updated=wall, version=BUMPING, last_epoch=last_epoch
@@ -165,25 +179,25 @@ def fenced(entry: TxnEntry, last_epoch: int, wall: WallMs) -> TxnEntry:
 
 
 def completed(entry: TxnEntry, wall: WallMs) -> TxnEntry:
-    """Every partition has its marker."""
+    """Return the state of a prepared transaction after every partition has got its marker."""
     assert entry.state in PREPARED
     state = TxnState.COMPLETE_COMMIT if entry.state in COMMITTING else TxnState.COMPLETE_ABORT
     done = TxnEntry(*entry[:3], state, (), wall, *entry[6:])
     return done if entry.next_id == NO_PRODUCER else _with_id(done, entry.next_id)
 
 
-def is_retry(entry: TxnEntry, ask: TxnAsk) -> bool:
+def is_retry(entry: TxnEntry, request: TxnAsk) -> bool:
     """Whether the request comes from the current producer, which has not learned its new epoch."""
     before = entry.previous_id if entry.epoch == 0 else entry.producer_id
-    return entry.last_epoch != NO_EPOCH and (ask.producer_id, ask.epoch) == (before, entry.last_epoch)
+    return entry.last_epoch != NO_EPOCH and (request.producer_id, request.epoch) == (before, entry.last_epoch)
 
 
-def check_current(entry: TxnEntry, ask: TxnAsk, epoch_max: int) -> None:
-    """Refuses a producer that does not have the current id and epoch."""
-    if ask.producer_id != entry.producer_id:
-        replaced = ask.producer_id == entry.previous_id != NO_PRODUCER
+def check_current(entry: TxnEntry, request: TxnAsk, epoch_max: int) -> None:
+    """Raise `Refused` for a producer that does not have the current id and epoch."""
+    if request.producer_id != entry.producer_id:
+        replaced = request.producer_id == entry.previous_id != NO_PRODUCER
         raise Refused(ErrorCode.PRODUCER_FENCED if replaced else ErrorCode.INVALID_PRODUCER_ID_MAPPING)
-    if ask.epoch != entry.epoch or ask.epoch > epoch_max:
+    if request.epoch != entry.epoch or request.epoch > epoch_max:
         raise Refused(ErrorCode.PRODUCER_FENCED)
 
 

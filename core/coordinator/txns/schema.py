@@ -1,6 +1,5 @@
-"""The records of `__transaction_state`, in Kafka's own schema, and the state that one of them holds.
+"""This module declares the records of `__transaction_state`, in Kafka's own schema, and the state that they hold.
 
-Knows: the bytes of keys and values.  Does not know: which state may follow which (`rules`).
 Invariant: a record holds the whole state of its transactional id, so a retry is recognised after a fail-over too
 (KAFKA-20310, KAFKA-20357).
 """
@@ -17,7 +16,7 @@ from odradek.core.wire.schema import array, int8, int16, int32, int64, maker, re
 from odradek.core.wire.structs import decode_struct, decode_versioned, encode_versioned, peek_version
 
 TxnPartition = tuple[str, int]
-"""Topic and partition."""
+"""A partition, identified by its topic name and its index."""
 
 VALUE_VERSION: Final = 1
 
@@ -37,7 +36,7 @@ class TxnState(IntEnum):
 
 
 STATE_NAMES: Final = {state: state.name.title().replace("_", "") for state in TxnState}
-"""The names in responses."""
+"""The name of each state in responses."""
 
 PREPARED: Final = (TxnState.PREPARE_COMMIT, TxnState.PREPARE_ABORT)
 
@@ -50,7 +49,7 @@ class TxnEntry(NamedTuple):
     timeout_ms: int
     state: TxnState = TxnState.EMPTY
     partitions: tuple[TxnPartition, ...] = ()
-    """Sorted."""
+    """The partitions of the transaction, sorted."""
     updated: WallMs = NO_TIMESTAMP
     started: WallMs = NO_TIMESTAMP
     previous_id: int = NO_PRODUCER
@@ -65,7 +64,7 @@ class TxnEntry(NamedTuple):
 
 @record(versions=(0, 0))
 class TransactionLogKey:
-    """Kind 0."""
+    """The key of a record, which has the kind 0."""
 
     transactional_id: str = string()
 
@@ -78,8 +77,11 @@ class PartitionsSchema:
 
 @record(versions=(0, 1), flexible=1)
 class TransactionLogValue:
-    """A `TxnEntry`.  Tag 3 belongs to two-phase commit (KIP-939).  Kafka stores the last epoch too (KAFKA-20357);
-    that its tag is 4, the next free one, is an assumption."""
+    """The value of a record: a `TxnEntry` as it is stored.
+
+    Tag 3 belongs to two-phase commit (KIP-939). Kafka stores the last epoch too (KAFKA-20357); that its tag is 4, the
+    next free one, is an assumption.
+    """
 
     producer_id: int = int64()
     producer_epoch: int = int16()
@@ -106,7 +108,7 @@ def by_topic(partitions: Iterable[TxnPartition]) -> list[tuple[str, tuple[int, .
 
 
 def entry_record(txn_id: str, entry: TxnEntry | None) -> Record:
-    """Key and value; without an entry, a tombstone."""
+    """Return the key and the value of an id's record, or of a tombstone if there is no entry."""
     key = encode_versioned(_key(transactional_id=txn_id), 0)
     if entry is None:
         return key, None
@@ -147,7 +149,9 @@ def read_entry(data: bytes) -> TxnEntry:
         epoch=value.producer_epoch,
         timeout_ms=value.timeout_ms,
         state=state,
-        partitions=tuple(sorted([(one.topic, index) for one in value.partitions or () for index in one.partition_ids])),
+        partitions=tuple(
+            sorted([(topic.topic, index) for topic in value.partitions or () for index in topic.partition_ids])
+        ),
         updated=value.last_update_timestamp_ms,
         started=value.start_timestamp_ms,
         previous_id=value.previous_producer_id,

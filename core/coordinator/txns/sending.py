@@ -1,8 +1,9 @@
-"""Brings the markers of prepared transactions to the leaders of their partitions, until each is acknowledged.
+"""This module sends the markers of prepared transactions to the leaders of their partitions.
 
-Knows: who leads a partition, and what the result of a marker means.  Does not know: why a transaction ends.
-Invariant: a marker is on its way to a partition at most once at a time, and only for a shard that serves.  Results
-belong to one `Marking`, never to the next transaction of the same id (KAFKA-16352).
+A marker is retried, with a pause that doubles, until every partition has acknowledged it.
+
+Invariant: a marker is in flight to a partition at most once at a time, and only for a shard that serves. Results belong
+to one `Marking`, never to the next transaction of the same id (KAFKA-16352).
 """
 
 from __future__ import annotations
@@ -32,11 +33,14 @@ LANE: Final = "markers"
 RETRY_MS_FIRST, RETRY_MS_MAX = 10, 500
 
 DONE: Final = (ErrorCode.NONE, ErrorCode.INVALID_PRODUCER_EPOCH)
-"""A partition that knows a later epoch of the producer has nothing open that this marker could end."""
+"""The results after which a marker is not sent again.
+
+A partition that knows a later epoch of the producer has nothing open that this marker could end.
+"""
 
 
 class MarkerDelivery:
-    """One attempt to bring a marker to those of its partitions that one node leads."""
+    """One attempt to send a marker to those of its partitions that one node leads."""
 
     __slots__ = ("awaited", "marking", "partitions", "pause_ms", "sender")
 
@@ -45,14 +49,16 @@ class MarkerDelivery:
         self.marking = marking
         self.partitions = partitions
         self.pause_ms = pause_ms
+        """The pause before the next attempt, if this one fails."""
         self.awaited = len(partitions)
+        """If this node is the leader, the number of partitions that have no result yet."""
 
     def reached(self, index: int, out: Out) -> None:
         """A partition of this node has the marker (see `Waiter`)."""
         self.lost(index, ErrorCode.NONE, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """The result of a partition of this node (see `Waiter`)."""
+        """Take the result of a partition of this node, be it an error or not (see `Waiter`)."""
         if code in DONE:
             del self.marking.left[self.partitions[index]]
         self.awaited -= 1
@@ -61,26 +67,30 @@ class MarkerDelivery:
 
     @property
     def failed(self) -> list[TxnPartition]:
-        return [one for one in self.partitions if one in self.marking.left]
+        return [partition for partition in self.partitions if partition in self.marking.left]
 
     def expire(self, now: Now, out: Out) -> None:
-        """The pause after a failure is over."""
+        """Retry the partitions that failed, now that the pause is over."""
         self.sender.send(self.marking, self.failed, min(2 * self.pause_ms, RETRY_MS_MAX), now, out)
         self.sender.batcher.flush(now, out)
 
 
 class MarkerSender:
-    """One for all shards of a node."""
+    """The sender of the markers of all shards of a node."""
 
     __slots__ = ("_broker", "_over", "batcher")
 
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
         self._over: list[MarkerDelivery] = []
+        """The attempts that have all their results, and that `answered` has not handled yet."""
         self.batcher = Batcher(broker, LANE, self)
 
     def answered(self, begun: list[Marking], now: Now, out: Out) -> None:
-        """Send the markers of these transactions, and continue the attempts that are over (see `facts.Returned`)."""
+        """Send the markers of these transactions, and retry or finish the attempts that have ended.
+
+        This is called through `facts.Returned`.
+        """
         for marking in begun:
             self.send(marking, list(marking.left), RETRY_MS_FIRST, now, out)
         self.batcher.flush(now, out)
@@ -96,24 +106,24 @@ class MarkerSender:
         if not marking.shard.serving:
             return
         broker = self._broker
-        led: dict[NodeId, list[TxnPartition]] = {}
+        by_leader: dict[NodeId, list[TxnPartition]] = {}
         for name, index in partitions:
             topic = broker.metadata.image.topics.get(name)
             if topic is None or index >= len(topic.partitions):
                 del marking.left[name, index]
             else:
-                led.setdefault(topic.partitions[index].leader, []).append((name, index))
+                by_leader.setdefault(topic.partitions[index].leader, []).append((name, index))
         self._finish(marking, now, out)
-        for node, some in led.items():
-            delivery = MarkerDelivery(self, marking, some, pause_ms)
+        for node, led_partitions in by_leader.items():
+            delivery = MarkerDelivery(self, marking, led_partitions, pause_ms)
             if node == broker.config.node_id:
-                for number, partition in enumerate(some):
+                for number, partition in enumerate(led_partitions):
                     write_marker(broker, partition, marking.marker, delivery, number, now, out)
             else:
                 self.batcher.add(node, delivery)
 
     def over(self, delivery: MarkerDelivery, out: Out) -> None:
-        """Every partition of an attempt has its result."""
+        """Schedule the handling of an attempt in which every partition has its result."""
         if not self._over:
             out.tell(Returned(self, []))
         self._over.append(delivery)
@@ -126,24 +136,26 @@ class MarkerSender:
             self._broker.transactions.shards.hosts[shard.partition].perform(step, now, out)
 
     def request_for(self, items: list[MarkerDelivery]) -> WriteTxnMarkersRequest:
-        """See `BatchOwner`."""
+        """Build the WriteTxnMarkers request for these attempts (see `BatchOwner`)."""
         return WriteTxnMarkersRequest(markers=tuple([_writable(delivery) for delivery in items]))
 
     def ended(self, items: list[MarkerDelivery], response: WriteTxnMarkersResponse | None, now: Now, out: Out) -> None:
-        """See `BatchOwner`.  The results are in the order of the markers."""
+        """Take the results of a request, which are in the order of its markers (see `BatchOwner`)."""
         if response is not None and len(response.markers) == len(items):
             for delivery, result in zip(items, response.markers, strict=True):
                 for topic in result.topics:
-                    for one in topic.partitions:
-                        if one.error_code in DONE:
-                            delivery.marking.left.pop((topic.name, one.partition_index), None)
+                    for partition in topic.partitions:
+                        if partition.error_code in DONE:
+                            delivery.marking.left.pop((topic.name, partition.partition_index), None)
         for delivery in items:
             self.over(delivery, out)
 
 
 def _writable(delivery: MarkerDelivery) -> WritableTxnMarker:
     marker = delivery.marking.marker
-    topics = [WritableTxnMarkerTopic(name=name, partition_indexes=some) for name, some in by_topic(delivery.partitions)]
+    topics = [
+        WritableTxnMarkerTopic(name=name, partition_indexes=indexes) for name, indexes in by_topic(delivery.partitions)
+    ]
     return WritableTxnMarker(
         producer_id=marker.producer_id,
         producer_epoch=marker.epoch,

@@ -1,8 +1,11 @@
-"""The transaction coordinator of one partition of `__transaction_state`.
+"""This module is the transaction coordinator of one partition of `__transaction_state`.
 
-Knows: the state of its transactional ids, their timers, the requests that wait for a transaction to end.  Does not
-know: the rules (`rules`), the log, how markers reach their partitions.
-Invariant: `entries` equals a replay of the log.  Nothing is answered from a state, and no marker is sent for it, before
+`rules.py` decides each request. The shard applies the new state at once, appends its record, and rolls the state back
+if the log rejects that record. When the record of a prepared transaction is committed, `sending.py` sends its markers.
+Requests that depend on the end of that transaction wait meanwhile. Timers abort transactions that have timed out, and
+expire idle ids.
+
+Invariant: `entries` equals a replay of the log. No response is sent from a state, and no marker is sent for it, before
 its record is committed.
 """
 
@@ -37,10 +40,10 @@ COMPLETE_MS: Final = 20
 """How long the record of a complete transaction waits for the producer's next request, to share its batch and sync."""
 
 RETRY_MS: Final = 500
-"""The pause after the log refused a record."""
+"""The pause after the log has rejected a record."""
 
 WAITING_MAX: Final = 64
-"""Requests of one transactional id that wait for its transaction to end."""
+"""The most requests of one transactional id that may wait for its transaction to end."""
 
 TIMER_WORK: Final = 5
 """The work of a timer (see `Budget`)."""
@@ -48,10 +51,10 @@ TIMER_WORK: Final = 5
 BATCH_RECORDS_MAX: Final = 2
 
 SLICE_IDS: Final = 500
-"""Ids that one step restates, or checks for expiry ..."""
+"""The most ids that one step writes to a checkpoint, or checks for expiry."""
 
 SLICE_CHARS: Final = 100_000
-"""... and the characters of their names after which it stops earlier."""
+"""A slice of ids ends earlier when their names have this many characters."""
 
 SWEEP_PAUSE_MS: Final = 10
 """After a family was checked for expiry, the next check is at least this much later for each of its ids."""
@@ -61,38 +64,41 @@ SMALL_PARTITIONS: Final = 32
 
 
 class IdSweep:
-    """A check of one family for expiry.  `left` are not checked yet; `wait_ms` is the least time that any of the ids
-    that stay has left."""
+    """A check of one family of idle ids for expiry, which is done in slices."""
 
     __slots__ = ("left", "wait_ms")
 
     def __init__(self, family: IdFamily, wait_ms: int) -> None:
         self.left = list(family.packed)
+        """The ids that are not checked yet."""
         self.wait_ms = wait_ms
+        """The shortest time until one of the ids that were checked and kept expires."""
 
 
 class TxnContext(NamedTuple):
-    """What all shards of a node share.  `sender` is told each list of new `Marking`s.  `outcomes` counts the
-    transactions that were decided here, by whether they were committed.  `room` counts the bytes of idle ids,
-    `open_room` those of transactions."""
+    """The settings, memory budgets and services that all shards of a node share."""
 
     limits: Limits
     expiration_ms: int
     room: Room
+    """The memory budget of idle ids."""
     open_room: Room
+    """The memory budget of open and prepared transactions."""
     sender: Any
+    """The `MarkerSender`, which gets each list of new `Marking`s."""
     outcomes: Counter[bool]
+    """The number of transactions that were decided here, by whether they were committed."""
 
 
 class TxnWritten(NamedTuple):
-    """The next step of a transactional id, due when the record of this state is committed."""
+    """A state of a transactional id whose record was appended. It returns in `committed` with that record's commit."""
 
     txn_id: str
     entry: TxnEntry | None
 
 
 class Marking:
-    """A prepared transaction.  `left` are the partitions that have not acknowledged its marker."""
+    """A prepared transaction whose markers are being written."""
 
     __slots__ = ("left", "marker", "shard", "txn_id")
 
@@ -102,6 +108,7 @@ class Marking:
         commit = entry.state is TxnState.PREPARE_COMMIT
         self.marker = TxnMarker(entry.producer_id, entry.epoch, commit, shard.epoch, entry.version == BUMPING)
         self.left = dict.fromkeys(entry.partitions)
+        """The partitions that have not acknowledged the marker."""
 
 
 class Deferred(NamedTuple):
@@ -114,7 +121,7 @@ class Deferred(NamedTuple):
 
 
 class TxnShard:
-    """`epoch` is the coordinator epoch: the leader epoch of the partition.  See `host.HostedShard`."""
+    """The transactional ids of one partition, with their timers and waiting requests (see `host.HostedShard`)."""
 
     __slots__ = (
         "context",
@@ -135,6 +142,7 @@ class TxnShard:
     def __init__(self, partition: int, epoch: int, context: TxnContext) -> None:
         self.partition = partition
         self.epoch = epoch
+        """The coordinator epoch, which is the leader epoch of the partition."""
         self.context = context
         self.serving = False
         self.entries = TxnIds(context.room, context.open_room)
@@ -143,50 +151,62 @@ class TxnShard:
         self.inherited: set[str] = set()
         """The ids whose transactions an earlier coordinator began, and this one has not changed."""
         self.marking: dict[str, Marking] = {}
+        """The prepared transactions whose markers were sent and whose completion is not written yet, by id."""
         self.waiting: dict[str, list[Deferred]] = {}
+        """By id, the requests that wait for its transaction to end."""
         self.timers = Timers()
-        """One for each id in a transaction: its time-out or its completion.  One for each family of idle ids, by its
-        number.  One for each `Deferred`."""
+        """The timers of the shard, which have three kinds of key.
+
+        An id in a transaction is the key of its timeout or its completion. The number of a family of idle ids is the
+        key of its check for expiry. A `Deferred` is the key of its own deadline.
+        """
         self.sweeps: dict[int, IdSweep] = {}
+        """The checks for expiry that are in progress, by the number of their family."""
         self.unstated: list[str] = []
-        """The ids that the current restatement has not reached, the next one last."""
+        """The ids that the current checkpoint has still to write, the next one last."""
         self.rests_until: Instant = 0
+        """No timer is processed before this time."""
 
     # Requests ----------------------------------------------------------------------------------------------------
 
-    def ask(self, txn_id: str, ask: TxnAsk, ticket: Ticket, until: Instant, now: Now, out: ShardOut) -> None:
-        """Answer with a `TxnAnswer`.  While the last transaction is ending, the request waits; at `until` it is
-        answered with CONCURRENT_TRANSACTIONS."""
+    def ask(self, txn_id: str, request: TxnAsk, ticket: Ticket, until: Instant, now: Now, out: ShardOut) -> None:
+        """Handle a request, and respond with a `TxnAnswer`.
+
+        While the previous transaction is ending, the request waits. At `until` it fails with CONCURRENT_TRANSACTIONS.
+        """
         if not self.serving:
             out.reply(ticket, TxnAnswer(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
             return
         self._complete(txn_id, now, out)
         before = self.entries.get(txn_id)
         try:
-            entry, answer = rules.decide(before, ask, now.wall, self.context.limits.producer_epoch_max)
+            entry, response = rules.decide(before, request, now.wall, self.context.limits.producer_epoch_max)
         except Refused as refused:
-            entry, answer = None, TxnAnswer(refused.code)
+            entry, response = None, TxnAnswer(refused.code)
         if entry is not None and not self._has_room(txn_id, before, entry):
             out.note("no memory for more open transactions", level="warning", id=txn_id[:300])
-            entry, answer = None, TxnAnswer(ErrorCode.CONCURRENT_TRANSACTIONS)
+            entry, response = None, TxnAnswer(ErrorCode.CONCURRENT_TRANSACTIONS)
 
         if entry is not None:
             self._write(txn_id, entry, now, out)
-        if answer is None:
-            self._defer(Deferred(txn_id, ask, ticket, until), out)
+        if response is None:
+            self._defer(Deferred(txn_id, request, ticket, until), out)
         else:
             # A coordinator that was replaced must neither fence a producer nor let it write.
-            out.acts.append(Reply(ticket, answer, txn_id in self.uncommitted, not answer.needs_id, True))
+            out.acts.append(Reply(ticket, response, txn_id in self.uncommitted, not response.needs_id, True))
 
     def _has_room(self, txn_id: str, before: TxnEntry | None, entry: TxnEntry) -> bool:
-        """While open transactions fill their room, new ids and large transactions must try again, until some have
-        ended or timed out.  Small transactions of known ids have the same room again for themselves."""
-        room = self.context.open_room
+        """Return whether the memory budget of open transactions allows this change.
+
+        While that budget is used up, new ids and large transactions must retry until some transactions have ended or
+        timed out. Small transactions of known ids have a reserve of the same size for themselves.
+        """
+        budget = self.context.open_room
         if before is None:
-            return room.used <= room.bytes_max
-        more = open_weight(txn_id, entry) - open_weight(txn_id, before)
-        reserve = room.bytes_max if len(entry.partitions) <= SMALL_PARTITIONS else 0
-        return entry.state is not TxnState.ONGOING or room.used + more <= room.bytes_max + reserve
+            return budget.used <= budget.bytes_max
+        added_bytes = open_weight(txn_id, entry) - open_weight(txn_id, before)
+        reserve = budget.bytes_max if len(entry.partitions) <= SMALL_PARTITIONS else 0
+        return entry.state is not TxnState.ONGOING or budget.used + added_bytes <= budget.bytes_max + reserve
 
     def _defer(self, deferred: Deferred, out: ShardOut) -> None:
         queue = self.waiting.setdefault(deferred.txn_id, [])
@@ -197,8 +217,10 @@ class TxnShard:
         self.timers.set(deferred, deferred.until)
 
     def shown(self, txn_id: str, committed: bool = False) -> TxnEntry | None:
-        """The state for an operator: a prepared transaction has only the partitions that lack its marker.  With
-        `committed`, the state of the last committed record."""
+        """Return an id's state for an operator: a prepared transaction has only the partitions that lack its marker.
+
+        With `committed`, return the state of the last committed record.
+        """
         if committed and txn_id in self.uncommitted:
             (_, entry), (_, after) = self.uncommitted[txn_id][:2]
             completes = entry is not None and entry.state in PREPARED and after is not None and is_idle(after)
@@ -210,13 +232,13 @@ class TxnShard:
 
     @staticmethod
     def failed(body: Any, code: ErrorCode) -> TxnAnswer:
-        """What replaces any answer whose records were not committed."""
+        """Return the error that replaces any response whose records were not committed."""
         return TxnAnswer(coordinator_error(code))
 
     # The end of a transaction ------------------------------------------------------------------------------------
 
     def committed(self, steps: list[TxnWritten | None], now: Now, out: ShardOut) -> None:
-        """Records are committed: the markers of prepared transactions are sent.  None stands for the loaded log."""
+        """Handle committed records: send the markers of prepared transactions. None stands for the loaded log."""
         prepared: list[str] = []
         for step in steps:
             if step is None:
@@ -230,7 +252,10 @@ class TxnShard:
             out.facts.append(Returned(self.context.sender, list(begun.values())))
 
     def _settle(self, step: TxnWritten) -> bool:
-        """Whether this is the last record of its id.  The steps of refused records come back too, and are ignored."""
+        """Note that a record is committed, and return whether it is the last record of its id.
+
+        The steps of rejected records come back too, and are ignored.
+        """
         states = self.uncommitted.get(step.txn_id)
         if states is None or states[1] is not step:
             return False
@@ -240,7 +265,7 @@ class TxnShard:
         return len(states) == 1
 
     def marked(self, marking: Marking, now: Now, out: ShardOut) -> None:
-        """Every partition has acknowledged the marker: the requests that waited are decided, in order."""
+        """Decide the waiting requests in order, now that every partition has acknowledged the marker."""
         txn_id = marking.txn_id
         if self.marking.get(txn_id) is marking:
             self.timers.set(txn_id, now.mono + COMPLETE_MS * MS)
@@ -369,7 +394,7 @@ class TxnShard:
         out.steps.append(step)
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
-        """The log refused a batch: its ids have their earlier states again (KAFKA-5351)."""
+        """Roll the ids of a batch that the log has rejected back to their earlier states (KAFKA-5351)."""
         out.note("records refused", partition=self.partition, code=code.name, records=len(appended.records))
         self.rests_until = now.mono + RETRY_MS * MS
         for txn_id, _ in reversed(appended.undo):
@@ -387,9 +412,9 @@ class TxnShard:
                     self.marking[txn_id] = Marking(self, txn_id, entry._replace(partitions=()))
 
     def replayed(self, header: Header, records: list[LogRecord]) -> None:
-        """Take records of the log.  Raises `Refused(CORRUPT_MESSAGE)`."""
-        for one in records:
-            self.entries.put(read_key(one.key or b""), None if one.value is None else read_entry(one.value))
+        """Apply records of the log while the shard loads. Raises `Refused(CORRUPT_MESSAGE)`."""
+        for record in records:
+            self.entries.put(read_key(record.key or b""), None if record.value is None else read_entry(record.value))
 
     def loaded(self, budget: Budget, now: Now, out: ShardOut) -> bool:
         """The log is replayed.  The shard serves when all of it is committed."""
@@ -411,16 +436,19 @@ class TxnShard:
                 self._write(txn_id, entry._replace(updated=now.wall), now, out)
 
     def restate(self, first: bool, budget: Budget) -> tuple[list[Record], bool]:
-        """The next slice of live records.  An id that changes meanwhile has its record in the log anyway."""
+        """Return the next records of a checkpoint, and whether they are the last.
+
+        An id that changes meanwhile has its record in the log anyway.
+        """
         if first:
             self.unstated = list(self.entries)[::-1]
-        found = [(txn_id, self.entries.get(txn_id)) for txn_id in next_slice(self.unstated)]
-        live = [entry_record(txn_id, entry) for txn_id, entry in found if entry is not None]
-        budget.spend(2 * len(found), sum([len(key) + len(value or b"") for key, value in live]))
+        entries = [(txn_id, self.entries.get(txn_id)) for txn_id in next_slice(self.unstated)]
+        live = [entry_record(txn_id, entry) for txn_id, entry in entries if entry is not None]
+        budget.spend(2 * len(entries), sum([len(key) + len(value or b"") for key, value in live]))
         return live, not self.unstated
 
     def resign(self, now: Now, out: ShardOut) -> list[dict[Any, Any]]:
-        """Another shard takes over: waiting requests are answered with NOT_COORDINATOR, and no marker is sent again."""
+        """Stop serving: waiting requests fail with NOT_COORDINATOR, and no marker is sent again."""
         self.serving = False
         for queue in self.waiting.values():
             for deferred in queue:
