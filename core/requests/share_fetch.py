@@ -150,7 +150,8 @@ class ShareCall:
         broker = self.broker
         if not self.session.is_open:
             raise Refused(ErrorCode.INVALID_RECORD_STATE, "The share session has ended.")
-        if broker.authorizer.enabled and (topic := broker.topics_by_id.get(topic_partition[0])) is not None:  # noqa: SIM102
+        topic_id = topic_partition[0]
+        if broker.authorizer.enabled and (topic := broker.topics_by_id.get(topic_id)) is not None:  # noqa: SIM102
             if not broker.authorizer.admits(self.call, Operation.READ, ResourceType.TOPIC, topic.name, out):
                 raise Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
         known = self.used.get(topic_partition)

@@ -184,11 +184,11 @@ def _change(broker: Broker, call: Call, then: Any, out: Out) -> Provision | None
 def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an AlterShareGroupOffsets request (key 91)."""
     starts = {
-        place: partition.start_offset
+        topic_partition: partition.start_offset
         for topic in call.body.topics
         for partition in topic.partitions
         if partition.start_offset >= 0
-        and (place := _place(broker, topic.topic_name, partition.partition_index)) is not None
+        and (topic_partition := _place(broker, topic.topic_name, partition.partition_index)) is not None
     }
     if (change := _change(broker, call, _altered, out)) is not None:
         change.reset(starts, now, out)

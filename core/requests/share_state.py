@@ -57,14 +57,14 @@ _NOTHING: Final = StoredShare(0, 0)
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a request of one of the five APIs."""
     body, api = call.body, _APIS[call.api_key]
-    entries = [(topic.topic_id, one) for topic in body.topics for one in topic.partitions]
-    if call.api_key == INITIALIZE and _is_given_up(broker, call, [one for _, one in entries]):
+    entries = [(topic.topic_id, entry) for topic in body.topics for entry in topic.partitions]
+    if call.api_key == INITIALIZE and _is_given_up(broker, call, [entry for _, entry in entries]):
         out.note("delayed reset of a share group dropped", conn=call.session.conn)
         call.session.close(out)
         return
     gathering = GatheredCall(broker, call, len(entries), partial(_response, api))
-    for index, (topic_id, one) in enumerate(entries):
-        key = ShareKey(body.group_id, topic_id, one.partition)
+    for index, (topic_id, entry) in enumerate(entries):
+        key = ShareKey(body.group_id, topic_id, entry.partition)
         try:
             _check(broker, key)
             host = broker.shares.shards.host_of(key.text)
@@ -73,10 +73,10 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
             continue
         step, leader = ShardOut(), host.leader
         offset = leader.log.end
-        host.shard.ask(api.rule, key, one, gathering.part(index), now, step)
+        host.shard.ask(api.rule, key, entry, gathering.part(index), now, step)
         host.perform(step, now, out)
         if broker.shares.labels is not None and leader.log.end > offset:
-            broker.shares.labels.append(StateWritten(leader, offset, key, one, host.shard.stored.get(key)))
+            broker.shares.labels.append(StateWritten(leader, offset, key, entry, host.shard.stored.get(key)))
     if not entries:
         gathering.nothing_to_ask(out)
 

@@ -114,8 +114,8 @@ class SharePersister:
 
             return take
 
-        for place, entry in entries.items():
-            self.ask(ShareKey(group, *place), entry, taker(place), now, out)
+        for partition, entry in entries.items():
+            self.ask(ShareKey(group, *partition), entry, taker(partition), now, out)
         if not entries:
             then(results, now, out)
 

@@ -29,8 +29,8 @@ CHECKED_BYTES_MIN: Final = 256 * 1024
 class ReadOwner(Protocol):
     """An object that waits for the reads of a `ShareReading`."""
 
-    def has_read(self, asked: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
-        """Handle the end of a read. Unless `asked` is None, `data` holds the intact batches that it describes."""
+    def has_read(self, read: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
+        """Handle the end of a read. Unless `read` is None, `data` holds the intact batches that it describes."""
 
 
 class ShareReading:

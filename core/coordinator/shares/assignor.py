@@ -29,22 +29,23 @@ def assign(members: Sequence[ShareCandidate], partitions: Mapping[str, list[Plac
     """
     if all(member.topics == members[0].topics for member in members):
         return _share_out(
-            [member.had for member in members], [place for those in partitions.values() for place in those]
+            [member.had for member in members],
+            [partition for of_topic in partitions.values() for partition in of_topic],
         )
     subscribers: dict[str, list[int]] = {}
     for number, member in enumerate(members):
         for name in member.topics:
             subscribers.setdefault(name, []).append(number)
     targets: list[list[Place]] = [[] for _ in members]
-    names = {those[0][0]: name for name, those in partitions.items() if those}
+    names = {of_topic[0][0]: name for name, of_topic in partitions.items() if of_topic}
     held: dict[tuple[int, str | None], list[Place]] = {}
     for number, member in enumerate(members):
-        for place in sorted(member.had):
-            held.setdefault((number, names.get(place[0])), []).append(place)
-    for name, those in partitions.items():
+        for partition in sorted(member.had):
+            held.setdefault((number, names.get(partition[0])), []).append(partition)
+    for name, of_topic in partitions.items():
         numbers = subscribers.get(name, [])
         previous = [held.get((number, name), []) for number in numbers]
-        for number, share in zip(numbers, _share_out(previous, those), strict=True):
+        for number, share in zip(numbers, _share_out(previous, of_topic), strict=True):
             targets[number] += share
     return targets
 

@@ -18,7 +18,7 @@ from odradek.core.coordinator.streams.schema import ACTIVE, STABLE, STANDBY, UNR
 
 
 def reconcile(draft: Draft, group: StreamsGroup, member: StreamsMember, owned: Collection[Duty] | None) -> None:
-    """Take the member's next step. `owned` are the tasks that its heartbeat reports; None if it reports none.
+    """Take the member's next step. `owned` are the tasks that its heartbeat reports; None if it has no such lists.
 
     A task changes its role on a member without a pause, so its state stays open: a standby remains until the active
     task is free, and an active task that is revoked is a standby at once.
