@@ -100,7 +100,7 @@ MISBEHAVIOUR_CANARIES: Final = (
     _zombie("G1-epoch", "a heartbeat with any earlier epoch counts", "MemberEpochFence", "coordinator.groups.epochs",
             "sent == member.previous_epoch < member.epoch", "sent < member.epoch"),
     _zombie("T7-known", "a coordinator takes an earlier epoch", "EpochFence", "coordinator.txns.rules",
-            "ask.epoch != entry.epoch or", "ask.epoch > entry.epoch or"),
+            "request.epoch != entry.epoch or request.epoch >", "request.epoch > entry.epoch or request.epoch >"),
     _zombie("T10-none", "a transaction commits for a member without a generation", "FencedByGeneration", COMMITS,
             "named = request.member_id or ", "named = "),
     _subscriber("G1-owned", "the previous epoch counts, whatever the member owns", "MemberEpochFence",
@@ -113,6 +113,6 @@ MISBEHAVIOUR_CANARIES: Final = (
                  "if name.group in self.pending:", "if False:"),
     _interleaver("T22", "a commit drops the later offset of another transaction",
                  "LastCommitCounts StableReadHasNoPending", LEDGER,
-                 "offers[at + 1 :] if commit else", "() if commit else"),
+                 "offers[index + 1 :] if commit else", "() if commit else"),
 )
 # fmt: on

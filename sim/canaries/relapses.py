@@ -125,7 +125,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.index_cache", "self.landmarks_max = LANDMARKS_MAX", "self.landmarks_max = 0", "EveryoneFinishes"
     ),
     "leader-without-an-address": _without(
-        "core.raft.raft", " or (endpoints and not known.endpoints)", "", "EveryoneFinishes"
+        "core.raft.raft", "endpoints and not previous_leader.endpoints", "False", "EveryoneFinishes"
     ),
     "new-journal-too-soon": _without(
         "core.log.recorder",
@@ -153,8 +153,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "registered-after-its-end": _without("core.requests.brokers", "if restarts and ", "if False and ", "StepAllowed"),
     "removed-on-one-disk": _without(
         "core.raft.history",
-        "self.entries[-2:] if self.current_at >= high",
-        "[self.entries[-1], *([one for one in self.entries if one[0] < high] or self.entries[:1])[-1:]] if True",
+        "self.entries[-2:] if self.current_at >= high_watermark",
+        "[self.entries[-1], *([entry for entry in self.entries if entry[0] < high_watermark] or self.entries[:1])[-1:]]"
+        " if True",
         "EveryoneFinishes",
     ),
     "snapshot-while-stopping": _without(
