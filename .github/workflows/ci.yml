@@ -43,6 +43,9 @@ jobs:
     steps:
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git python3
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 2 # A fresh seed that fails is run again on the parent commit.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
