@@ -123,6 +123,28 @@ def may_restart_at_tiered_end(log: Log, now: Now) -> bool:
     return log.start >= uploaded_end or log.remote.confirmed_until(log, uploaded_end, now) == uploaded_end
 
 
+def local_range(log: Log) -> tuple[Offset, Offset]:
+    """The first offset that the log's files may have, and the offset after the last."""
+    return log.extent if log.quarantined else (log.start, log.end)
+
+
+def may_restart_at(log: Log, leader_start: Offset, now: Now) -> bool:
+    """Whether a follower may empty its log, to replicate from `leader_start` or the tiered end, whichever is later.
+
+    It does not get the records before that offset again.  So each of them must be deleted by a decision of the quorum,
+    or have been read from this broker's bucket.  If they were not read yet, that begins.
+    """
+    tier = log.tier
+    if tier is None:
+        return True
+    assert log.remote is not None
+    first, end = local_range(log)
+    end = min(end, max(leader_start, tier.end))
+    if max(first, tier.start) >= end:
+        return True
+    return end <= tier.end and log.remote.confirmed_until(log, end, now) == end
+
+
 def is_locally_older(log: Log, position: int, ms: int, now: WallMs) -> bool:
     """Whether the segment at this position of a tiered log is older than `ms`, for its upload and its local retention.
 

@@ -12,7 +12,7 @@ from typing import Any, Protocol
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log, Probe
-from odradek.core.log.tier import continues, may_restart_at_tiered_end
+from odradek.core.log.tier import continues, may_restart_at, may_restart_at_tiered_end
 from odradek.core.machine import FileReader, Out
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, parse
@@ -47,6 +47,7 @@ class Follower:
         "_leader_start",
         "_probe",
         "_reads",
+        "_start_to_follow",
         "_turned_down",
         "copied_before",
         "cut_to",
@@ -92,6 +93,8 @@ class Follower:
         self.rests_until: Instant = 0
         self._leader_start: Offset = log.start
         """Where a damaged log would begin when it is replicated again."""
+        self._start_to_follow: Offset = 0
+        """The log start in the leader's last answer while the logs agreed."""
         self.listeners: dict[ReadListener, None] = {}
         self._reads = reads
         self._errors = 0
@@ -163,7 +166,7 @@ class Follower:
             self._rest(now)
             if not data.error_code and reports_loss(asked):
                 self.unanswered = False
-            if self.may_mend and not self.log.closed:
+            if not self.log.closed and self.is_ready_to_recopy(now):
                 self.mend(now, out)
             return
         if self.log.closed:
@@ -191,9 +194,18 @@ class Follower:
         # The high watermark of a new leader may lie before what it has compacted; its first own record does not.
         if self.log.end >= data.high_watermark and self.log.latest_epoch == self.epoch:
             self._copying = False
+        self._start_to_follow = data.log_start_offset
         if data.log_start_offset > self.log.start:
-            self.log.raise_start(data.log_start_offset, now, out)
+            self.follow_start(now, out)
         self.moved(out)
+
+    def follow_start(self, now: Now, out: Out) -> None:
+        """Delete the records before the leader's log start.  A tiered log follows only as far as the quorum has
+        decided: after the recovery of a quorum, a leader may report its local start although nothing was deleted."""
+        tier = self.log.tier
+        start = self._start_to_follow if tier is None else min(self._start_to_follow, tier.start)
+        if start > self.log.start:
+            self.log.raise_start(start, now, out)
 
     def moved(self, out: Out) -> None:
         """More of the log is written, or a higher high watermark of the leader is known: readers may continue."""
@@ -254,7 +266,8 @@ class Follower:
     # Errors ------------------------------------------------------------------------------------------------------
 
     def _refused(self, code: ErrorCode, data: PartitionData, now: Now, out: Out) -> None:
-        if code is ErrorCode.OFFSET_OUT_OF_RANGE and self._is_elsewhere(data.log_start_offset):
+        is_elsewhere = code is ErrorCode.OFFSET_OUT_OF_RANGE and self._is_elsewhere(data.log_start_offset)
+        if is_elsewhere and may_restart_at(self.log, data.log_start_offset, now):
             self._begin_at(data.log_start_offset, now, out)
             return
         if code is ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE and self.log.tier is not None:
@@ -295,6 +308,15 @@ class Follower:
     def may_mend(self) -> bool:
         """Whether the log is damaged, and neither the controller nor the leader counts on it."""
         return bool(self.log.quarantined) and not self.electable and not self.unanswered
+
+    @property
+    def waits_for_tier(self) -> bool:
+        """Whether the leader of this damaged log begins after the tiered end that this node knows."""
+        return self.log.tier is not None and self._leader_start > self.log.tier.end
+
+    def is_ready_to_recopy(self, now: Now) -> bool:
+        """Whether `mend` may be called.  The intact part of a damaged log may be the last copy of uploaded records."""
+        return self.may_mend and may_restart_at(self.log, self._leader_start, now)
 
     def mend(self, now: Now, out: Out) -> None:
         """No other replica depends on the damaged log any more: delete it, and replicate from the leader's start."""

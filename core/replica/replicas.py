@@ -145,7 +145,12 @@ class Replicas:
         """Replicate a damaged log again as soon as the controller would elect only other replicas.  If an empty log
         led, everything committed would be lost."""
         follower.electable = self.member.id in (*state.isr, *state.elr)
-        if follower.may_mend and state.leader >= 0:
+        if state.leader >= 0:
+            self.recopy_if_ready(follower, now, out)
+
+    def recopy_if_ready(self, follower: Follower, now: Now, out: Out) -> None:
+        """Empty the follower's log if it is damaged and nothing depends on it any more."""
+        if follower.is_ready_to_recopy(now):
             follower.mend(now, out)
             self.following.moved(follower, now, out)
 

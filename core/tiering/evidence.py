@@ -6,7 +6,7 @@ has read them from its own bucket, with the right checksums, shortly before.  Un
 
 Four kinds of inspection (`inspections.py`) gather the evidence:
 
-* a `Confirmation` reads what local retention, or a restart of the log at the tiered end, wants to delete;
+* a `Confirmation` reads what local retention wants to delete, or what a short or damaged log gives up when emptied;
 * an `Audit` compares listings with the manifest, a few in each periodic check;
 * an `Investigation` follows a read that has failed;
 * a `Recheck` reads the known losses again in each periodic check, and repairs those that the local log can.
@@ -22,8 +22,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.log.log import Log
 from odradek.core.log.store import partition_of
-from odradek.core.log.tier import Tier
+from odradek.core.log.tier import Tier, local_range
 from odradek.core.machine import Out
+from odradek.core.replica.follower import Follower
 from odradek.core.tiering import names
 from odradek.core.tiering.calls import StoreCalls
 from odradek.core.tiering.condition import FAILING_MS
@@ -122,7 +123,7 @@ class ReplicaEvidence:
     @property
     def _unconfirmed_from(self) -> Offset:
         """The first offset that needs evidence.  Those before the tier's start are deleted by a decision."""
-        return max(self.confirmed, self.log.start, self.tier.start)
+        return max(self.confirmed, local_range(self.log)[0], self.tier.start)
 
     # Deleting local records --------------------------------------------------------------------------------------
 
@@ -133,7 +134,7 @@ class ReplicaEvidence:
         self.wanted = max(self.wanted, wanted)
         if not self._failure or now.mono - self._failed_at >= RETRY_MS * MS:
             self.checks.enqueue(Confirmation, self)
-        kept_from = max(self.log.start, self.tier.start)
+        kept_from = max(local_range(self.log)[0], self.tier.start)
         lost_from = [max(lost.first, kept_from) for lost in self.losses.ranges if lost.end > kept_from]
         return min(wanted, self._unconfirmed_from, *lost_from)
 
@@ -149,6 +150,8 @@ class ReplicaEvidence:
         if broker.ready and self.partition in broker.replicas.by_partition and not self.log.closed:
             broker.use_tiering().lead_if_waiting(self.partition, now, out)
             replica = broker.replicas.by_partition[self.partition]
+            if isinstance(replica, Follower):
+                broker.replicas.recopy_if_ready(replica, now, out)
             start = replica.log.start
             if replica.failure is None:
                 replica.log.retain(now, replica.high, out)
@@ -208,7 +211,7 @@ class ReplicaEvidence:
             self.audit_soon()
         elif known is None and not self.losses.ranges:
             self.audit_soon()  # Objects are seldom lost alone.
-        self.losses.add(lost, self.log.start)
+        self.losses.add(lost, local_range(self.log)[0])
         if known is None and lost.first >= self.log.start:
             self.checks.enqueue(Recheck, self)
         if not self._has_logged_loss:
@@ -242,12 +245,13 @@ class ReplicaEvidence:
 
     def unreadable(self) -> Iterator[UnreadableRange]:
         """The losses, and the records that stay on the disk because requests for them have kept failing."""
-        log, row = self.log, (self.topic, self.partition.partition)
+        row = (self.topic, self.partition.partition)
+        local_start, local_end = local_range(self.log)
         for lost in self.losses.ranges:
             first = max(lost.first, self.tier.start)
-            cuts = sorted({first, lost.end, *(at for at in (log.start, log.end) if first < at < lost.end)})
+            cuts = sorted({first, lost.end, *(at for at in (local_start, local_end) if first < at < lost.end)})
             for begin, end in pairwise(cuts) if first < lost.end else []:
-                yield UnreadableRange(*row, begin, end, lost.why, lost.name, log.start <= begin < log.end)
+                yield UnreadableRange(*row, begin, end, lost.why, lost.name, local_start <= begin < local_end)
         is_lasting = self._failure and self._failed_at - self._failing_since >= FAILING_MS * MS
         if is_lasting and not self.losses.ranges and self._unconfirmed_from < self.wanted:
             yield UnreadableRange(*row, self._unconfirmed_from, self.wanted, self._failure, "", True)

@@ -144,6 +144,8 @@ class Tiering:
         if led is not None and (led.leader is not replica or not log.config.tiered):
             del self.led[partition]
             start = max(start, led.start if led.leader is replica else 0)  # DeleteRecords may wait for it.
+        if not isinstance(replica, Leader) and tier != before and not log.closed:
+            broker.replicas.recopy_if_ready(replica, now, out)
         if replica.failure is not None or log.closed:
             return
         if isinstance(replica, Leader):
@@ -162,6 +164,8 @@ class Tiering:
         if isinstance(replica, Leader):
             replica.deleted(out)
         else:
+            replica.follow_start(now, out)
+            replica.moved(out)
             broker.replicas.following.moved(replica, now, out)
 
     def _led(self, leader: Leader) -> LedTier:

@@ -3,7 +3,8 @@
 Knows: the settings of logs, and what the disk is doing.  Does not know: the timers of the node.
 Invariant: it only reads.  A period begins again after a pause of the process:
 
-    RetentionKept      a segment that is too old, too much or before the log start is deleted within two checks
+    RetentionKept      a segment that is too old, too much or before the log start is deleted within two checks;
+                       an uploaded one as much later as the bucket explains (`bucket_waits`)
     FilesRemoved       the file of a deleted segment is removed after `file.delete.delay.ms`
     WaitsForTheDisk    a new log start, a truncation and the closing of the directory never wait while the disk is idle
     RoomNoticed        a node with a full disk looks for room every `full_retry_ms`
@@ -25,6 +26,7 @@ from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, FileName, Instant
+from odradek.sim.checkers.bucket_waits import is_explained
 from odradek.sim.checkers.changes import Replica
 from odradek.sim.checkers.leaders import SLACK_MS, Leaders
 from odradek.sim.checkers.repairs import Repairs
@@ -105,7 +107,7 @@ class Late:
                 leaders.check_deleting(host.mono)
         if host.mono >= duties.next_look and serves:
             duties.next_look = host.mono + LOOK_MS * MS
-            duties.repairs.look(node)
+            duties.repairs.look(host, node)
             if whole:
                 leaders.look(node, host.mono)
             if whole and host.mono >= duties.calm_at:
@@ -178,19 +180,13 @@ def _check_retention(host: Host, node: Node, duties: Duties) -> None:
     wall, check_ms = host.now.wall, node.broker.config.log_retention_check_interval_ms
     for replica in node.broker.replicas.by_log.values():
         log = replica.log
-        if log.segments and not _awaits_bucket(node, replica) and (why := _why_expired(replica, log.segments[0], wall)):
+        if log.segments and (why := _why_expired(replica, log.segments[0], wall)):
             key = (replica, log.segments[0], why, log.generation, id(log.config), host.skew_ms)
             since = duties.expired[key] = before.get(key, host.mono)
-            if host.mono - since > (2 * check_ms + SLACK_MS) * MS:
+            waited, allowed, end = host.mono - since, (2 * check_ms + SLACK_MS) * MS, log.segments[0].next
+            if waited > allowed and not (end > log.start and is_explained(host, log, end, waited, allowed)):
                 what = f"{host.name} keeps {log.segments[0].file}, which has been {why}"
                 raise Violation("RetentionKept", f"{what} for {(host.mono - since) // MS} ms")
-
-
-def _awaits_bucket(node: Node, replica: Replica) -> bool:
-    """Whether the replica wants to delete its oldest segment, and has not read it from the bucket yet."""
-    tiering = node.broker.tiering
-    evidence = None if tiering is None else tiering.checks.replicas.get(replica.partition)
-    return evidence is not None and evidence.confirmed < replica.log.segments[0].next <= evidence.wanted
 
 
 def _why_expired(replica: Replica, oldest: Segment, wall: int) -> str:

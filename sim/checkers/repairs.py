@@ -4,13 +4,17 @@ Knows: the metadata that a node has applied.  Does not know: what is damaged, or
 Invariant: it only reads, and also judges after silent damage.  `late` calls it while the process serves:
 
     DamagedHandsOver  a leader whose log is quarantined requests an ISR without itself at once
-    DamagedIsCopied   a follower knows whether it may be elected; a damaged one on which nothing depends is emptied
+    DamagedIsCopied   a follower knows whether it may be elected; a damaged one on which nothing depends is emptied,
+                      a tiered one as much later as the bucket explains (`bucket_waits`)
 """
 
 from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
+from odradek.core.types import MS, Instant
+from odradek.sim.checkers.bucket_waits import is_explained
 from odradek.sim.world import Violation
+from odradek.sim.world.host import Host
 
 
 class Repairs:
@@ -21,6 +25,8 @@ class Repairs:
         self.intact: dict[Leader, None] = {}
         self.suspects: list[tuple[Follower, int]] = []
         """The followers that were wrong at the last look, with their partition epochs."""
+        self.due_since: dict[Follower, Instant] = {}
+        """Since when each damaged follower waits only for its bucket, by the monotonic clock of the process."""
 
     def changed(self, leader: Leader, has_asked: bool) -> None:
         """A step changed a leader that has followers.  `has_asked`: for another ISR, in this step or still."""
@@ -32,18 +38,24 @@ class Repairs:
             if len(leader.isr) > 1 and not has_asked:
                 raise Violation("DamagedHandsOver", f"{self.name} stays in the ISR of the damaged {leader.log.name}")
 
-    def look(self, node: Node) -> None:
+    def look(self, host: Host, node: Node) -> None:
         """Once in a second.  The node may apply metadata in several steps, so only the second look counts."""
         self.intact = {leader: None for leader in self.intact if leader.failure is None}
         before, self.suspects = self.suspects, []
+        was_due, self.due_since = self.due_since, {}
+        retry = 2 * node.broker.config.remote_log_manager_task_interval_ms * MS
         topics = node.broker.metadata.image.topics_by_id
         for one in node.broker.replicas.by_log.values():
             if type(one) is not Follower or (topic := topics.get(one.partition.topic_id)) is None:
                 continue
             state = topic.partitions[one.partition.partition]
             electable = one.member.id in state.isr or one.member.id in state.elr
-            if state.leader >= 0 and state.leader_epoch == one.epoch and (one.may_mend or one.electable != electable):
+            is_late = one.may_mend and not one.waits_for_tier
+            if is_late:
+                since = self.due_since[one] = was_due.get(one, host.mono)
+                is_late = not is_explained(host, one.log, one.log.extent[1], host.mono - since, retry)
+            if state.leader >= 0 and state.leader_epoch == one.epoch and (is_late or one.electable != electable):
                 if (one, state.partition_epoch) in before:
-                    what = "keeps the damaged" if one.may_mend else f"does not know the ISR {state.isr} of"
+                    what = "keeps the damaged" if is_late else f"does not know the ISR {state.isr} of"
                     raise Violation("DamagedIsCopied", f"{self.name} {what} {one.log.name}")
                 self.suspects.append((one, state.partition_epoch))

@@ -70,6 +70,18 @@ class Objects(dict[str, bytes]):
         return ObjectDone(effect.then)
 
 
+class GetHistory:
+    """What the bucket did with the gets of one process.  Times are those of the world."""
+
+    def __init__(self) -> None:
+        self.hindered_until: Instant = 0
+        """When the last get that a fault has failed or slowed is answered."""
+        self.missed_at: dict[str, Instant] = {}
+        """For each folder, with its final slash, when a get last came for an object that had been deleted."""
+        self.first_served_at: dict[tuple[str, int], Instant] = {}
+        """For the name and the first byte of each get, when it first succeeded."""
+
+
 class SimulatedBucket:
     """The store of all machines of a world.  `on_change` is called after each put or delete that takes effect."""
 
@@ -84,6 +96,12 @@ class SimulatedBucket:
         """The machine, the name and the first byte of each get that has succeeded."""
         self.until: dict[tuple[str, str], Instant] = {}
         """When each trouble ends, by its kind and the machine that has it."""
+        self._deleted: set[str] = set()
+        self._gets: dict[tuple[str, int], GetHistory] = {}
+
+    def gets_of(self, disk: TimedDisk) -> GetHistory:
+        """The history of the process that uses this disk now."""
+        return self._gets.setdefault((disk.name, disk.life), GetHistory())
 
     def trouble(self, kind: str, ms: int, machine: str = "") -> None:
         """One of `TROUBLES` begins, for one machine or for all."""
@@ -102,7 +120,8 @@ class SimulatedBucket:
         """Take up an effect of the process that uses this disk."""
         rng, life, machine = self.rng, disk.life, disk.name
         there, back = skewed(rng, 1, LATENCY_MS_MAX), skewed(rng, 1, LATENCY_MS_MAX)
-        why, arrives = "", True
+        why, arrives, gets = "", True, self.gets_of(disk)
+        usual_ms = there + back
         if self._has(GONE, machine):
             why, arrives, back = UNAVAILABLE, False, back if rng.random() < 0.7 else timeout_ms
         elif self._has(REFUSING, machine):
@@ -117,6 +136,8 @@ class SimulatedBucket:
             why = DAMAGED
         if there + back >= timeout_ms:
             why = TIMED_OUT
+        if isinstance(effect, GetObject) and (why or there + back > usual_ms):
+            gets.hindered_until = max(gets.hindered_until, self.world.now + min(there + back, timeout_ms) * MS)
 
         def tell(event: ObjectDone | ObjectFailed, ms: int) -> None:
             self.world.after(ms * MS, machine, lambda: disk.tell(event) if disk.life == life else None)
@@ -137,6 +158,11 @@ class SimulatedBucket:
             event = self.objects.perform(sent, bytes)  # type: ignore[arg-type]
             if isinstance(sent, GetObject) and isinstance(event, ObjectDone) and not why:
                 self.served.add((machine, sent.name, sent.at))
+                gets.first_served_at.setdefault((sent.name, sent.at), self.world.now)
+            elif isinstance(sent, GetObject) and sent.name in self._deleted:
+                gets.missed_at[sent.name.rpartition("/")[0] + "/"] = self.world.now
+            elif isinstance(sent, DeleteObject):
+                self._deleted.add(sent.name)
             if isinstance(sent, PutObject | DeleteObject):
                 if why or disk.life != life:
                     self.world.count("changes of the bucket that nobody was told of")

@@ -13,6 +13,7 @@ from odradek.io.tools.health.evidence import parse_state
 from odradek.io.tools.offline.durable import DurableFiles
 from odradek.io.tools.offline.quorum import QuorumRecovery
 from odradek.io.tools.offline.survey import Survey
+from odradek.sim.world.bucket import Objects
 from tests.support.talk import batch, creation, production
 from tests.support.tiers import TIERED, TieredTown, stored, value
 from tests.support.town import settings
@@ -98,6 +99,33 @@ def test_nothing_is_deleted_if_the_bucket_does_not_reach_the_log_until_a_person_
     scanned(town)
     assert (stranded(town), kept & set(town.objects)) == ([], set())
     assert town.read(1, start) == list(map(value, range(start, 80)))
+
+
+@pytest.mark.parametrize("is_behind", [False, True])
+def test_a_follower_keeps_the_records_before_the_start_of_a_stranded_leader_until_they_are_deleted(tmp_path, is_behind):
+    town = TieredTown(2)
+    leader, (follower,) = town.leader, town.followers
+    town.labs[follower].objects = Objects()  # So it keeps all its records.
+    town.fill(10)
+    files = deepcopy(town.files[town.decider])
+    town.fill(10)
+    if is_behind:
+        town.kill(follower)
+    town.fill(20)
+    start = town.log(leader).start
+    del town.objects[[name for name in stored(town) if name.kind.endswith("log")][-1].text]
+    recover(town, files, tmp_path)
+    if is_behind:
+        town.run(30_000)
+        town.up(follower).objects = Objects()
+    town.run(30_000)
+
+    assert town.labs[leader].noted(adoption.STRANDED)
+    assert (town.log(follower).start, town.log(follower).end) == (0, 20 if is_behind else 40)
+
+    assert town.delete_before(start).error_code == 0
+    town.settle()
+    assert (town.log(follower).start, town.log(follower).end) == (start, 40)
 
 
 def test_the_objects_of_a_forgotten_topic_stay(tmp_path):

@@ -100,6 +100,30 @@ def test_a_short_log_is_emptied_only_after_its_records_were_read_from_the_bucket
     assert town.read(short)[:30] == list(map(value, range(30)))
 
 
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_damaged_log_is_emptied_only_after_its_records_were_read_from_the_bucket(restarts):
+    town = TieredTown(replicas=2, local_retention_bytes="2000")
+    (node,) = town.followers
+    town.fill(32)
+    log = town.log(node)
+    first, files = log.start, [segment.file for segment in log.segments]
+    assert 0 < first < log.tier.end
+    town.labs[node].objects = Objects()
+    town.labs[node].act(lambda now, out: log.quarantine("a test has damaged it", out))
+    town.run(2 * CHECK_MS)
+    if restarts:
+        town.up(node).objects = Objects()
+    town.run(20 * CHECK_MS)
+    assert town.log(node).quarantined
+    assert set(files) <= set(town.labs[node].files)
+    kept = [finding for finding in findings(town.labs[node]) if finding.kind.name == "bucket-unconfirmed"]
+    assert f"t:0 offsets {first} to 29" in kept[0].text
+
+    town.labs[node].objects = town.objects
+    town.settle()
+    assert town.read(node) == list(map(value, range(32)))
+
+
 @pytest.mark.parametrize("later", [0, 20])
 def test_a_timestamp_in_the_future_does_not_keep_a_segment_on_the_disk(later):
     lab, client = filled(0, local_retention_bytes="-1", local_retention_ms="5000", remote_copy_lag_ms="2000")

@@ -7,6 +7,7 @@ from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.canaries.scenes import DATA, Scene
 from odradek.sim.run import perform
 from odradek.sim.workloads.table import extended
+from odradek.sim.world.bucket import REFUSING
 
 pytestmark = pytest.mark.interpreted
 
@@ -44,6 +45,20 @@ def damaged():
     return attrs.evolve(scene.plan, liveness_ms=20_000)
 
 
+def tiered(refused_ms=0):
+    """Uploaded segments leave the disk.  The bucket may refuse all requests, from before the first one is too old."""
+    scene = Scene("late", 1, 24_000, 1, {"segment.bytes": "1024"})
+    scene.client("plain", 50, ops=30)
+    scene.change(nodes=extended(scene.plan, ["tiering"]).nodes, workloads=("tiering",))
+    local = {"remote.storage.enable": "true", "retention.ms": "-1", "local.retention.ms": "5000"}
+    local["local.retention.bytes"] = "-2"
+    scene.change(topics=tuple(attrs.evolve(topic, config=topic.config | local) for topic in scene.plan.topics))
+    scene.configure({"log.retention.check.interval.ms": "500", "remote.storage.description.interval.ms": "0"})
+    if refused_ms:
+        scene.fault(5000, REFUSING, ms=refused_ms, everywhere=True)
+    return scene.plan
+
+
 COMMIT, FOLLOWERS, REPLICAS = "log.commit", "replica.followers", "replica.replicas"
 NEGLECTS = {
     "RetentionKept": (alone, "log.log", "retention.retain(self, now, high_watermark, out)", "pass"),
@@ -69,6 +84,27 @@ def test_a_node_that_neglects_a_duty_is_found(rule):
         outcome = perform(plan(), hashed=False)
 
     assert outcome.rule == rule, outcome.what
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [("self.checks.enqueue(Confirmation, self)", "pass"), ("self.confirmed = offset", "pass")],
+    ids=["it never reads", "it reads again and again"],
+)
+def test_a_replica_that_waits_for_a_whole_bucket_is_found(old, new):
+    edit = Edit("odradek.core.tiering.evidence", old, new)
+
+    with edited(edit.module, edit.source()):
+        outcome = perform(tiered(), hashed=False)
+
+    assert outcome.rule == "RetentionKept", outcome.what
+
+
+@pytest.mark.parametrize("refused_ms", [0, 18_000])
+def test_a_replica_may_wait_for_as_long_as_its_bucket_refuses(refused_ms):
+    outcome = perform(tiered(refused_ms), hashed=False)
+
+    assert outcome.rule == "", outcome.what
 
 
 @pytest.mark.parametrize("plan", [alone, cluster, damaged])
