@@ -221,6 +221,28 @@ def test_a_full_disk(odradek, witness):
         wait_until(lambda: odradek.ok("broker", "list", "-o", "json").objects[0]["free_bytes"] < 4 << 20, "the reserve")
 
 
+@pytest.mark.expects_errors("an object of the bucket is missing or damaged")
+def test_the_command_for_a_lost_object_gives_up_no_later_record(odradek, monkeypatch, tmp_path):
+    config = SMALL | {"remote.storage.url": tmp_path.as_uri(), "remote.storage.description.interval.ms": "0"}
+    config |= {"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"}
+    settings = ("remote.storage.enable=true", "segment.bytes=1048576", "local.retention.bytes=1", "retention.ms=-1")
+    with Broker(config=config) as broker:
+        monkeypatch.setenv("ODRADEK_BROKERS", broker.bootstrap_servers)
+        odradek.ok("topic", "create", "t", *(word for setting in settings for word in ("-c", setting)))
+        producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
+        for _ in range(4):  # Each record fills a segment.
+            producer.produce("t", b"x" * 600_000)
+            assert producer.flush(30) == 0
+        wait_until(lambda: odradek.ok("topic", "size", "t", "--json").objects[0]["bytes"] < 1 << 20, "local retention")
+
+        (second,) = tmp_path.glob(f"*/logs/*/{1:020}-*.log")
+        second.unlink()
+        wait_until(lambda: "bucket-lost" in advice_of(odradek), "the audit does not find the loss")
+        follow_advice(odradek, "bucket-lost")
+
+        assert odradek.ok("consume", "t", "-e", "-f", "%o\\n").lines == ["2", "3"]
+
+
 def test_a_certificate_of_another_listener_and_its_renewal(witness, tmp_path):
     authority = Authority(tmp_path)
     with held_port() as held:
