@@ -169,6 +169,7 @@ def test_the_caller_can_choose_the_outcome_of_a_transaction_in_doubt(log, copy):
     assert (row["first_offset"], row["outcome"], records(log, copy, "txn")[3]["type"]) == (2, "commit", "COMMIT")
 
 
+@pytest.mark.expects_errors("shard cannot be loaded", "a partition is damaged")
 def test_a_broker_serves_the_repaired_logs_and_continues_their_offsets(log, copy, capfd):
     zero(*abort_marker(log, copy), 78)
     last = files(log, copy, "plain")[-1]
