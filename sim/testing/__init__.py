@@ -1,4 +1,4 @@
-"""Your own services against a whole simulated cluster, with seeded faults: `simulate(scenario, seeds)`.
+"""This package tests your own services against a simulated cluster with seeded faults: `simulate(scenario, seeds)`.
 
 `docs/using/simulation.md` is the tutorial.
 """

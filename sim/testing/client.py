@@ -1,7 +1,9 @@
-"""The scenario's own Kafka client.  It needs only asyncio, so it works on simulated time and on real time.
+"""This is the Kafka client that a scenario itself uses to create topics, produce input and read results.
 
-Knows: the few requests that a scenario needs, each in one version.  Does not know: services, faults.
-Invariant: a call is repeated until it succeeds or meets an error that is not retriable; a record is written once.
+It needs only asyncio, so it works on simulated time and on real time. It implements only the few requests that a
+scenario needs, each in one version.
+
+Invariant: a call is retried until it succeeds or meets an error that is not retriable. Each record is written once.
 """
 
 import asyncio
@@ -25,18 +27,20 @@ Route = tuple[Address, str, int]
 """A leader, a topic and a producer id."""
 
 VERSIONS: Final = {0: 8, 1: 11, 3: 8, 9: 7, 10: 2, 19: 5, 22: 1}
+"""The version in which each API is used, by API key."""
 ANSWER_S: Final = 3.0
+"""The timeout of one request, including the time to connect."""
 TOPIC_S: Final = 120.0
 BACKOFF_S: Final = 0.2
 FETCH_BYTES: Final = 4 << 20
 
 
 class KafkaRefused(Exception):
-    """The broker answered with an error that is not retriable."""
+    """The broker responded with an error that is not retriable."""
 
 
 class Again(Exception):
-    """The broker answered with a retriable error."""
+    """The broker responded with a retriable error."""
 
 
 class Message(NamedTuple):
@@ -55,7 +59,7 @@ def check(code: int, what: str) -> None:
 
 
 class ScenarioClient:
-    """Tasks may share it: each connection has one request at a time."""
+    """This is a minimal Kafka client. Tasks may share it, since each connection has one request at a time."""
 
     def __init__(self, bootstrap_servers: str) -> None:
         self._bootstrap = [address for text in bootstrap_servers.split(",") if (address := parse_address(text))]
@@ -103,11 +107,13 @@ class ScenarioClient:
     async def append(
         self, partition: Partition, pairs: Sequence[tuple[bytes | None, bytes | None]], producer: int, sequence: int
     ) -> range:
-        """Write keys and values as one batch of an idempotent producer; returns their offsets.  What the producer
-        has for one leader at one moment travels in one request, as with any client."""
+        """Write keys and values as one batch of an idempotent producer, and return their offsets.
+
+        As with any client, the batches that are ready for one leader at the same moment travel in one request.
+        """
         now_ms = int(time.time() * 1000)
-        rows = [Record(number, now_ms, key, value) for number, (key, value) in enumerate(pairs)]
-        batch = build(rows, producer_id=producer, producer_epoch=0, base_sequence=sequence)
+        batch_records = [Record(number, now_ms, key, value) for number, (key, value) in enumerate(pairs)]
+        batch = build(batch_records, producer_id=producer, producer_epoch=0, base_sequence=sequence)
         data = produce.PartitionProduceData(index=partition[1], records=memoryview(batch))
 
         async def act() -> range:
@@ -118,41 +124,51 @@ class ScenarioClient:
             batches.append(data)
             result = (await sending)[partition[1]]
             check(result.error_code, f"writing to {partition[0]}")
-            return range(result.base_offset, result.base_offset + len(rows))
+            return range(result.base_offset, result.base_offset + len(batch_records))
 
         return await self._retry(act)
 
     async def read(self, partition: Partition) -> tuple[list[Message], bool]:
         """All committed records of a partition, and whether no transaction is open in it."""
         while True:
-            position, found = self._read.setdefault(partition, (0, []))
+            position, messages = self._read.setdefault(partition, (0, []))
             data = await self._retry(lambda: self._fetch(partition, position))  # noqa: B023 - it is used at once
-            aborted = {(one.producer_id, one.first_offset) for one in data.aborted_transactions or ()}
+            aborted = {(txn.producer_id, txn.first_offset) for txn in data.aborted_transactions or ()}
             for batch in batches_in(data.records):
-                header, rows = parse(batch), [one for one in records(batch) if one.offset >= position]
-                began = {one for one in aborted if one[0] == header.producer_id and one[1] <= header.base_offset}
+                header, unread = parse(batch), [record for record in records(batch) if record.offset >= position]
+                began = {
+                    open_txn
+                    for open_txn in aborted
+                    if open_txn[0] == header.producer_id and open_txn[1] <= header.base_offset
+                }
                 if header.is_control:
                     aborted -= began
                 elif not (began and header.is_transactional):
-                    found += [Message(partition[1], one.offset, one.key, one.value) for one in rows]
+                    messages += [
+                        Message(partition[1], visible.offset, visible.key, visible.value) for visible in unread
+                    ]
                 position = header.next_offset
             position = max(position, data.log_start_offset)
-            self._read[partition] = position, found
+            self._read[partition] = position, messages
             if position >= data.last_stable_offset:
-                return found, data.last_stable_offset == data.high_watermark
+                return messages, data.last_stable_offset == data.high_watermark
 
     async def committed(self, group: str) -> dict[Partition, int]:
-        """The offsets of a group, when no transaction holds any."""
+        """Return the committed offsets of a group, once no open transaction has offsets pending."""
 
         async def act() -> dict[Partition, int]:
-            found = await self._ask_any(membership.FindCoordinatorRequest(key=group))
-            check(found.error_code, f"group {group}")
+            coordinator = await self._ask_any(membership.FindCoordinatorRequest(key=group))
+            check(coordinator.error_code, f"group {group}")
             request = commits.OffsetFetchRequest(group_id=group, topics=None, require_stable=True)
-            response = await self._ask(Address(found.host, found.port), request)
-            rows = {(topic.name, one.partition_index): one for topic in response.topics for one in topic.partitions}
-            for code in (response.error_code, *(one.error_code for one in rows.values())):
+            response = await self._ask(Address(coordinator.host, coordinator.port), request)
+            results = {
+                (topic.name, fetched.partition_index): fetched
+                for topic in response.topics
+                for fetched in topic.partitions
+            }
+            for code in (response.error_code, *(result.error_code for result in results.values())):
                 check(code, f"group {group}")
-            return {partition: one.committed_offset for partition, one in rows.items()}
+            return {partition: entry.committed_offset for partition, entry in results.items()}
 
         return await self._retry(act)
 
@@ -160,7 +176,9 @@ class ScenarioClient:
         """The results by partition.  Its task begins when the other tasks that are ready have added their batches."""
         topic = produce.TopicProduceData(name=route[1], partition_data=tuple(self._unsent.pop(route)[0]))
         request = produce.ProduceRequest(transactional_id=None, acks=-1, timeout_ms=2000, topic_data=(topic,))
-        return {one.index: one for one in (await self._ask(route[0], request)).responses[0].partition_responses}
+        return {
+            result.index: result for result in (await self._ask(route[0], request)).responses[0].partition_responses
+        }
 
     async def _fetch(self, partition: Partition, offset: int) -> Any:
         wanted = fetch.FetchPartition(partition=partition[1], fetch_offset=offset, partition_max_bytes=FETCH_BYTES)
@@ -176,8 +194,11 @@ class ScenarioClient:
         wanted = (metadata.MetadataRequestTopic(name=topic),)
         response = await self._ask_any(metadata.MetadataRequest(topics=wanted, allow_auto_topic_creation=False))
         check(response.topics[0].error_code, f"topic {topic}")
-        brokers = {one.node_id: Address(one.host, one.port) for one in response.brokers}
-        leaders = {(topic, one.partition_index): one.leader_id for one in response.topics[0].partitions}
+        brokers = {broker.node_id: Address(broker.host, broker.port) for broker in response.brokers}
+        leaders = {
+            (topic, partition_metadata.partition_index): partition_metadata.leader_id
+            for partition_metadata in response.topics[0].partitions
+        }
         if not brokers.keys() >= set(leaders.values()):
             raise Again
         self._leaders |= {partition: brokers[node] for partition, node in leaders.items()}

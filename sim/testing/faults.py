@@ -1,7 +1,6 @@
-"""The faults of one run of a scenario, drawn from its seed.
+"""This module draws the faults of one run of a scenario from its seed.
 
-Knows: the kinds, and how often each comes.  Does not know: how they are made, or which services exist.
-Invariant: the faults of a seed depend only on the seed, the chosen kinds and the length of the period.
+Invariant: the faults of a seed depend only on the seed, the chosen kinds and the length of the fault period.
 """
 
 from collections.abc import Iterable
@@ -11,10 +10,12 @@ from odradek.sim.world.chance import between, chosen, stream
 
 
 class Kind(NamedTuple):
-    """At most `often` of them in 15 seconds, each between `ms` long."""
+    """A kind of fault has a frequency, a duration and a description."""
 
     often: int
+    """The maximum number of such faults in 15 seconds."""
     ms: tuple[int, int]
+    """The shortest and the longest duration."""
     text: str
 
 
@@ -41,15 +42,17 @@ TRIGGERS: Final = ("", "delivery", "commit", "ack")
 
 
 class Fault(NamedTuple):
-    """`target` and `other` select a service or a node, modulo their number.  With a `trigger`, the fault comes
-    `lag_ms` after the next such event."""
+    """A fault is one planned failure of a service or a node."""
 
     at_ms: int
     kind: str
     target: int
+    """The index of the affected service, modulo the number of services."""
     other: int
+    """The index of the affected node, modulo the number of nodes."""
     ms: int
     trigger: str = ""
+    """If set, the fault strikes `lag_ms` after the service's next event of this kind."""
     lag_ms: int = 0
 
 
@@ -63,7 +66,7 @@ def kinds_named(faults: str | Iterable[str]) -> tuple[str, ...]:
 
 
 def draw(seed: int, kinds: tuple[str, ...], seconds: float) -> tuple[Fault, ...]:
-    """Each kind is left out of some seeds, so that the others meet a quieter system."""
+    """Draw the faults of a seed. Each kind is left out of some seeds, so that the others meet a quieter system."""
     faults = []
     for name in kinds:
         rng, kind = stream(str(seed), "scenario", name), KINDS[name]

@@ -1,7 +1,6 @@
-"""Runs that failed once, kept as files beside the test, so that they run first ever after.
+"""A kept run is a run that failed once. It is stored in a file beside the test, and runs first from then on.
 
-Knows: the file format.  Does not know: when a run is kept.
-Invariant: a file has the faults themselves, so it does not depend on how a later release draws them from a seed.
+Invariant: the file contains the faults themselves, so it does not depend on how a later release draws them from a seed.
 """
 
 import json
@@ -27,11 +26,11 @@ def stem_of(test: str) -> str:
 
 def versions() -> dict[str, str]:
     """What the steps of a run depend on, besides the user's code."""
-    found = {"python": platform.python_version(), "odradek": VERSION}
+    installed = {"python": platform.python_version(), "odradek": VERSION}
     for name in LIBRARIES:
         with suppress(metadata.PackageNotFoundError):
-            found[name] = metadata.version(name)
-    return found
+            installed[name] = metadata.version(name)
+    return installed
 
 
 def keep(folder: Path, stem: str, run: Run) -> Path:
@@ -44,7 +43,8 @@ def keep(folder: Path, stem: str, run: Run) -> Path:
 
 
 def kept_runs(folder: Path, stem: str) -> tuple[list[Run], list[str]]:
-    """The kept runs of a test, and a warning for each that other versions made.  Raises ValueError."""
+    """Return the kept runs of a test, and a warning for each that was recorded with other versions. Raises
+    ValueError."""
     runs, warnings, present = [], [], versions()
     for path in sorted(folder.glob(f"{stem}-*.json")):
         try:

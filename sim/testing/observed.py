@@ -1,7 +1,6 @@
-"""What happened in a run of a scenario: faults, and what the services sent and received.
+"""This module records what happens in a run of a scenario: faults, and what the services send and receive.
 
-Knows: the kinds of event.  Does not know: where they come from, or what they explain.
-Invariant: events are in the order of their times, and plain data.
+Invariant: events are plain data, in the order of their times.
 """
 
 from collections.abc import Callable
@@ -28,26 +27,29 @@ EVENTS_MAX: Final = 500_000
 
 
 class Event(NamedTuple):
-    """`who` is a node, or a life of a service such as `billing-2#1`.  `offsets` has a range for each partition that the
-    event concerns: records that were delivered or acknowledged, or an empty one at a committed offset.  `detail` is
-    the kind of a fault, or the group."""
+    """An event is one entry of a run's timeline."""
 
     ms: int
     who: str
+    """The name of a node, or of one process ("life") of a service, such as `billing-2#1`."""
     kind: str
     text: str
     offsets: dict[Partition, range]
+    """For each partition concerned, the range of records that were delivered or acknowledged. A committed offset is an
+    empty range."""
     detail: str
+    """The kind of the fault, or the name of the group."""
 
 
 class Observed:
-    """`clock` gives the milliseconds since the scenario began."""
+    """This class collects the events of one run, and calls the triggers that wait for them."""
 
     def __init__(self, clock: Callable[[], int]) -> None:
         self.clock = clock
+        """Returns the milliseconds since the scenario began."""
         self.events: list[Event] = []
         self.triggers: dict[tuple[str, str], list[Callable[[], object]]] = {}
-        """By life and kind of event: what to call at the next one."""
+        """The callbacks to run at the next event, by process name and kind of event."""
 
     def add(
         self, who: str, kind: str, text: str, offsets: dict[Partition, range] | None = None, detail: str = ""
@@ -61,7 +63,7 @@ class Observed:
 
 
 def named(partition: Partition) -> str:
-    """As Kafka's tools name it."""
+    """Format a partition as Kafka's tools do: `topic-0`."""
     return f"{partition[0]}-{partition[1]}"
 
 

@@ -1,8 +1,9 @@
-"""A real cluster with real child processes beside it: the `Stage` in real time, for clients with threads in C and for
-services in any language.
+"""This module implements `Stage` in real time, with a real cluster and real child processes.
 
-Knows: signals, and what `odradek.io.testing.Cluster` offers; its caller passes that class.  Does not know: scenarios.
-Invariant: when a run ends, or its caller dies, so does every process of it.  A seed repeats the faults, not the run.
+It serves clients that have threads in C, and services in any language. The caller passes the class
+`odradek.io.testing.Cluster`. In real time a seed repeats the faults, but not the run.
+
+Invariant: when a run ends or its caller dies, every process of the run ends too.
 """
 
 import asyncio
@@ -58,7 +59,7 @@ class RealCluster(Protocol):
 
 
 class ChildProcess:
-    """See `stage.Process`.  Signals go to its process group, so they reach what a start script has started."""
+    """This `stage.Process` is a real process. Signals go to its group, so they reach the children of a start script."""
 
     def __init__(self, command: list[str], servers: str, output: Path, warden: Warden) -> None:
         environment = os.environ | {"KAFKA_BOOTSTRAP_SERVERS": servers, "ODRADEK_BROKERS": servers}
@@ -98,7 +99,7 @@ class ChildProcess:
 
 
 class RealStage:
-    """See `stage.Stage`.  One thread makes the faults of nodes, one after the other."""
+    """This `stage.Stage` is a real cluster. One thread injects the faults of nodes, one after the other."""
 
     sees_wire = False
 
@@ -133,11 +134,11 @@ class RealStage:
         raise ValueError("a real network cannot be cut here")
 
     def strike(self, fault: str, node: str, seconds: float) -> None:
-        one = self._nodes[node]
+        target = self._nodes[node]
         if fault == "node-pause":
-            self._operator.submit(self._pause, one, seconds)
+            self._operator.submit(self._pause, target, seconds)
             return
-        for step in (one.kill if fault == "node-kill" else one.stop, partial(time.sleep, seconds), one.start):
+        for step in (target.kill if fault == "node-kill" else target.stop, partial(time.sleep, seconds), target.start):
             self._operator.submit(step)
 
     def _pause(self, node: RealNode, seconds: float) -> None:
@@ -168,5 +169,5 @@ def in_real_time(
             asyncio.run(asyncio.wait_for(world.play(scenario), setup.seconds + LIMIT_S))
         except Exception as error:
             run = failed(run, error)
-        said = output.read_bytes()[-OUTPUT_BYTES_MAX:].decode(errors="replace")
-        return run._replace(events=tuple(stage.observed.events), output=said)
+        output_tail = output.read_bytes()[-OUTPUT_BYTES_MAX:].decode(errors="replace")
+        return run._replace(events=tuple(stage.observed.events), output=output_tail)

@@ -1,7 +1,6 @@
-"""One run of a scenario: what it is given, and what comes back.
+"""This module defines the input and the result of one run of a scenario, and performs a run on simulated time.
 
-Knows: the order of a simulated run.  Does not know: other runs, reports.
-Invariant: `simulated` is called once in a process, which ends afterwards: the threads of the run never end.
+Invariant: `simulated` is called once in a process, which exits afterwards, because the threads of the run never end.
 """
 
 import asyncio
@@ -25,7 +24,7 @@ from odradek.sim.testing.world import PromiseBroken, World
 Scenario = Callable[[World], Coroutine[Any, Any, object]]
 
 CONFIG: Final = {"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3"}
-"""Fifty partitions each would only take time."""
+"""Broker settings for every scenario. The default of fifty partitions for each internal topic would only cost time."""
 
 LIMIT_S: Final = 1800.0
 """A scenario that has not ended this long after its period of faults never will."""
@@ -33,25 +32,30 @@ FAILURE_CHARS_MAX: Final = 3000
 
 
 class Setup(NamedTuple):
-    """What all runs of a scenario share.  `seconds` is the period of faults."""
+    """The setup holds what all runs of a scenario share."""
 
     kinds: tuple[str, ...]
+    """The kinds of faults that may be drawn."""
     seconds: float
+    """The length of the period in which faults strike."""
     nodes: int
     config: dict[str, str]
 
 
 class Run(NamedTuple):
-    """The result of one seed.  `failure` is empty if it passed; `rule` says what kind of failure it is, and `offsets`
-    which records it concerns, if that is known.  `digest` is empty in real time."""
+    """A run holds the seed and the faults of one execution of a scenario, and afterwards its result."""
 
     seed: int
     faults: tuple[Fault, ...]
     failure: str = ""
+    """The description of the failure; empty if the run passed."""
     rule: str = ""
+    """The kind of failure, by which failures of different runs are compared."""
     offsets: dict[Partition, range] = {}  # noqa: RUF012 - it is never changed
+    """The records that the failure concerns, if they are known."""
     events: tuple[Event, ...] = ()
     digest: str = ""
+    """A hash that identifies the steps of the run; empty in real time."""
     warnings: tuple[str, ...] = ()
     output: str = ""
     processor_s: float = 0.0
@@ -62,10 +66,10 @@ def failed(run: Run, error: BaseException) -> Run:
     if isinstance(error, PromiseBroken):
         return run._replace(failure=str(error), rule=str(error).partition(":")[0], offsets=error.offsets)
     frames = traceback.extract_tb(error.__traceback__)
-    own = [one for one in frames if not one.filename.startswith(_HIDDEN)] or frames
-    said = "".join(traceback.format_exception_only(error))[:FAILURE_CHARS_MAX]
+    own = [frame for frame in frames if not frame.filename.startswith(_HIDDEN)] or frames
+    message = "".join(traceback.format_exception_only(error))[:FAILURE_CHARS_MAX]
     where = f"{own[-1].filename}:{own[-1].lineno}" if own else ""
-    return run._replace(failure="".join([*traceback.format_list(own[-4:]), said]), rule=f"{type(error)} {where}")
+    return run._replace(failure="".join([*traceback.format_list(own[-4:]), message]), rule=f"{type(error)} {where}")
 
 
 _HIDDEN: Final = (os.path.dirname(__file__), os.path.dirname(asyncio.__file__), threading.__file__)

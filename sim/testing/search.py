@@ -1,8 +1,7 @@
-"""The process that runs the seeds of a scenario.
+"""The search process runs the seeds of a scenario, each in a fork, and repeats and shrinks the first that fails.
 
-Knows: forks, and what is done with a seed that fails.  Does not know: what happens in a run, how it is reported.
-Invariant: it never runs the application itself, so each fork begins from the same state.  Its caller fixes
-`PYTHONHASHSEED`.  The failure that it reports is that of the first failing seed, however many cores there are.
+Invariant: the search process never runs the application itself, so each fork begins from the same state. Its caller
+fixes `PYTHONHASHSEED`. It reports the failure of the first failing seed, however many cores there are.
 """
 
 import os
@@ -31,7 +30,7 @@ RUN_S_MAX: Final = 600
 
 
 class Search(NamedTuple):
-    """`runs` have their seeds and faults."""
+    """A search is the input of the search process. Each of its `runs` has a seed and faults, and no result yet."""
 
     parcel: Parcel
     setup: Setup
@@ -40,11 +39,13 @@ class Search(NamedTuple):
 
 
 class Findings(NamedTuple):
-    """`passed` are without their events.  `repeated` is the second run of the seed that failed."""
+    """The findings are the output of the search process."""
 
     passed: list[Run]
+    """The runs that passed, without their events."""
     failure: Run | None = None
     repeated: Run | None = None
+    """The second run of the seed that failed."""
     shrunk: Run | None = None
 
 
@@ -58,7 +59,7 @@ class Forks:
         self._cores = sorted(os.sched_getaffinity(0)) if sys.platform == "linux" else list(range(os.cpu_count() or 1))
 
     def results(self, runs: Sequence[Run], watched: int = 0) -> Iterator[Run]:
-        """In the order of `runs`.  The first `watched` look for reads of the real clock."""
+        """Yield the results in the order of `runs`. The first `watched` runs look for reads of the real clock."""
         turn = os.getpid() % len(self._cores)  # Searches that run side by side begin on different cores.
         free, ahead_max = self._cores[turn:] + self._cores[:turn], AHEAD_PER_CORE * len(self._cores)
         running: dict[int, tuple[int, int, Path]] = {}
@@ -148,15 +149,15 @@ def searched(forks: Forks, search: Search) -> Findings:
 
 
 def shrunk(forks: Forks, run: Run) -> Run:
-    """The run with so few faults that it no longer fails in the same way without any one of them."""
+    """Remove faults from a failing run until every remaining fault is needed for the same failure."""
     size = max(1, len(run.faults) // 2)
     while run.faults:
         faults = run.faults
         smaller = [Run(run.seed, faults[:at] + faults[at + size :]) for at in range(0, len(faults), size)]
         with closing(forks.results(smaller)) as results:  # type: ignore[type-var]
-            found = next((one for one in results if one.rule == run.rule), None)
-        if found is not None:
-            run = found
+            failing = next((result for result in results if result.rule == run.rule), None)
+        if failing is not None:
+            run = failing
         elif size == 1:
             break
         else:

@@ -1,7 +1,8 @@
-"""A service of a scenario: a process that is started again when it is killed or fails, as an orchestrator does it.
+"""A service is a process of a scenario that is restarted when it is killed or fails, as by an orchestrator.
 
-Knows: its lives.  Does not know: whether they are simulated.
-Invariant: at most one life runs at a time.  A life that returns by itself is the last.
+Each start of a service is called a life.
+
+Invariant: at most one life runs at a time. A service whose code returns by itself is not restarted.
 """
 
 import asyncio
@@ -26,16 +27,18 @@ def program_of(code: Callable[..., object] | Sequence[str], arguments: Sequence[
 
 
 class Service:
-    """`lives` counts its starts; `life` is the name of the last, such as `billing-2#1`."""
+    """A service is the handle with which a scenario kills, stops, pauses or upgrades one of its processes."""
 
     def __init__(self, stage: Stage, name: str, program: Program) -> None:
         self.name = name
         self.lives = 0
+        """The number of times that the service has been started."""
         self.life = ""
+        """The name of its latest process, such as `billing-2#1`."""
         self._stage = stage
         self._program = program
         self._down_s: float | None = None
-        """How long it stays down after an end that was ordered."""
+        """The delay before the restart after `kill` or `stop`; None if neither was called for this life."""
         self._deadline: asyncio.TimerHandle | None = None
         self._process = self._start()
         self.supervisor = asyncio.create_task(self._supervise())
@@ -58,11 +61,11 @@ class Service:
             self._deadline = asyncio.get_running_loop().call_later(GRACE_S, self._process.kill)
 
     def pause(self, seconds: float) -> None:
-        """It stands still, as in a long collection of garbage or on a frozen machine."""
+        """Suspend the process, as a long garbage collection or a frozen machine would."""
         self._process.pause(seconds)
 
     def upgrade(self, code: Callable[..., object] | Sequence[str], *arguments: object) -> None:
-        """Stop it in order; its next lives run this code."""
+        """Stop the service gracefully, and run this code from its next start on."""
         self._program = program_of(code, arguments)
         self.stop()
 

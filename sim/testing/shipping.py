@@ -1,7 +1,6 @@
-"""Carries a function of the user's module to another Python process.
+"""This module passes a function of the user's module to another Python process.
 
-Knows: how that module is found again.  Does not know: what the function does.
-Invariant: only names travel, so the function must stand at the top level of a module that has a file.
+Invariant: only names are passed, so the function must be defined at the top level of a module that has a file.
 """
 
 import ast
@@ -17,17 +16,18 @@ from typing import Any, NamedTuple
 
 
 class Parcel(NamedTuple):
-    """`rewrite`: failed assertions of the module show their values, as under pytest."""
+    """A parcel is a pickled function, with what another process needs to load its module."""
 
     module: str
     file: str
     path: list[str]
     rewrite: bool
+    """Whether the module's assertions are rewritten to show their values, as under pytest."""
     content: bytes
 
 
 def packed(function: Callable[..., object]) -> Parcel:
-    """Raises TypeError if the function, or an argument that is bound to it, cannot travel."""
+    """Pack a function. Raises TypeError if it, or an argument bound to it, cannot be passed to another process."""
     inner = function
     while isinstance(inner, partial):
         inner = inner.func

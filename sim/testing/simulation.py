@@ -1,7 +1,8 @@
-"""`simulate`: runs the seeds of a scenario, and reports the first that fails.
+"""`simulate` runs the seeds of a scenario, and reports the first that fails.
 
-Knows: the options of the fixture `kafka_seeds`, and the text of a report.  Does not know: what happens in a run.
-Invariant: the calling process is not changed: clocks and sockets are replaced only in a process of the simulation.
+It also applies the options of the fixture `kafka_seeds`.
+
+Invariant: the calling process is not changed. Clocks and sockets are replaced only in a process of the simulation.
 """
 
 import os
@@ -33,12 +34,14 @@ OUTPUT_LINES: Final = 8
 
 
 class ScenarioFailed(AssertionError):
-    """A seed failed.  `run` is its result, with the fewest faults if it was shrunk; `timeline` is its HTML file."""
+    """This error reports that a seed of a scenario failed."""
 
     def __init__(self, report: str, run: Run, timeline: Path) -> None:
         super().__init__(report)
         self.run = run
+        """The result of the seed, with the fewest faults if it was shrunk."""
         self.timeline = timeline
+        """The path of the HTML timeline of the run."""
 
 
 def simulate(
@@ -69,24 +72,24 @@ def simulate(
     parcel = packed(scenario)
     test = getattr(seeds, "test", "")
     folder, stem = Path(parcel.file).with_name(FOLDER), stem_of(test.rpartition("/")[2] or _name(scenario))
-    runs, said = kept_runs(folder, stem)
+    runs, version_warnings = kept_runs(folder, stem)
     drawn = [Run(seed, draw(seed, setup.kinds, seconds)) for seed in seeds]
     if getattr(seeds, "chosen", False):
-        runs = [run for run in runs if run.seed in {one.seed for one in drawn}]
+        runs = [run for run in runs if run.seed in {requested.seed for requested in drawn}]
     runs += drawn
     if not runs:
         raise ValueError("there is no seed to run")
     if real is None:
-        found = _searched(Search(parcel, setup, runs, shrink or getattr(seeds, "shrink", False)))
+        findings = _searched(Search(parcel, setup, runs, shrink or getattr(seeds, "shrink", False)))
     else:
-        found = _in_turn(runs, lambda run: in_real_time(scenario, setup, run, real))
-    seen = [text for run in (*found.passed, found.repeated) if run is not None for text in run.warnings]
-    for text in dict.fromkeys((*said, *seen)):
+        findings = _in_turn(runs, lambda run: in_real_time(scenario, setup, run, real))
+    seen = [text for run in (*findings.passed, findings.repeated) if run is not None for text in run.warnings]
+    for text in dict.fromkeys((*version_warnings, *seen)):
         warnings.warn(text, stacklevel=2)
-    if found.failure is None:
-        return found.passed
-    run = found.shrunk or found.failure
-    report = _report(found, run, test, real is not None)
+    if findings.failure is None:
+        return findings.passed
+    run = findings.shrunk or findings.failure
+    report = _report(findings, run, test, real is not None)
     page = Path(tempfile.mkdtemp(prefix="odradek-timeline-"), f"{stem}-{run.seed}.html")
     page.write_text(timeline(f"{_name(scenario)}, seed {run.seed}", report, run.events), "utf-8")
     kept = f"\nkept:     {keep(folder, stem, run)}" if getattr(seeds, "keep", False) else ""
@@ -138,17 +141,17 @@ def _in_turn(runs: list[Run], perform: Callable[[Run], Run]) -> Findings:
     return Findings(passed)
 
 
-def _report(found: Findings, run: Run, test: str, real: bool) -> str:
-    assert found.failure is not None
-    lines = [f"seed {run.seed} failed, after {len(found.passed)} that passed", "", run.failure.rstrip(), ""]
-    if found.shrunk is not None:
-        lines.append(f"It needs {len(run.faults)} of its {len(found.failure.faults)} faults:")
+def _report(findings: Findings, run: Run, test: str, real: bool) -> str:
+    assert findings.failure is not None
+    lines = [f"seed {run.seed} failed, after {len(findings.passed)} that passed", "", run.failure.rstrip(), ""]
+    if findings.shrunk is not None:
+        lines.append(f"It needs {len(run.faults)} of its {len(findings.failure.faults)} faults:")
     lines += [*(story(run.events) or ["No fault had come."]), ""]
     if last := run.output.splitlines()[-OUTPUT_LINES:]:
         lines += ["The last output of the services:", *(f"  {line[:200]}" for line in last), ""]
     if real:
         lines.append("In real time a seed repeats the faults, not the run.")
-    elif found.repeated is not None and found.repeated.digest != found.failure.digest:
+    elif findings.repeated is not None and findings.repeated.digest != findings.failure.digest:
         lines.append("A second run of this seed took other steps: the code reads something outside of the simulation.")
     again = f"pytest {shlex.quote(test)} --kafka-seed {run.seed}" if test else f"simulate(…, [{run.seed}])"
     return "\n".join([*lines, f"repeat:   {again}"])

@@ -1,7 +1,4 @@
-"""What a scenario runs on: a cluster, and a way to start processes.  It is simulated, or real.
-
-Knows: what both kinds can do.  Does not know: when it is done.
-"""
+"""A stage is what a scenario runs on: a cluster, and a way to start processes. It is either simulated or real."""
 
 from collections.abc import Callable
 from typing import Protocol
@@ -13,7 +10,7 @@ Program = Callable[[], object] | list[str]
 
 
 class Process(Protocol):
-    """One life of a service."""
+    """A process is one life of a service, from a start to its end."""
 
     def ending(self) -> str | None:
         """None while it runs; "" if it ended without an error; otherwise the error."""
@@ -25,16 +22,18 @@ class Process(Protocol):
         """SIGTERM."""
 
     def pause(self, seconds: float) -> None:
-        """It stands still for this time, with its connections open."""
+        """Suspend the process for this time, with its connections open."""
 
 
 class Stage(Protocol):
-    """`nodes` are the names of the nodes.  `sees_wire`: `observed` has the requests of the services."""
+    """This is the interface that the simulated and the real stage share."""
 
     bootstrap_servers: str
     nodes: list[str]
+    """The names of the nodes."""
     observed: Observed
     sees_wire: bool
+    """Whether `observed` includes the requests of the services."""
 
     def start(self, service: str, life: str, program: Program) -> Process:
         """Start a process of a service."""

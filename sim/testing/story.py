@@ -1,6 +1,7 @@
-"""Tells in a few lines what led to a failure: the faults, and what they did to the group and its offsets.
+"""This module summarises what led to a failure: the faults, and what they did to the group and its offsets.
 
-Knows: the patterns by which services lose or repeat records.  Does not know: what the scenario asserted.
+It recognises the usual patterns by which services lose or repeat records, whatever the scenario asserted.
+
 Invariant: each line states something that was seen on the wire, and what follows from it for any service.
 """
 
@@ -30,7 +31,7 @@ SOON_MS: Final = 1000
 
 
 class Line(NamedTuple):
-    """`kind` groups lines that tell the same pattern."""
+    """This is one line of the summary. Lines that report the same pattern have the same `kind`."""
 
     ms: int
     kind: str
@@ -38,17 +39,19 @@ class Line(NamedTuple):
 
 
 def story(events: Sequence[Event]) -> list[str]:
-    """The lines in the order of their times.  Of each pattern only the first few are told."""
+    """Return the lines of the summary in time order, with only the first few of each pattern."""
     lines = [*_plain(events), *_committed_before_death(events), *_repeats(events), *_returns(events)]
-    told: list[Line] = []
+    shown: list[Line] = []
     left_out = 0
     for line in sorted(dict.fromkeys(lines), key=lambda line: line.ms):
-        if sum(one.kind == line.kind for one in told) < (FAULT_LINES if line.kind == FAULT else LINES_OF_A_KIND):
-            told.append(line)
+        if sum(earlier.kind == line.kind for earlier in shown) < (
+            FAULT_LINES if line.kind == FAULT else LINES_OF_A_KIND
+        ):
+            shown.append(line)
         else:
             left_out += 1
     more = [f"and {left_out} more of these kinds"] if left_out else []
-    return [*(f"{line.ms / 1000:7.2f} s  {line.text}" for line in told), *more]
+    return [*(f"{line.ms / 1000:7.2f} s  {line.text}" for line in shown), *more]
 
 
 def _plain(events: Sequence[Event]) -> Iterator[Line]:

@@ -1,7 +1,6 @@
-"""A run as one HTML file: a lane for each node and service, and a table of all events.
+"""This module renders a run as one HTML file, with a lane for each node and service and a table of all events.
 
-Knows: HTML and SVG.  Does not know: what the events explain.
-Invariant: the page has no script and loads nothing; every text of the run is escaped.
+Invariant: the page has no script and loads nothing. Every text of the run is escaped.
 """
 
 from collections.abc import Iterator, Sequence
@@ -35,7 +34,7 @@ STYLE: Final = (
 
 
 def timeline(title: str, report: str, events: Sequence[Event]) -> str:
-    """Of a long run, the routine events are left out of the page."""
+    """Return the HTML page. The routine events are left out if there are more than `ROWS_MAX` events."""
     if len(events) > ROWS_MAX:
         events = [event for event in events if event.kind not in ROUTINE][:ROWS_MAX]
     legend = "".join(f'<span style="color:{colour}">&#9632; {kind}</span>' for kind, colour in COLOURS.items())

@@ -1,8 +1,8 @@
-"""A small process that ends the processes of a scenario when the caller of `simulate` dies, even of `kill -9`.
+"""The warden is a small process that ends a scenario's processes when the caller of `simulate` dies.
 
-Knows: process groups, and one directory.  Does not know: what runs in them.
-Invariant: it signals only groups that it was told to watch and not to forget.  It needs only the standard library, so
-that it starts quickly.
+This works even after `kill -9`. The warden needs only the standard library, so that it starts quickly.
+
+Invariant: it signals only the process groups that were passed to `watch` and not yet to `forget`.
 """
 
 import os
@@ -14,8 +14,11 @@ from contextlib import suppress
 
 
 class Warden:
-    """`with Warden(home) as warden`.  The groups that it still watches get their signal when the block ends, or when
-    this process dies; in that case `home` is removed too."""
+    """This context manager runs the warden process: `with Warden(home) as warden`.
+
+    The groups that are still watched get their signal when the block ends or this process dies. In the latter case the
+    directory `home` is removed too.
+    """
 
     def __init__(self, home: str) -> None:
         self._process = subprocess.Popen(

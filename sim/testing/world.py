@@ -1,7 +1,8 @@
-"""What a scenario can do, and the promises that it gets without an assertion.
+"""`World` is the API of a scenario: topics, services, and built-in checks ("promises") that need no assertion.
 
-Knows: services, the faults of this run, what was acknowledged.  Does not know: whether time is simulated.
-Invariant: no fault begins after `settled` has stopped waiting for them.
+It works in the same way on simulated time and on real time.
+
+Invariant: no fault begins after `settled` has stopped waiting for the faults.
 """
 
 import asyncio
@@ -45,12 +46,13 @@ class PromiseBroken(AssertionError):
 
 
 class World:
-    """The argument of a scenario.  `seed` is that of this run; `home` is a directory for the files of its services.
-    The period of faults begins with the first `spawn`."""
+    """A world is passed to a scenario as its argument. The period of faults begins with the first `spawn`."""
 
     def __init__(self, stage: Stage, seed: int, faults: Sequence[Fault], seconds: float, home: str) -> None:
         self.seed = seed
+        """The seed of this run."""
         self.home = home
+        """A directory for the files of the services."""
         self.bootstrap_servers = stage.bootstrap_servers
         self.services: list[Service] = []
         self._stage = stage
@@ -79,9 +81,13 @@ class World:
 
     async def read(self, topic: str) -> list[Message]:
         """All committed records of a topic, by partition and offset."""
-        found = [one for at in await self._client.partitions(topic) for one in (await self._client.read(at))[0]]
-        self._records_read += len(found)
-        return found
+        messages = [
+            message
+            for partition in await self._client.partitions(topic)
+            for message in (await self._client.read(partition))[0]
+        ]
+        self._records_read += len(messages)
+        return messages
 
     # Services ----------------------------------------------------------------------------------------------------
 
@@ -92,7 +98,7 @@ class World:
             for fault in self._faults:
                 self._in_background(self._strike(fault))
         stem = name or getattr(code, "__name__", "service")
-        number = 1 + sum(one.name.rpartition("-")[0] == stem for one in self.services)
+        number = 1 + sum(service.name.rpartition("-")[0] == stem for service in self.services)
         self.services.append(Service(self._stage, f"{stem}-{number}", program_of(code, arguments)))
         return self.services[-1]
 
@@ -116,13 +122,17 @@ class World:
                 for topic in names or sorted({topic for topic, _ in committed}) or self._inputs
                 for partition in await self._client.partitions(topic)
             }
-            ends = {partition: found[-1].offset + 1 for partition, (found, _) in logs.items() if found}
-            lag = {at: range(committed.get(at, 0), end) for at, end in ends.items() if committed.get(at, 0) < end}
+            ends = {partition: messages[-1].offset + 1 for partition, (messages, _) in logs.items() if messages}
+            lag = {
+                behind: range(committed.get(behind, 0), end)
+                for behind, end in ends.items()
+                if committed.get(behind, 0) < end
+            }
             if (committed, ends) != before:
                 before, changed_at = (committed, ends), time.monotonic()
             elif not lag and all(stable for _, stable in logs.values()):
                 self._records_read += len(ends)
-                return self._check_received(group, {partition: found for partition, (found, _) in logs.items()})
+                return self._check_received(group, {partition: log for partition, (log, _) in logs.items()})
             elif time.monotonic() - changed_at >= stall_s:
                 what = f"has not committed {spans(lag)}" if lag else "waits for a transaction that stays open"
                 raise PromiseBroken(f"no partition stalls: {stall_s:g} s after its last commit, {group} {what}", lag)
@@ -130,14 +140,14 @@ class World:
 
     async def nothing_twice(self, topic: str, identity: Callable[[Message], Hashable] | None = None) -> None:
         """Raises `PromiseBroken` if two committed records of a topic have the same identity (key and value)."""
-        found = await self.read(topic)
-        identities = [(one.key, one.value) if identity is None else identity(one) for one in found]
+        messages = await self.read(topic)
+        identities = [(message.key, message.value) if identity is None else identity(message) for message in messages]
         counts = Counter(identities)
-        if len(counts) < len(found):
-            twice = next(one for one in identities if counts[one] > 1)
-            copies = [one for one, its in zip(found, identities, strict=True) if its == twice]
-            places = " and ".join(f"{named((topic, one.partition))} at {one.offset}" for one in copies[:2])
-            text = f"{len(found) - len(counts)} records of {topic} are duplicates; {twice!r:.80} is in {places}"
+        if len(counts) < len(messages):
+            twice = next(candidate for candidate in identities if counts[candidate] > 1)
+            copies = [record for record, its in zip(messages, identities, strict=True) if its == twice]
+            locations = " and ".join(f"{named((topic, copy.partition))} at {copy.offset}" for copy in copies[:2])
+            text = f"{len(messages) - len(counts)} records of {topic} are duplicates; {twice!r:.80} is in {locations}"
             raise PromiseBroken(f"nothing twice in the output: {text}")
 
     def _check_received(self, group: str, logs: dict[Partition, list[Message]]) -> None:
@@ -149,7 +159,10 @@ class World:
             for partition, span in event.offsets.items():
                 if event.kind == DELIVERY and event.who in members and partition in received:
                     received[partition].update(span)
-        missed = {at: [one.offset for one in found if one.offset not in received[at]] for at, found in logs.items()}
+        missed = {
+            at: [message.offset for message in messages if message.offset not in received[at]]
+            for at, messages in logs.items()
+        }
         if skipped := {partition: range(some[0], some[-1] + 1) for partition, some in missed.items() if some}:
             raise PromiseBroken(f"nothing skipped: no member of {group} received {spans(skipped)}", skipped)
 
@@ -177,7 +190,7 @@ class World:
     async def _produce(self, topic: str, pairs: list[Pair], seconds: float) -> None:
         partitions, producer = await self._client.partitions(topic), await self._client.producer_id()
         ticks, began = max(1, int(seconds / TICK_S)), time.monotonic()
-        queues: dict[Partition, dict[int, list[Pair]]] = {one: {} for one in partitions}
+        queues: dict[Partition, dict[int, list[Pair]]] = {target: {} for target in partitions}
         for number, pair in enumerate(pairs):
             partition = partitions[(number if pair[0] is None else zlib.crc32(pair[0])) % len(partitions)]
             queues[partition].setdefault(number * ticks // len(pairs), []).append(pair)

@@ -1,7 +1,7 @@
-"""A simulated cluster with simulated processes beside it: the `Stage` on virtual time.
+"""This module implements `Stage` on simulated time, with a simulated cluster and simulated processes.
 
-Knows: the simulator's hosts, network and faults.  Does not know: scenarios.
-Invariant: `digest` covers every byte that the application sent, and when: two runs with one digest were the same run.
+Invariant: `digest` covers every byte that the application sent, and its time. Two runs with equal digests were the same
+run.
 """
 
 import asyncio
@@ -57,7 +57,7 @@ NODE_FAULTS: Final[dict[str, tuple[str, dict[str, Any]]]] = {
 
 
 class Unwatched:
-    """The broker is not under test here, and its checkers would double the time."""
+    """This watcher checks nothing: the broker is not under test here, and its checkers would double the time."""
 
     def began(self, host: Host) -> None: ...
 
@@ -67,7 +67,7 @@ class Unwatched:
 
 
 class VirtualProcess:
-    """See `stage.Process`.  The process ends with its first thread."""
+    """This `stage.Process` is simulated. It ends when its first thread ends."""
 
     def __init__(self, stage: "VirtualStage", machine: str, name: str, function: Callable[[], object]) -> None:
         self.error: BaseException | None = None
@@ -131,7 +131,7 @@ def _plan(seed: int, nodes: int, config: Mapping[str, str]) -> Plan:
 
 
 class VirtualStage:
-    """See `stage.Stage`.  Making it starts the cluster, and waits until that serves."""
+    """This `stage.Stage` is simulated. Its constructor starts the cluster and waits until the cluster serves."""
 
     sees_wire = True
 

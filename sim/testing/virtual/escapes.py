@@ -1,8 +1,7 @@
-"""Notices when an application leaves the simulation.
+"""This module detects escapes: uses of real sockets, processes, threads or clocks by a simulated application.
 
-Knows: the signs of real sockets, processes, threads and clocks.  Does not know: Kafka.
-Invariant: what would make a result wrong ends the run, also if the application catches the exception.  A read of the
-real clock is only a warning, because it is mostly for a log line.
+Invariant: an escape that would make a result wrong ends the run, even if the application catches the exception. A read
+of the real clock is only a warning, because it is mostly for a log line.
 """
 
 import os
@@ -31,14 +30,15 @@ LIBRARIES: Final = (os.path.dirname(os.__file__), "<frozen")
 
 
 class Escaped(BaseException):
-    """It is no `Exception`, so that a loop of retries does not catch it."""
+    """This is raised at an escape. It is not an `Exception`, so that a retry loop does not catch it."""
 
 
 class Escapes:
-    """`found` is the first escape, as a sentence."""
+    """This class watches one run for escapes."""
 
     def __init__(self) -> None:
         self.found = ""
+        """The description of the first escape."""
         self.warnings: dict[str, None] = {}
         sys.addaudithook(self._audit)
 

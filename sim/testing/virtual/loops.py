@@ -1,6 +1,7 @@
-"""asyncio's own event loop, on the simulated selector.
+"""This module runs asyncio's own event loop on the simulated selector.
 
-Knows: what asyncio would take from the machine besides sockets and clocks.  Does not know: what runs on it.
+It replaces what asyncio takes from the machine besides sockets and clocks.
+
 Invariant: tasks and futures are hashed by their order of creation, so a set of them has the same order in each run.
 """
 
@@ -33,7 +34,7 @@ class NumberedTask(asyncio.Task[Any]):
 
 
 class SimulatedLoop(asyncio.selector_events.BaseSelectorEventLoop):
-    """Stands for every new event loop."""
+    """This class replaces every new event loop."""
 
     def __init__(self) -> None:
         super().__init__(SimulatedSelector())

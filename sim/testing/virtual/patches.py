@@ -1,7 +1,6 @@
-"""Replaces what Python and the Kafka libraries take from the machine: clocks, chance, threads, sockets.
+"""This module replaces the clocks, randomness, threads and sockets that Python and the Kafka libraries use.
 
-Knows: the names under which these are found.  Does not know: scenarios, faults.
-Invariant: it is used only in a process that exists for simulations; nothing is ever put back.
+Invariant: it is used only in a process that exists for simulations. The originals are never restored.
 """
 
 import asyncio

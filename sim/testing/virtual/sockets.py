@@ -1,7 +1,8 @@
-"""Sockets and a selector for an application, on the simulated network.
+"""This module gives an application sockets and a selector on the simulated network.
 
-Knows: what asyncio and blocking code expect of a TCP socket.  Does not know: what the bytes mean.
-Invariant: no socket of the operating system is made.  An address outside of the cluster is an escape.
+They behave as asyncio and blocking code expect of a TCP socket.
+
+Invariant: no socket of the operating system is created. An address outside of the cluster is an escape (see `escapes`).
 """
 
 import errno
@@ -22,7 +23,7 @@ NEW, CONNECTING, OPEN, REFUSED, CLOSED = "new", "connecting", "open", "refused",
 
 
 class Tap(Protocol):
-    """Sees the bytes of one connection at the application's end."""
+    """A tap observes the bytes of one connection at the application's end."""
 
     def sent(self, data: bytes) -> None: ...
 
@@ -30,7 +31,7 @@ class Tap(Protocol):
 
 
 class Network:
-    """What all sockets share.  `escaped` ends the run with a text."""
+    """This class holds what all simulated sockets share. Calling `escaped` with a description ends the run."""
 
     active: ClassVar["Network"]
 
@@ -49,7 +50,7 @@ class Network:
 
 
 class SimulatedSocket:
-    """Stands for `socket.socket`."""
+    """This class replaces `socket.socket`."""
 
     def __init__(self, family: int = socket.AF_INET, type: int = socket.SOCK_STREAM, proto: int = 0) -> None:
         self.family, self.type, self.proto = family, type, proto
@@ -214,7 +215,7 @@ class SimulatedSocket:
 
 
 class SimulatedSelector(selectors._BaseSelectorImpl):
-    """Stands for `selectors.DefaultSelector`."""
+    """This class replaces `selectors.DefaultSelector`."""
 
     _polls = 0
     _fd_to_key: dict[int, selectors.SelectorKey]

@@ -1,8 +1,9 @@
-"""Threads of an application on simulated time.  They are real threads, but only the one that holds the baton runs.
+"""This module runs the threads of an application on simulated time.
 
-Knows: when a thread blocks and what wakes it.  Does not know: sockets, Kafka.
+They are real threads, but only one runs at a time. The right to run is called the baton.
+
 Invariant: the world and the application never run at the same time, and a thread loses the baton only where it blocks.
-A thread of a killed process never gets it again, so none of its `finally` blocks run.
+A thread of a killed process never gets the baton again, so none of its `finally` blocks run.
 """
 
 import _thread
@@ -29,15 +30,17 @@ start_real_thread: Final = _thread.start_new_thread
 
 
 class Scheduler:
-    """`active` is the one scheduler of this process.  `watch` gets a thread that keeps the baton, with the real seconds
-    for which it has, and may raise.  `profile` is installed in each new thread."""
+    """The scheduler passes the baton between the simulated world and the threads of the application."""
 
     active: ClassVar["Scheduler | None"] = None
+    """The one scheduler of this process."""
 
     def __init__(self, world: World, watch: Callable[["SimulatedThread", float], None]) -> None:
         self.world = world
         self.watch = watch
+        """Called with a thread that keeps the baton, and the real seconds for which it has done so. It may raise."""
         self.profile: Callable[[FrameType, str, Any], None] | None = None
+        """The profile function that is installed in each new thread."""
         self.current: SimulatedThread | None = None
         self.native_ids: set[int] = {_thread.get_native_id()}
         self.baton = real_lock()
@@ -166,7 +169,7 @@ class SimulatedThread:
 
 
 class SimulatedLock:
-    """Stands for `threading.Lock`; conditions, events and queues are built on it."""
+    """This class replaces `threading.Lock`, on which conditions, events and queues are built."""
 
     def __init__(self) -> None:
         self._held = False

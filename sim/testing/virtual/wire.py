@@ -1,8 +1,8 @@
-"""Turns the bytes that a service sends and reads into events.
+"""This module decodes the bytes that a service sends and reads into events.
 
-Knows: the requests of producers and of members of groups, and two defects of client libraries.  Does not know: what
-the service does with a record.
-Invariant: it only reads.  A response counts when the service has read it, not when the broker sent it.
+It understands the requests of producers and of group members, and recognises two defects of client libraries.
+
+Invariant: it only reads. A response counts when the service has read it, not when the broker sent it.
 """
 
 from collections import deque
@@ -40,7 +40,7 @@ STALE_LOOKUPS_MAX: Final = 30
 
 
 class Conversation:
-    """All connections of one life of a service.  `topics` are the names of topics by their ids."""
+    """A conversation follows all connections of one life of a service.  `topics` maps topic ids to names."""
 
     def __init__(self, life: str, observed: Observed, topics: dict[bytes, str]) -> None:
         self._life = life
