@@ -1,8 +1,6 @@
-"""The command `sim`: one seed, one whole run; and what helps when a seed fails.
+"""The `sim` command runs the whole broker from a seed, and has subcommands to investigate a seed that fails.
 
-Knows: the command line.  Does not know: how anything is done.
-Invariant: exit codes 0 all is well, 1 the node crashed, 2 a rule does not hold, 3 the run never finished; 64 for a
-command line that cannot be understood.
+Exit codes: 0 success, 1 the node crashed, 2 a rule was violated, 3 the run never finished, 64 invalid command line.
 """
 
 import argparse
@@ -70,14 +68,14 @@ exit codes: 0 all is well, 1 the node crashed, 2 a rule does not hold, 3 the run
 
 
 class Parser(argparse.ArgumentParser):
-    """A wrong command line has an exit code of its own: 2 would say that a rule does not hold."""
+    """An argument parser that exits with 64 on a usage error, because argparse's 2 means a violated rule here."""
 
     def error(self, message: str) -> NoReturn:
         self.exit(BAD_COMMAND, f"{self.prog}: {message}; {self.prog} --help explains\n")
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Run one command; its exit code."""
+    """Run one subcommand and return its exit code."""
     top = parser()
     options = top.parse_args(argv)
     if options.act is None:
@@ -92,7 +90,7 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def parser() -> Parser:
-    """All commands."""
+    """Build the parser with all subcommands."""
     top = Parser(
         prog="sim",
         description="One seed, one whole run of the broker, every step checked.",
@@ -103,9 +101,9 @@ def parser() -> Parser:
     acts = top.add_subparsers(metavar="COMMAND", parser_class=Parser)
 
     def add(name: str, act: Callable[[argparse.Namespace], int], about: str, more: str = "") -> Parser:
-        one: Parser = acts.add_parser(name, help=about, description=f"{about}.  {more}".strip())
-        one.set_defaults(act=act)
-        return one
+        command: Parser = acts.add_parser(name, help=about, description=f"{about}.  {more}".strip())
+        command.set_defaults(act=act)
+        return command
 
     running(add("run", run_seed, "run one seed with all checks", "Without --seed: a random seed."))
     explaining(add("explain", explain_seed, "show a run, one line for each step"))
@@ -119,110 +117,120 @@ def parser() -> Parser:
     return top
 
 
-def seeded(one: Parser, required: bool = True) -> None:
-    one.add_argument("--seed", required=required, metavar="TEXT", help="any text: a number, a commit")
-    lasting(one)
+def seeded(command: Parser, required: bool = True) -> None:
+    command.add_argument("--seed", required=required, metavar="TEXT", help="any text: a number, a commit")
+    lasting(command)
 
 
-def lasting(one: Parser) -> None:
+def lasting(command: Parser) -> None:
     about = f"length of the phase with faults ({SAFETY_MS})"
-    one.add_argument("--safety-ms", type=duration, default=SAFETY_MS, metavar="MS", help=about)
-    one.add_argument("--nodes", type=int, default=1, choices=CLUSTERS, help="brokers of the cluster (1)")
-    loading(one, f"these workloads instead of those that the seed draws ({DRAWN}), or {NONE}")
+    command.add_argument("--safety-ms", type=duration, default=SAFETY_MS, metavar="MS", help=about)
+    command.add_argument("--nodes", type=int, default=1, choices=CLUSTERS, help="brokers of the cluster (1)")
+    loading(command, f"these workloads instead of those that the seed draws ({DRAWN}), or {NONE}")
 
 
-def loading(one: Parser, about: str) -> None:
+def loading(command: Parser, about: str) -> None:
     about += f": {', '.join(WORKLOADS)}"
-    one.add_argument("--workload", type=workloads, metavar="NAME[,NAME]", help=about)
+    command.add_argument("--workload", type=workloads, metavar="NAME[,NAME]", help=about)
 
 
-def planned(one: Parser) -> None:
-    """A seed, or a plan in a file."""
-    which = one.add_mutually_exclusive_group(required=True)
+def planned(command: Parser) -> None:
+    """Add the options that select a plan: either a seed or a file."""
+    which = command.add_mutually_exclusive_group(required=True)
     which.add_argument("--seed", metavar="TEXT", help="any text: a number, a commit")
     which.add_argument("--plan", metavar="FILE", help="a plan kept in a file, as in traces/")
-    lasting(one)
+    lasting(command)
 
 
-def dying(one: Parser) -> None:
-    one.add_argument("--deaths", action="store_true", help="nodes are killed, nothing else: is the next ack soon")
+def dying(command: Parser) -> None:
+    command.add_argument("--deaths", action="store_true", help="nodes are killed, nothing else: is the next ack soon")
 
 
-def running(one: Parser) -> None:
-    seeded(one, required=False)
-    dying(one)
-    one.add_argument("--trace", metavar="FILE", help="write every step as a line of JSON")
+def running(command: Parser) -> None:
+    seeded(command, required=False)
+    dying(command)
+    command.add_argument("--trace", metavar="FILE", help="write every step as a line of JSON")
     about = "write the walks through this specification instead, for `python -m odradek.specs trace` and for TLC"
-    one.add_argument("--module", choices=(*MODULES, *CLUSTER_MODULES, *WORKLOAD_OF), help=about)
-    one.add_argument("--history", metavar="FILE", help="write what clients saw, for `python -m odradek.sim.history`")
-    one.add_argument("--quiet", action="store_true", help="do not print the plan first")
+    command.add_argument("--module", choices=(*MODULES, *CLUSTER_MODULES, *WORKLOAD_OF), help=about)
+    command.add_argument(
+        "--history", metavar="FILE", help="write what clients saw, for `python -m odradek.sim.history`"
+    )
+    command.add_argument("--quiet", action="store_true", help="do not print the plan first")
 
 
-def explaining(one: Parser) -> None:
-    planned(one)
-    dying(one)
-    one.add_argument("--grep", default="", metavar="TEXT", help="only lines that hold this text")
-    one.add_argument("--last", type=count, default=0, metavar="N", help="only the last N lines")
+def explaining(command: Parser) -> None:
+    planned(command)
+    dying(command)
+    command.add_argument("--grep", default="", metavar="TEXT", help="only lines that hold this text")
+    command.add_argument("--last", type=count, default=0, metavar="N", help="only the last N lines")
 
 
-def shrinking(one: Parser) -> None:
-    planned(one)
-    dying(one)
-    one.add_argument("-o", "--output", metavar="FILE", required=True, help="where the small plan goes, as it shrinks")
-    one.add_argument("--tries", type=count, default=400, metavar="N", help="runs it may take (400)")
+def shrinking(command: Parser) -> None:
+    planned(command)
+    dying(command)
+    command.add_argument(
+        "-o", "--output", metavar="FILE", required=True, help="where the small plan goes, as it shrinks"
+    )
+    command.add_argument("--tries", type=count, default=400, metavar="N", help="runs it may take (400)")
 
 
-def replaying(one: Parser) -> None:
-    one.add_argument("file", metavar="FILE", help="written by `sim shrink`, or one of traces/")
-    one.add_argument("--trace", metavar="FILE", help="write every step as a line of JSON")
+def replaying(command: Parser) -> None:
+    command.add_argument("file", metavar="FILE", help="written by `sim shrink`, or one of traces/")
+    command.add_argument("--trace", metavar="FILE", help="write every step as a line of JSON")
 
 
-def hunting(one: Parser) -> None:
-    one.add_argument("--only", default="", metavar="ID", help="one canary")
-    loading(one, "only the canaries of these workloads")
-    one.add_argument("--seeds", type=count, default=5, metavar="N", help="hunts for each, from seeds of their own (5)")
-    one.add_argument("--record", metavar="FILE", help="write the quickest finds, for the test that repeats them")
+def hunting(command: Parser) -> None:
+    command.add_argument("--only", default="", metavar="ID", help="one canary")
+    loading(command, "only the canaries of these workloads")
+    command.add_argument(
+        "--seeds", type=count, default=5, metavar="N", help="hunts for each, from seeds of their own (5)"
+    )
+    command.add_argument("--record", metavar="FILE", help="write the quickest finds, for the test that repeats them")
 
 
-def reviewing(one: Parser) -> None:
-    one.add_argument("files", nargs="+", metavar="FILE", help="of traces/")
+def reviewing(command: Parser) -> None:
+    command.add_argument("files", nargs="+", metavar="FILE", help="of traces/")
     about = "try N variants of a trace that no longer reaches its bug, and write the first that does to its file"
-    one.add_argument("--renew", type=count, default=0, metavar="N", help=about)
+    command.add_argument("--renew", type=count, default=0, metavar="N", help=about)
 
 
-def mutating(one: Parser) -> None:
-    one.add_argument("places", nargs="+", metavar="PLACE", help="of core/, such as log or log/index.py[:LINE]")
-    one.add_argument("--seeds", type=span, required=True, metavar="A..B", help="the runs; A also selects the sample")
-    one.add_argument("--sample", type=count, default=20, metavar="N", help="changes to try, in all places (20)")
-    one.add_argument("--tries", type=count, default=3, metavar="N", help="seeds for each change, at most (3)")
-    one.add_argument("--clients", metavar="KIND[,KIND]", help="only the clients of these kinds: runs take less time")
-    one.add_argument("--alone", action="store_true", help="seeds that are odd numbers have one node, not --nodes")
-    one.add_argument("--jobs", type=count, default=1, metavar="J", help="processes at once (1)")
-    lasting(one)
+def mutating(command: Parser) -> None:
+    command.add_argument("places", nargs="+", metavar="PLACE", help="of core/, such as log or log/index.py[:LINE]")
+    command.add_argument(
+        "--seeds", type=span, required=True, metavar="A..B", help="the runs; A also selects the sample"
+    )
+    command.add_argument("--sample", type=count, default=20, metavar="N", help="changes to try, in all places (20)")
+    command.add_argument("--tries", type=count, default=3, metavar="N", help="seeds for each change, at most (3)")
+    command.add_argument(
+        "--clients", metavar="KIND[,KIND]", help="only the clients of these kinds: runs take less time"
+    )
+    command.add_argument("--alone", action="store_true", help="seeds that are odd numbers have one node, not --nodes")
+    command.add_argument("--jobs", type=count, default=1, metavar="J", help="processes at once (1)")
+    lasting(command)
 
 
-def sailing(one: Parser) -> None:
-    one.add_argument("--seeds", type=span, required=True, metavar="A..B", help="first and last, both included")
-    one.add_argument("--jobs", type=count, default=1, metavar="J", help="processes at once (1)")
-    lasting(one)
+def sailing(command: Parser) -> None:
+    command.add_argument("--seeds", type=span, required=True, metavar="A..B", help="first and last, both included")
+    command.add_argument("--jobs", type=count, default=1, metavar="J", help="processes at once (1)")
+    lasting(command)
 
 
 def count(text: str) -> int:
-    """A number from one on."""
+    """Parse a positive integer."""
     if not text.isdigit() or int(text) < 1:
         raise argparse.ArgumentTypeError(f"{text!r} is no number from 1 on")
     return int(text)
 
 
 def duration(text: str) -> int:
-    """Milliseconds enough for clients to begin."""
+    """Parse a duration in milliseconds, which must be long enough for the clients to start."""
     if not text.isdigit() or int(text) < SAFETY_MS_MIN:
         raise argparse.ArgumentTypeError(f"{text!r}: give milliseconds, {SAFETY_MS_MIN} at least")
     return int(text)
 
 
 def workloads(text: str) -> tuple[str, ...]:
-    """Names of optional workloads."""
+    """Parse a comma-separated list of optional workloads."""
     try:
         return known(text.split(","))
     except ValueError as error:
@@ -230,7 +238,7 @@ def workloads(text: str) -> tuple[str, ...]:
 
 
 def span(text: str) -> tuple[int, int]:
-    """The first and the last seed."""
+    """Parse `A..B` into the first and the last seed."""
     first, dots, last = text.partition("..")
     if not dots or not first.isdigit() or not last.isdigit() or int(first) > int(last):
         raise argparse.ArgumentTypeError(f"{text!r}: give the first and the last, as in 1..100")
@@ -241,7 +249,7 @@ def span(text: str) -> tuple[int, int]:
 
 
 def plan_of(options: argparse.Namespace) -> tuple[Plan, str]:
-    """The plan that is asked for, and the command that runs it."""
+    """Return the plan that the options select, and the command line that runs it again."""
     if getattr(options, "plan", None) is not None:
         if options.workload:
             refuse("--workload extends the plan of a seed; a plan in a file names its own workloads")
@@ -257,7 +265,7 @@ def plan_of(options: argparse.Namespace) -> tuple[Plan, str]:
 
 
 def wanted(options: argparse.Namespace) -> tuple[str, ...]:
-    """The workloads.  A seed draws none for --deaths, which measures a time, nor for the trace of a specification."""
+    """Return the workloads to run. A seed draws none with --deaths, which measures a time, or with --module."""
     names: tuple[str, ...] | None = options.workload
     if names is None:
         return () if getattr(options, "deaths", False) or getattr(options, "module", None) else (DRAWN,)
@@ -265,7 +273,7 @@ def wanted(options: argparse.Namespace) -> tuple[str, ...]:
 
 
 def read_plan(file: str) -> Plan:
-    """The plan in a file; the command ends when there is none."""
+    """Read a plan from a file. Exit with a usage error if the file is unreadable or is not a plan."""
     try:
         plan = from_json(Path(file).read_text())
         known(plan.workloads)
@@ -277,7 +285,7 @@ def read_plan(file: str) -> Plan:
 
 
 def refuse(why: str) -> NoReturn:
-    """End the command: what it was told makes no sense."""
+    """Print a usage error and exit."""
     print(f"sim: {why}", file=sys.stderr)
     raise SystemExit(BAD_COMMAND)
 
@@ -307,7 +315,7 @@ def replay_file(options: argparse.Namespace) -> int:
 def report(
     plan: Plan, again: str, trace: str | None = None, history: str | None = None, module: str | None = None
 ) -> int:
-    """Run a plan and say what came of it."""
+    """Run a plan, print its outcome, and return the exit code."""
     began = time.process_time()
     if trace and module:
         try:
@@ -362,7 +370,7 @@ def review_files(options: argparse.Namespace) -> int:
 
 def mutate_core(options: argparse.Namespace) -> int:
     try:
-        places = [place_of(text) for text in options.places]
+        targets = [place_of(text) for text in options.places]
     except ValueError as error:
         refuse(str(error))
     first, last = options.seeds
@@ -372,8 +380,10 @@ def mutate_core(options: argparse.Namespace) -> int:
         kinds = options.clients.split(",")
         if missing := set(kinds) - {client.kind for plan in plans for client in plan.clients}:
             refuse(f"no client of these seeds is of the kind {min(missing)!r}; `sim run` prints the clients of a seed")
-        plans = [evolve(plan, clients=tuple(one for one in plan.clients if one.kind in kinds)) for plan in plans]
-    return measure(places, plans, options.sample, options.tries, options.jobs)
+        plans = [
+            evolve(plan, clients=tuple(client for client in plan.clients if client.kind in kinds)) for plan in plans
+        ]
+    return measure(targets, plans, options.sample, options.tries, options.jobs)
 
 
 def fleet_seeds(options: argparse.Namespace) -> int:

@@ -1,7 +1,10 @@
-"""Performs one run: from a plan to its outcome.
+"""This module performs one simulated run: it builds the world from a plan, runs it, and returns the outcome.
 
-Knows: how the parts are put together, the two phases, the end.  Does not know: how a plan was drawn, what is printed.
-Invariant: the outcome is a function of the plan, except for the time that the ties took.
+A run has two phases. In the safety phase, clients work while faults strike, and checkers examine every step. Then the
+faults end and the liveness phase begins: every client must finish, and the cluster must settle. Last, final readers
+read the logs, and the history checker examines everything that the clients saw.
+
+Invariant: the outcome is a function of the plan, except for the measured time `tied_ns`.
 """
 
 import time
@@ -60,7 +63,7 @@ from odradek.sim.world.net import Net
 OK, CRASH, WRONG, STUCK = 0, 1, 2, 3
 HAPPENINGS_MAX = 6_000_000
 FINAL_MS = 60_000
-"""For each final program, counted from when it last read further."""
+"""The timeout of each final program, counted from the last time that it made progress."""
 SETTLING_MS = 60_000
 COPYING_MS = 5_000
 """A replica that takes no record for this long does not count as copying."""
@@ -68,26 +71,33 @@ STALLED_MS = 20_000
 """Beyond the fault budget a partition may never serve again.  After the faults, clients then back off, and a phase ends
 after a period of this length in which no client completed an operation."""
 LOOK_MS = 500
-"""How often a phase looks for completed operations."""
+"""The interval at which a phase checks whether client operations have completed."""
 
 is_done = attrgetter("done")
 
 
 @attrs.define(kw_only=True)
 class Outcome:
-    """The outcome of a run.  `code` is the exit code."""
+    """The result of one run, with its counters and the history that the clients saw."""
 
     code: int
+    """The exit code: OK, CRASH, WRONG or STUCK."""
     rule: str
+    """The name of the violated rule, or of the exception that crashed the run."""
     what: str
+    """The description of the failure."""
     digest: str
     steps: int
     happenings: int
+    """The number of scheduled actions that ran."""
     simulated_ms: int
     tallies: dict[str, int]
+    """The counters of the run, by name."""
     notes: dict[str, int]
+    """How often the nodes emitted each note, by its text."""
     history: list[Entry]
     where: str
+    """The simulated time at which the run ended, as text."""
     trail: str
     """The traceback of a crash."""
     tied_ns: int = 0
@@ -95,18 +105,18 @@ class Outcome:
 
 
 class Tie(Watcher, Protocol):
-    """Compares every step with a specification."""
+    """A tie is a refinement checker: it compares every step of the nodes with a specification."""
 
     @property
     def spent_ns(self) -> int:
-        """The elapsed time that it took: the processor clock is too slow to read in each step."""
+        """The elapsed time spent in this checker. The processor clock is too slow to read in each step."""
 
     def ends(self) -> None:
         """The run is over."""
 
 
 class Run:
-    """The parts of one world."""
+    """A run holds everything that one plan needs: the world, the hosts, the faults, the clients and the checkers."""
 
     def __init__(self, plan: Plan, listener: Callable[[Step], None] | None = None, hashed: bool = True) -> None:
         self.plan = plan
@@ -128,6 +138,7 @@ class Run:
         self.watch.on_group_removed += [self.owners.removed]
         self.ties: list[Tie] = []
         self.lasting: list[Tie] = []
+        """The ties that stay active after a node has lost its disk."""
         if plan.tied and alone:
             tied = self.model.witness = self.owners.witness = Tied(world, self.told)
             self.ties.append(tied)
@@ -159,15 +170,17 @@ class Run:
         """The clients that must finish before the cluster can settle."""
         self.programs: dict[str, Callable[[Client], Program]] = {}
         """The programs that workloads add, by `ClientPlan.kind`."""
-        self.finals: dict[str, Callable[[Client], Program]] = {"reader": lambda one: final_reader(one, self.model)}
+        self.finals: dict[str, Callable[[Client], Program]] = {
+            "reader": lambda reader: final_reader(reader, self.model)
+        }
         """Programs that run one after the other when the cluster has settled, by the name of their client."""
         self.lasts: list[tuple[str, Callable[[Client], Program]]] = []
-        """Likewise, after those."""
+        """Programs that run one after the other after those in `finals`, each with the name of its client."""
         for name in plan.workloads:
             WORKLOADS[name].attach(self)
 
     def _tie_cluster(self) -> None:
-        """The decisions come first: the replicas are judged by them."""
+        """Add the ties of a cluster. The controller's decisions come first, since replicas are checked against them."""
         world, plan = self.world, self.plan
         if plan.voters:
             changing = Changing(world, plan)
@@ -199,8 +212,12 @@ class Run:
         self.watch.damaged()
         self.lasting.clear()
         self._untied(None)
-        self.faults.lossy = [tell for tell in self.faults.lossy if getattr(tell, "__self__", None) not in self.ties]
-        self.faults.wiped = [tell for tell in self.faults.wiped if getattr(tell, "__self__", None) not in self.ties]
+        self.faults.lossy = [
+            callback for callback in self.faults.lossy if getattr(callback, "__self__", None) not in self.ties
+        ]
+        self.faults.wiped = [
+            callback for callback in self.faults.wiped if getattr(callback, "__self__", None) not in self.ties
+        ]
 
     def _untied(self, host: Host | None) -> None:
         """Most specifications do not model the loss of synced data, so they are not checked from here on."""
@@ -214,13 +231,13 @@ class Run:
         client = Client(self.world, self.net, plan, brokers, self.history)
         client.login = self.login
         leads = self.model.leads
-        client.guide.heard = lambda place, lead: leads.update({(place, lead.node): lead.epoch})
+        client.guide.heard = lambda partition, lead: leads.update({(partition, lead.node): lead.epoch})
         return client
 
     def told(self, topic: str, index: int) -> frozenset[int]:
-        """Offsets of a partition that clients were told of."""
-        kept = self.model.places.get((topic, index))
-        return frozenset(kept.acked) | frozenset(kept.seen) if kept is not None else frozenset()
+        """Return the offsets of a partition that were acknowledged to a producer or seen by a consumer."""
+        partition = self.model.places.get((topic, index))
+        return frozenset(partition.acked) | frozenset(partition.seen) if partition is not None else frozenset()
 
     def _expectations(self) -> None:
         power = any(fault.kind in ("power", "fsync_fail") for fault in self.plan.faults)
@@ -263,13 +280,13 @@ class Run:
         raise ValueError(f"no program is called {client.plan.kind!r}")
 
     def _disks(self) -> dict[str, bytes]:
-        """Which disk each machine has now."""
+        """Return the current directory id of each host."""
         return {name: host.identity.directory_id for name, host in self.hosts.items()}
 
     # Phases ------------------------------------------------------------------------------------------------------
 
     def all(self) -> None:
-        """Both phases and the end.  Raises Violation."""
+        """Run both phases, the final readers and the history checker. Raises Violation or Stuck."""
         for host in self.hosts.values():
             host.start()
         self._create_topics()
@@ -301,7 +318,7 @@ class Run:
             vars(part).clear()
 
     def _create_topics(self) -> None:
-        """Faults may prevent this for as long as they last."""
+        """Create the topics of the plan. If the faults prevent that for too long, end the faults early."""
         self.setup.begin(setup(self.setup, self.plan.topics))
         self._until(lambda: self.setup.done, max(self.plan.safety_ms, SETTLING_MS), "", OK)
         if not self.setup.done:
@@ -310,7 +327,7 @@ class Run:
             self._until(lambda: self.setup.done, SETTLING_MS, "the topics of the plan", STUCK)
 
     def _settle(self) -> None:
-        """It may take longer than `SETTLING_MS` only while every replica that is out of sync copies."""
+        """Wait for the cluster to settle: longer than `SETTLING_MS` only while every lagging replica makes progress."""
         began, hosts = self.world.now, self.hosts.values()
         self._until(lambda: not self._unsettled(), SETTLING_MS - COPYING_MS, "", OK, poll_from=0)
         while self._unsettled():
@@ -361,7 +378,7 @@ class Run:
                 world.run_before(end if poll_from is None else min(end, poll_from), HAPPENINGS_MAX + 1)
 
     def _unsettled(self) -> str:
-        """Why the cluster has not settled."""
+        """Return the reason why the cluster has not settled, or an empty string if it has."""
         return "" if self.faults.beyond else unsettled(self.hosts.values(), self.faults.gone)
 
     def _unfinished(self) -> str:
@@ -403,7 +420,7 @@ class Stuck(Exception):
 
 
 class Enough(Exception):
-    """A listener raises it to end a run early: all was well so far."""
+    """A listener raises this exception to end a run early, as a success."""
 
 
 def _has_advanced(client: Client, advances: int) -> bool:
@@ -435,9 +452,9 @@ def perform(
     except Exception as error:
         last = traceback.extract_tb(error.__traceback__)[-1]
         code, rule = CRASH, type(error).__name__
-        who, event = run.world.taken if run is not None else ("", None)
+        node_name, event = run.world.taken if run is not None else ("", None)
         what = f"{error} at {last.filename.rpartition('/')[2]}:{last.lineno} in {last.name}"
-        what += f", {who} took {spelled(event)}" if who else ""
+        what += f", {node_name} took {spelled(event)}" if node_name else ""
         trail = traceback.format_exc()
     assert run is not None, what
     world = run.world

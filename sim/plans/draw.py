@@ -1,7 +1,8 @@
-"""Draws a plan from a seed: sizes, limits, settings, workload and faults.  A random subset is off (swarm testing).
+"""This module draws a plan from a seed: sizes, limits, settings, workload and faults.
 
-Knows: what may be varied, and how far.  Does not know: the world, the time of day, any state.
-Invariant: pure; each part draws from its own stream, so that a change in one leaves the others as they were.
+A random subset of the faults and clients is switched off for each seed (swarm testing).
+
+Invariant: drawing is pure. Each part draws from its own stream, so a change in one part leaves the others unchanged.
 """
 
 from random import Random
@@ -51,7 +52,7 @@ CHANGES = "voters 215"
 """The stream that selects these clusters.  Its number is chosen so that the regression seeds keep their plans."""
 
 KEEPS_MS = 60_000
-"""The shortest time for which a broker may be told to keep committed offsets."""
+"""The shortest retention of committed offsets that a broker can be configured with."""
 
 SLOWER = {"committer": 3, "intruder": 5}
 """Kinds of clients that do less than others, so that a run does not take longer because of them."""
@@ -73,7 +74,7 @@ def draw_plan(
 
 
 def draw_fixed(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, nodes: int = 1) -> Plan:
-    """The same, with fixed voters."""
+    """Draw the plan of a seed as `draw_plan` does, but with a fixed set of voters and without workloads."""
     swarm = stream(seed, "swarm")
     beyond = swarm.random() < BEYOND_SHARE and not within
     off = [
@@ -213,13 +214,13 @@ def _nodes(seed: str, names: tuple[str, ...], keeps_ms: int) -> tuple[NodePlan, 
     together = _cluster(stream(seed, "cluster"), names) | {"offsets.retention.check.interval.ms": "2000"}
     if keeps_ms:
         together["offsets.retention.minutes"] = str(keeps_ms // 60_000)
-    found = []
+    nodes = []
     for number, name in enumerate(names, 1):
         rng = stream(seed, "nodes", name)
         lives = tuple(_life(rng, {**together, **_own(number, name, names)}) for _ in range(3))
         plan = NodePlan(name=name, lives=lives, skew_ms=between(rng, -5000, 5000), drift_ppm=between(rng, -300, 300))
-        found.append(plan)
-    return tuple(found)
+        nodes.append(plan)
+    return tuple(nodes)
 
 
 def _together(names: tuple[str, ...]) -> dict[str, str]:
@@ -304,7 +305,7 @@ def _life(rng: Random, given: dict[str, str]) -> Life:
 
 def _topics(rng: Random, large: bool) -> tuple[TopicPlan, ...]:
     """Topics of each durability; one whose records are deleted."""
-    made = []
+    topics = []
     for name, durability, shrinks in (
         ("firm", "sync", False),
         ("loose", chosen(rng, ("replicated", "interval", "sync")), False),
@@ -317,8 +318,8 @@ def _topics(rng: Random, large: bool) -> tuple[TopicPlan, ...]:
         }
         if shrinks:
             config["retention.bytes"] = str(chosen(rng, (2048, 8192, 1 << 20)))
-        made.append(TopicPlan(name=name, partitions=between(rng, 1, 3), config=config))
-    return tuple(made)
+        topics.append(TopicPlan(name=name, partitions=between(rng, 1, 3), config=config))
+    return tuple(topics)
 
 
 def _clients(
@@ -383,7 +384,7 @@ def _with_habits(client: ClientPlan, rng: Random, steady: bool, keeps_ms: int) -
 
 
 def _producing(rng: Random, topics: list[list[Any]], large: bool, acks: int) -> Options:
-    """A batch fits into the smallest segment: a larger one is refused, and no retry helps."""
+    """Draw a producer's options. Each batch fits the smallest segment, since a larger one is always rejected."""
     return {
         "topics": topics,
         "acks": acks,

@@ -1,7 +1,6 @@
-"""The plan of one run as plain data: what a seed is turned into, and what shrinking edits.
+"""A plan describes one run as plain data. It is drawn from a seed (see `draw`), and shrinking edits it.
 
-Knows: the fields, and how they become JSON and come back.  Does not know: how they are drawn (`draw`), what they do.
-Invariant: a run is a function of its plan alone; `from_json(to_json(plan)) == plan`.
+Invariant: a run is a function of its plan alone, and `from_json(to_json(plan)) == plan`.
 """
 
 import json
@@ -36,27 +35,28 @@ class TopicPlan:
 
 @attrs.frozen(kw_only=True)
 class NodePlan:
-    """One machine.  `lives` are settings and limits of its processes; each restart takes the next, over and over."""
+    """A node plan describes one machine."""
 
     name: str
     lives: tuple["Life", ...]
+    """The settings and limits of its successive processes. Each restart takes the next entry, cyclically."""
     skew_ms: int = 0
     drift_ppm: int = 0
 
     @property
     def is_broker(self) -> bool:
-        """Otherwise it is only a controller."""
+        """Whether the node has the broker role."""
         return self.lives[0].config.get("process.roles") != "controller"
 
     @property
     def is_controller(self) -> bool:
-        """Otherwise it is only a broker."""
+        """Whether the node has the controller role."""
         return self.lives[0].config.get("process.roles") != "broker"
 
 
 @attrs.frozen(kw_only=True)
 class Life:
-    """What one process of a node is started with."""
+    """A life holds the settings and limits with which one process of a node is started."""
 
     config: dict[str, str]
     limits: dict[str, int]
@@ -64,40 +64,43 @@ class Life:
 
 @attrs.frozen(kw_only=True)
 class ClientPlan:
-    """One client: `kind` names its program in `clients`, `ops` is how much it does before it is finished."""
+    """A client plan describes one simulated client."""
 
     name: str
     kind: str
+    """The name of its program in `clients`."""
     start_ms: int
     ops: int
+    """The number of operations after which it is finished."""
     gap_ms: int
     options: Options
 
 
 @attrs.frozen(kw_only=True)
 class FaultPlan:
-    """One fault, at simulated milliseconds `at_ms`, `on` a node's name (network faults: on the links to it)."""
+    """A fault plan describes one fault, which strikes at the simulated time `at_ms`."""
 
     at_ms: int
     kind: str
     on: str
+    """The name of the affected node. A network fault affects the links of this node."""
     options: Options
 
 
 @attrs.frozen(kw_only=True)
 class Plan:
-    """Everything a run depends on.
-
-    The safety phase lasts `safety_ms`; then faults stop and every client must finish within `liveness_ms`.  `beyond`:
-    faults may make the configured guarantees impossible; then the requirement is "detect and refuse, never wrong data".
-    `off` are the fault kinds and client programs that the swarm left out of this seed.
-    """
+    """A plan holds everything that a run depends on."""
 
     seed: str
     beyond: bool
+    """Whether faults may make the configured guarantees impossible. The requirement is then "detect and refuse, never
+    wrong data"."""
     safety_ms: int
+    """The duration of the safety phase, in which faults strike."""
     liveness_ms: int
+    """The time within which every client must finish after the faults have stopped."""
     off: tuple[str, ...]
+    """The kinds of faults and the client programs that swarm testing left out for this seed."""
     nodes: tuple[NodePlan, ...]
     topics: tuple[TopicPlan, ...]
     clients: tuple[ClientPlan, ...]

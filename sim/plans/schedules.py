@@ -1,7 +1,7 @@
-"""Schedules of faults that random drawing rarely produces, for a share of all plans.
+"""This module gives a share of all plans a schedule of coinciding faults that random drawing rarely produces.
 
-Knows: which faults have to coincide.  Does not know: what goes wrong when they do.
-Invariant: pure; each schedule draws from its own stream, and only adds to what a plan has or replaces its faults.
+Invariant: the functions are pure. Each schedule draws from its own stream, and only adds to a plan or replaces its
+faults.
 """
 
 from typing import Final
@@ -20,11 +20,11 @@ SALT: Final = "72058"
 
 FIRST_MS: Final = 4_000
 LEAVES_MS: Final = 2_600
-"""A node that finds no controller stops this long after it was asked to, at the latest."""
+"""The longest time that a node needs to shut down when it finds no controller."""
 
 
 def rare(plan: Plan) -> Plan:
-    """The plan of a cluster with a schedule of its own, or as it was."""
+    """Return the plan with a rare schedule if its seed is selected for one, and otherwise unchanged."""
     if plan.beyond or stream(plan.seed, "schedules", SALT).random() >= SHARE:
         return plan
     return removed_and_killed(plan) if plan.voters else stopped_while_cut_off(plan)
@@ -61,16 +61,16 @@ def removed_and_killed(plan: Plan) -> Plan:
         kills.append(FaultPlan(at_ms=at_ms, kind="kill", on=chosen(rng, names), options=options))
         at_ms += between(rng, 200, 1500)
     clients = [
-        attrs.evolve(one, gap_ms=100, ops=plan.safety_ms // 100, options={**one.options, "free_ms": 0})
-        if one.kind == "registrar"
-        else one
-        for one in plan.clients
+        attrs.evolve(client, gap_ms=100, ops=plan.safety_ms // 100, options={**client.options, "free_ms": 0})
+        if client.kind == "registrar"
+        else client
+        for client in plan.clients
     ]
     kept = [fault for fault in plan.faults if fault.at_ms >= at_ms and fault.kind != "wipe"]
     return attrs.evolve(_with(plan, [*kills, *kept]), clients=tuple(clients))
 
 
 def _with(plan: Plan, planned: list[FaultPlan]) -> Plan:
-    """These faults, in their order."""
+    """Return the plan with these faults, sorted by time, without those of unknown kinds or after the safety phase."""
     fit = [fault for fault in planned if fault.at_ms < plan.safety_ms and fault.kind in faults.KINDS]
     return attrs.evolve(plan, faults=tuple(sorted(fit, key=lambda fault: (fault.at_ms, fault.kind))))

@@ -1,8 +1,7 @@
-"""Make a failing plan small: delete entries, then simplify what is left, as long as the same rule still breaks.
+"""Shrinking makes a failing plan small: it deletes entries and simplifies the rest while the same rule fails.
 
-Knows: which parts of a plan can go, and what is simpler.  Does not know: why a plan fails.
-Invariant: every plan that is kept was run and failed by the same rule; the seed, and with it every remaining random
-stream, stays.
+Invariant: every plan that is kept was run and violated the same rule. The seed never changes, so the remaining random
+streams stay the same.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -22,11 +21,12 @@ NO_WAIT_MS = 5_000
 
 
 class Shrinking:
-    """A plan that is being shrunk.  `tries` runs are left."""
+    """This class holds the smallest failing plan found so far, and tries smaller ones."""
 
     def __init__(self, plan: Plan, tries: int, say: Say, run: Perform, keep: Keep) -> None:
         self.plan = plan
         self.tries = tries
+        """The number of runs that are left."""
         self.say = say
         self.run = run
         self.keep = keep
@@ -105,7 +105,7 @@ def shrunk(
 
 
 def shorter(plan: Plan) -> Iterator[Plan]:
-    """Less time, and no fault that comes after it."""
+    """Yield plans with a shorter safety phase, without the faults after it, or with a shorter liveness phase."""
     for share in (2, 4):
         ms = plan.safety_ms * (share - 1) // share
         if ms >= 500:
@@ -116,29 +116,29 @@ def shorter(plan: Plan) -> Iterator[Plan]:
 
 
 def fewer_ops(plan: Plan) -> Iterator[Plan]:
-    """Clients that do less, and begin at once."""
-    for place, client in enumerate(plan.clients):
+    """Yield plans in which one client performs fewer operations."""
+    for index, client in enumerate(plan.clients):
         for ops in (1, client.ops // 4, client.ops // 2, client.ops - 1):
             if 1 <= ops < client.ops:
-                yield _with_client(plan, place, attrs.evolve(client, ops=ops))
+                yield _with_client(plan, index, attrs.evolve(client, ops=ops))
 
 
 def plainer_node(plan: Plan) -> Iterator[Plan]:
-    """One life, and settings and limits as in production."""
-    for place, node in enumerate(plan.nodes):
+    """Yield plans in which one node has a single `Life`, an exact clock, or one more limit at its default."""
+    for index, node in enumerate(plan.nodes):
         if len(node.lives) > 1:
-            yield _with_node(plan, place, lives=node.lives[:1])
+            yield _with_node(plan, index, lives=node.lives[:1])
         if node.skew_ms or node.drift_ppm:
-            yield _with_node(plan, place, skew_ms=0, drift_ppm=0)
+            yield _with_node(plan, index, skew_ms=0, drift_ppm=0)
         if len(node.lives) == 1:
             life = node.lives[0]
             for name in life.limits:
                 rest = {key: value for key, value in life.limits.items() if key != name}
-                yield _with_node(plan, place, lives=(Life(config=life.config, limits=rest),))
+                yield _with_node(plan, index, lives=(Life(config=life.config, limits=rest),))
 
 
 def plainer_world(plan: Plan) -> Iterator[Plan]:
-    """A quick disk and a quick network that cuts nothing."""
+    """Yield plans with a faster disk, a faster network, or a network that does not split sends."""
     for field, name, value in (
         ("net", "cuts", False),
         ("net", "delay_us_max", 1000),
@@ -151,27 +151,27 @@ def plainer_world(plan: Plan) -> Iterator[Plan]:
 
 
 def milder_faults(plan: Plan) -> Iterator[Plan]:
-    """Faults with smaller numbers."""
-    for place, fault in enumerate(plan.faults):
+    """Yield plans in which one integer option of a fault is zero or halved."""
+    for index, fault in enumerate(plan.faults):
         for name, value in fault.options.items():
             if isinstance(value, bool) or not isinstance(value, int) or value == 0:
                 continue
             for smaller in (0, value // 2):
                 if smaller != value and (name not in ("ms", "factor") or smaller):
-                    yield _with_fault(plan, place, attrs.evolve(fault, options={**fault.options, name: smaller}))
+                    yield _with_fault(plan, index, attrs.evolve(fault, options={**fault.options, name: smaller}))
 
 
-def _with_client(plan: Plan, place: int, client: ClientPlan) -> Plan:
-    return attrs.evolve(plan, clients=_put(plan.clients, place, client))
+def _with_client(plan: Plan, index: int, client: ClientPlan) -> Plan:
+    return attrs.evolve(plan, clients=_put(plan.clients, index, client))
 
 
-def _with_fault(plan: Plan, place: int, fault: FaultPlan) -> Plan:
-    return attrs.evolve(plan, faults=_put(plan.faults, place, fault))
+def _with_fault(plan: Plan, index: int, fault: FaultPlan) -> Plan:
+    return attrs.evolve(plan, faults=_put(plan.faults, index, fault))
 
 
-def _with_node(plan: Plan, place: int, **changes: Any) -> Plan:
-    return attrs.evolve(plan, nodes=_put(plan.nodes, place, attrs.evolve(plan.nodes[place], **changes)))
+def _with_node(plan: Plan, index: int, **changes: Any) -> Plan:
+    return attrs.evolve(plan, nodes=_put(plan.nodes, index, attrs.evolve(plan.nodes[index], **changes)))
 
 
-def _put(entries: tuple[T, ...], place: int, entry: T) -> tuple[T, ...]:
-    return (*entries[:place], entry, *entries[place + 1 :])
+def _put(entries: tuple[T, ...], index: int, entry: T) -> tuple[T, ...]:
+    return (*entries[:index], entry, *entries[index + 1 :])

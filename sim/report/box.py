@@ -1,6 +1,5 @@
-"""The report of a run: a short summary, or a box with everything needed to reproduce a failure.
+"""This module formats the report of a run: a short summary, or a box with everything needed to reproduce a failure.
 
-Knows: outcomes.  Does not know: how they came about.
 Invariant: the command in the box repeats the failure.
 """
 
@@ -44,7 +43,7 @@ TRAIL_LINES = 12
 
 
 def summary(outcome: Outcome, spent: float) -> list[str]:
-    """A good run in a few lines; `spent`: seconds of processor time."""
+    """Summarise a successful run in a few lines. `spent` is its processor time in seconds."""
     simulated = outcome.simulated_ms / 1000
     head = (
         f"ok  {outcome.steps} steps, {simulated:.1f} simulated s in {spent:.1f} CPU s"
@@ -68,7 +67,7 @@ def counted(tallies: dict[str, int]) -> list[str]:
             rest[what] = count
     lines = []
     for label, group in (("took effect", faults), ("spec steps", specs), ("counts", rest)):
-        ranked = sorted(group.items(), key=lambda one: (-one[1], one[0]))
+        ranked = sorted(group.items(), key=lambda item: (-item[1], item[0]))
         text = ", ".join(f"{count:,} {what}" for what, count in ranked)
         if text:
             shown = f"    {label:<{LABEL}} {text}"

@@ -1,7 +1,7 @@
-"""A canonical text for every value in events and effects, so that two runs can be compared line by line.
+"""This module gives every value in events and effects a canonical text, so that two runs can be compared by line.
 
-Knows: the types that events and effects are made of.  Does not know: what they mean.
-Invariant: equal values have the same text in every process: no `hash`, no `repr` of objects, no order of a set.
+Invariant: equal values have the same text in every process. The text never depends on `hash`, on the `repr` of an
+object, or on the order of a set.
 """
 
 from collections.abc import Callable

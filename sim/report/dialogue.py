@@ -1,7 +1,6 @@
-"""Short descriptions of requests and responses, for `sim explain`.
+"""This module describes requests and responses in a few words, for `sim explain`.
 
-Knows: frames, and which request a response belongs to.  Does not know: which response is correct.
-Invariant: any bytes can be shown; an invalid request is shown as nonsense.
+Invariant: any bytes can be shown. An invalid request is shown as "nonsense".
 """
 
 from typing import Any, Final
@@ -34,70 +33,72 @@ WORDS_MAX: Final = 12
 
 
 class Dialogue:
-    """The pending requests of every connection.  On connections that a node opened (negative ids), the node sends the
-    requests."""
+    """A dialogue tracks the pending requests of every connection, so that their responses can be decoded.
+
+    On connections that a node opened (negative ids), the node sends the requests.
+    """
 
     def __init__(self) -> None:
         self.asked: dict[tuple[str, int, int], tuple[int, int]] = {}
-        """By node, connection and correlation id: key and version."""
+        """The API key and version of each pending request, by node, connection and correlation id."""
 
-    def came(self, who: str, conn: int, frame: bytes) -> str:
-        """What a node received."""
-        return self.answer(who, conn, frame) if conn < 0 else self.question(who, conn, frame)
+    def came(self, node: str, conn: int, frame: bytes) -> str:
+        """Describe a frame that a node received."""
+        return self.answer(node, conn, frame) if conn < 0 else self.question(node, conn, frame)
 
-    def left(self, who: str, conn: int, chunks: ef.Chunks) -> str:
-        """What a node sent; records that are still in a file are not read."""
+    def left(self, node: str, conn: int, chunks: ef.Chunks) -> str:
+        """Describe a frame that a node sent. Records that are still in a file are not read."""
         parts = [bytes(chunk.size) if isinstance(chunk, ef.FileSlice) else bytes(chunk) for chunk in chunks]
         frame = b"".join(parts)[4:]
-        return self.question(who, conn, frame) if conn < 0 else self.answer(who, conn, frame)
+        return self.question(node, conn, frame) if conn < 0 else self.answer(node, conn, frame)
 
-    def question(self, who: str, conn: int, frame: bytes) -> str:
-        """A request: its name, version and correlation id, and what it is about."""
+    def question(self, node: str, conn: int, frame: bytes) -> str:
+        """Describe a request by its API, version, correlation id and main fields."""
         try:
             key, version, correlation = peek(frame)
-            self.asked[who, conn, correlation] = (key, version)
+            self.asked[node, conn, correlation] = (key, version)
             head = f"{APIS[key].name if key in APIS else key} v{version} c{correlation}"
             return f"{head} {words(decode_request(memoryview(frame)).body)}".rstrip()
         except (WireError, UnsupportedApi):
             return f"{len(frame)} bytes of nonsense"
 
-    def answer(self, who: str, conn: int, frame: bytes) -> str:
-        """A response: its request, and its content."""
+    def answer(self, node: str, conn: int, frame: bytes) -> str:
+        """Describe a response by the API and correlation id of its request, and by its main fields."""
         correlation = int.from_bytes(frame[:4], "big", signed=True)
-        key, version = self.asked.pop((who, conn, correlation), (-1, 0))
+        key, version = self.asked.pop((node, conn, correlation), (-1, 0))
         if key < 0:
             return f"{len(frame)} bytes"
         try:
-            said = words(decode_response(key, version, memoryview(frame))[1])
+            summary = words(decode_response(key, version, memoryview(frame))[1])
         except (WireError, UnsupportedApi) as error:
-            said = f"that cannot be read: {error}"
-        return f"{APIS[key].name} c{correlation} {said}".rstrip()
+            summary = f"that cannot be read: {error}"
+        return f"{APIS[key].name} c{correlation} {summary}".rstrip()
 
 
 def words(body: Any) -> str:
     """The important fields of a message: names, partitions, offsets, errors."""
-    found: list[str] = []
-    _tell(body, "", found)
-    more = f" … {len(found) - WORDS_MAX} more" if len(found) > WORDS_MAX else ""
-    return " ".join(found[:WORDS_MAX]) + more
+    parts: list[str] = []
+    _tell(body, "", parts)
+    more = f" … {len(parts) - WORDS_MAX} more" if len(parts) > WORDS_MAX else ""
+    return " ".join(parts[:WORDS_MAX]) + more
 
 
-def _tell(body: Any, of: str, found: list[str]) -> None:
+def _tell(body: Any, of: str, parts: list[str]) -> None:
     fields = {name: getattr(body, name) for name in body.__slots__}
     name = next((fields[name] for name in NAMES if isinstance(fields.get(name), str) and fields[name]), "")
     index = next((fields[name] for name in INDEXES if isinstance(fields.get(name), int)), None)
     if index is not None:
-        found.append(f"{of or name}-{index}")
+        parts.append(f"{of or name}-{index}")
     elif name and "partitions" not in fields and "partition_responses" not in fields and "partition_data" not in fields:
-        found.append(name)
+        parts.append(name)
     for field, value in fields.items():
         if field in TOLD and value not in NOTHING:
-            found.append(f"{TOLD[field]} {value}")
+            parts.append(f"{TOLD[field]} {value}")
         elif field == "error_code" and value:
-            found.append(ErrorCode(value).name)
+            parts.append(ErrorCode(value).name)
         elif field == "records" and value:
-            found.append(f"{len(value)}b")
+            parts.append(f"{len(value)}b")
         elif isinstance(value, tuple):
-            for one in value:
-                if hasattr(one, "__wire__"):
-                    _tell(one, name or of, found)
+            for element in value:
+                if hasattr(element, "__wire__"):
+                    _tell(element, name or of, parts)

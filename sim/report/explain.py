@@ -1,7 +1,6 @@
-"""Prints a run: one line for each step, in fixed columns.
+"""This module prints a run for `sim explain`: one line for each step, in fixed columns.
 
-Knows: how to show events and effects.  Does not know: rules, faults.
-Invariant: every step has exactly one line; the step's number in it is the number in the failure's box.
+Invariant: every step has exactly one line, and its number is the one that a failure report uses.
 """
 
 from collections import deque
@@ -49,13 +48,13 @@ def shown(step: Step, dialogue: Dialogue) -> str:
         return head + f"{'-':<10} {step.said}"
     kind = type(step.event).__name__.lower()
     of = _taken(step, dialogue) if isinstance(step.event, ev.Offered) else about(step.who, step.event, dialogue)
-    effects = "; ".join([effect(step.who, one, dialogue) for one in step.effects])
+    effects = "; ".join([effect(step.who, emitted, dialogue) for emitted in step.effects])
     return head + f"{kind:<10} {of:<60} {effects or '-'}"
 
 
 def _taken(step: Step, dialogue: Dialogue) -> str:
     """The offered frames that the node took.  The others come again, in steps of their own."""
-    counts = next((one.counts for one in step.effects if isinstance(one, ef.Taken)), [])
+    counts = next((emitted.counts for emitted in step.effects if isinstance(emitted, ef.Taken)), [])
     return "; ".join(
         about(step.who, ev.Received(conn, frame), dialogue)
         for (conn, frames), count in zip(step.event.frames.items(), counts, strict=False)
@@ -63,11 +62,11 @@ def _taken(step: Step, dialogue: Dialogue) -> str:
     )
 
 
-def about(who: str, event: Any, dialogue: Dialogue) -> str:
+def about(node: str, event: Any, dialogue: Dialogue) -> str:
     """An event in few words."""
     match event:
         case ev.Received(conn, frame):
-            return f"#{conn} {dialogue.came(who, conn, bytes(frame))}"
+            return f"#{conn} {dialogue.came(node, conn, bytes(frame))}"
         case ev.Opened(conn, peer, _):
             return f"#{conn} by {peer[0]}"
         case ev.Closed(conn):
@@ -76,15 +75,15 @@ def about(who: str, event: Any, dialogue: Dialogue) -> str:
             size = f" {len(value)}" if isinstance(value, bytes | tuple) else ""
             return spelled(then) + size
         case ev.AllDone(dones):
-            return "; ".join([spelled(one.then) for one in dones])
+            return "; ".join([spelled(done.then) for done in dones])
         case ev.Failed(then, why):
             return f"{why} {spelled(then)}"
     return ""
 
 
-def effect(who: str, one: ef.Effect, dialogue: Dialogue) -> str:
+def effect(node: str, emitted: ef.Effect, dialogue: Dialogue) -> str:
     """An effect in few words."""
-    match one:
+    match emitted:
         case ef.Append(file, chunks):
             return f"append {file} {sum(map(len, chunks))}"
         case ef.Sync(file, _, behind):
@@ -98,11 +97,11 @@ def effect(who: str, one: ef.Effect, dialogue: Dialogue) -> str:
         case ef.Remove(file):
             return f"remove {file}"
         case ef.Send(conn, chunks):
-            return f"send #{conn} {dialogue.left(who, conn, chunks)}"
+            return f"send #{conn} {dialogue.left(node, conn, chunks)}"
         case ef.Note(text, fields):
             return f"note {text!r} {' '.join(f'{name}={spelled(value)}' for name, value in fields.items())}".rstrip()
         case ef.Halt(why):
             return f"halt {why!r}"
         case ef.Close(conn) | ef.Pause(conn) | ef.Resume(conn):
-            return f"{type(one).__name__.lower()} #{conn}"
-    return spelled(one)
+            return f"{type(emitted).__name__.lower()} #{conn}"
+    return spelled(emitted)

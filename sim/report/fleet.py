@@ -1,7 +1,6 @@
-"""Runs many seeds in parallel, and prints one table of their results and cost.
+"""`sim fleet` runs many seeds in parallel, and prints one table of their results and cost.
 
-Knows: outcomes and processor time.  Does not know: what happens in a run.
-Invariant: every figure is printed with its conditions; a seed that fails is named with the command that repeats it.
+Invariant: every measurement is printed with its conditions, and each failing seed with the command that repeats it.
 """
 
 import gc
@@ -54,14 +53,14 @@ def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...
 
 
 def workers(jobs: int) -> ProcessPoolExecutor:
-    """Processes for runs."""
+    """Create a pool of processes for runs."""
     if sys.platform == "win32":
         jobs = min(jobs, 61)  # ProcessPoolExecutor refuses more there.
     return ProcessPoolExecutor(jobs, multiprocessing.get_context("spawn"), collect_seldom)
 
 
 def collect_seldom() -> None:
-    """A run makes many objects and few cycles; modules stay for ever."""
+    """Make garbage collection rare: a run creates many objects and few cycles, and modules are never freed."""
     gc.freeze()
     gc.set_threshold(500_000, 2, 2)
 
@@ -70,43 +69,46 @@ def fleet(first: int, last: int, jobs: int, safety_ms: int, nodes: int = 1, work
     """Run seeds `first` to `last`; the exit code is the worst of theirs."""
     began = time.monotonic()
     seeds = [str(number) for number in range(first, last + 1)]
-    ones: list[One] = []
+    results: list[One] = []
     with workers(jobs) as pool:
-        for one in pool.map(partial(run_one, safety_ms=safety_ms, nodes=nodes, workloads=workloads), seeds):
-            ones.append(one)
-            if one.outcome.code != OK:
-                again = f"sim run --seed {one.seed}{shape(safety_ms, nodes, workloads)}"
-                print(box(one.outcome, one.seed, again), flush=True)
+        for finished in pool.map(partial(run_one, safety_ms=safety_ms, nodes=nodes, workloads=workloads), seeds):
+            results.append(finished)
+            if finished.outcome.code != OK:
+                again = f"sim run --seed {finished.seed}{shape(safety_ms, nodes, workloads)}"
+                print(box(finished.outcome, finished.seed, again), flush=True)
             if sys.stderr.isatty():
-                failed = sum(known.outcome.code != OK for known in ones)
-                print(f"\r{len(ones)} of {len(seeds)} seeds, {failed} failed ", end="", file=sys.stderr, flush=True)
+                failed = sum(known.outcome.code != OK for known in results)
+                print(f"\r{len(results)} of {len(seeds)} seeds, {failed} failed ", end="", file=sys.stderr, flush=True)
     if sys.stderr.isatty():
         print(file=sys.stderr)
-    print("\n".join(table(ones, jobs, nodes, time.monotonic() - began)))
-    return max(one.outcome.code for one in ones)
+    print("\n".join(table(results, jobs, nodes, time.monotonic() - began)))
+    return max(result.outcome.code for result in results)
 
 
-def table(ones: list[One], jobs: int, nodes: int, wall_s: float) -> list[str]:
-    """The figures."""
-    tallies = total([one.outcome.tallies for one in ones])
-    cpu_h = sum(one.cpu_ns for one in ones) / 1e9 / 3600
-    simulated_s = sum(one.outcome.simulated_ms for one in ones) / 1000
+def table(results: list[One], jobs: int, nodes: int, wall_s: float) -> list[str]:
+    """Return the lines of the table of results."""
+    tallies = total([result.outcome.tallies for result in results])
+    cpu_h = sum(result.cpu_ns for result in results) / 1e9 / 3600
+    simulated_s = sum(result.outcome.simulated_ms for result in results) / 1000
     ops = tallies.get("client operations", 0)
     acked = tallies.get("operations acknowledged", 0)
-    effective = sum(map(effective_faults, ones))
-    standard = sum(map(is_standard, ones))
-    failed = [one.seed for one in ones if one.outcome.code != OK]
-    beyond = sum(one.beyond for one in ones)
+    effective = sum(map(effective_faults, results))
+    standard = sum(map(is_standard, results))
+    failed = [result.seed for result in results if result.outcome.code != OK]
+    beyond = sum(result.beyond for result in results)
     rows = [
-        ("seeds", f"{len(ones)}, of which {beyond} beyond the fault budget, {len(failed)} failed {' '.join(failed)}"),
+        (
+            "seeds",
+            f"{len(results)}, of which {beyond} beyond the fault budget, {len(failed)} failed {' '.join(failed)}",
+        ),
         ("commit", commit()),
         (
             "standard profile",
-            f"{standard} of {len(ones)} seeds had >= {STANDARD_OPS} client operations, >= {STANDARD_FAULTS}"
+            f"{standard} of {len(results)} seeds had >= {STANDARD_OPS} client operations, >= {STANDARD_FAULTS}"
             f" faults that took effect and >= {STANDARD_MS // 1000} simulated s; all healed and were read to the end",
         ),
-        ("short of it", "; ".join(missed_by(ones)) or "none"),
-        ("seeds / CPU-hour", f"{len(ones) / cpu_h:,.0f}   (aim: >= 1,000)"),
+        ("short of it", "; ".join(missed_by(results)) or "none"),
+        ("seeds / CPU-hour", f"{len(results) / cpu_h:,.0f}   (aim: >= 1,000)"),
         (
             "speed-up",
             f"{simulated_s / (cpu_h * 3600):,.0f}x simulated over CPU s, at {ops / simulated_s:.1f} client"
@@ -116,11 +118,11 @@ def table(ones: list[One], jobs: int, nodes: int, wall_s: float) -> list[str]:
         ("faults / CPU-hour", f"{effective / cpu_h:,.0f} that took effect"),
         (
             "simulated",
-            f"{simulated_s / 3600:.2f} h, {sum(one.outcome.steps for one in ones):,} steps of the node,"
+            f"{simulated_s / 3600:.2f} h, {sum(result.outcome.steps for result in results):,} steps of the node,"
             f" {ops:,} client operations",
         ),
         ("spent", f"{cpu_h * 3600:,.0f} CPU s in {wall_s:,.0f} s with {jobs} processes"),
-        ("specifications", tie(ones)),
+        ("specifications", tie(results)),
         ("terms", f"{terms(nodes)}, full wire codec on both sides, all checkers on"),
     ]
     lines = [f"{name:<22} {text}" for name, text in rows]
@@ -128,7 +130,7 @@ def table(ones: list[One], jobs: int, nodes: int, wall_s: float) -> list[str]:
     lines.append(f"{'never met':<22} {'; '.join(unreached(tallies, nodes)) or 'nothing'}")
     lines.append("\nwhat happened, over all seeds")
     lines += [f"{count:>10,} {what}" for what, count in sorted(tallies.items())]
-    reached = total([one.outcome.notes for one in ones])
+    reached = total([result.outcome.notes for result in results])
     known = marks()
     missed = sorted(text for text in known if text not in reached)
     lines.append(f"\nmarks: {len(known) - len(missed)} of {len(known)} notes of the core were reached; never:")
@@ -137,55 +139,55 @@ def table(ones: list[One], jobs: int, nodes: int, wall_s: float) -> list[str]:
 
 
 def terms(nodes: int) -> str:
-    """What the figures were measured with."""
+    """Describe the cluster with which the results were measured."""
     aimed = " (the aims are stated for 3 brokers, RF 3)" if nodes != 3 else ""
     return f"{nodes} broker{'s' if nodes > 1 else ''}, RF {min(REPLICAS_MAX, nodes)}{aimed}"
 
 
-def tie(ones: list[One]) -> str:
+def tie(results: list[One]) -> str:
     """What it cost to compare every step with the specifications."""
-    tied = [one for one in ones if one.outcome.tied_ns]
+    tied = [result for result in results if result.outcome.tied_ns]
     if not tied:
         return "no seed was tied"
-    whole, part = sum(one.cpu_ns for one in tied), sum(one.outcome.tied_ns for one in tied)
+    whole, part = sum(result.cpu_ns for result in tied), sum(result.outcome.tied_ns for result in tied)
     return f"every step of {len(tied)} seeds judged: {whole / (whole - part):.1f}x the time without   (aim: <= 2x)"
 
 
 def total(counts: list[dict[str, int]]) -> dict[str, int]:
     """The sum of some tallies."""
-    found: dict[str, int] = {}
+    sums: dict[str, int] = {}
     for count in counts:
         for what, number in count.items():
-            found[what] = found.get(what, 0) + number
-    return found
+            sums[what] = sums.get(what, 0) + number
+    return sums
 
 
-def effective_faults(one: One) -> int:
-    """Faults that changed something."""
-    return sum(count for what, count in one.outcome.tallies.items() if what.startswith(TOOK_EFFECT))
+def effective_faults(result: One) -> int:
+    """Count the faults of a run that had an observable effect."""
+    return sum(count for what, count in result.outcome.tallies.items() if what.startswith(TOOK_EFFECT))
 
 
-def shortfalls(one: One) -> dict[str, int]:
+def shortfalls(result: One) -> dict[str, int]:
     """The requirements of the standard profile (duration, operations, faults) that a run missed, with its values."""
     had = {
-        "client operations": (one.outcome.tallies.get("client operations", 0), STANDARD_OPS),
-        "faults that took effect": (effective_faults(one), STANDARD_FAULTS),
-        "simulated ms": (one.outcome.simulated_ms, STANDARD_MS),
+        "client operations": (result.outcome.tallies.get("client operations", 0), STANDARD_OPS),
+        "faults that took effect": (effective_faults(result), STANDARD_FAULTS),
+        "simulated ms": (result.outcome.simulated_ms, STANDARD_MS),
     }
     return {what: count for what, (count, least) in had.items() if count < least}
 
 
-def is_standard(one: One) -> bool:
+def is_standard(result: One) -> bool:
     """Whether a run meets the standard profile."""
-    return not shortfalls(one)
+    return not shortfalls(result)
 
 
-def missed_by(ones: list[One]) -> list[str]:
+def missed_by(results: list[One]) -> list[str]:
     """Why seeds are not of the standard profile: for each reason how many, and the seed that was furthest from it."""
     lacking: dict[str, list[tuple[int, str]]] = {}
-    for one in ones:
-        for what, count in shortfalls(one).items():
-            lacking.setdefault(what, []).append((count, one.seed))
+    for result in results:
+        for what, count in shortfalls(result).items():
+            lacking.setdefault(what, []).append((count, result.seed))
     return [
-        f"{len(found)} had too few {what} (seed {min(found)[1]}: {min(found)[0]:,})" for what, found in lacking.items()
+        f"{len(seeds)} had too few {what} (seed {min(seeds)[1]}: {min(seeds)[0]:,})" for what, seeds in lacking.items()
     ]

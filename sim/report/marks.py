@@ -1,7 +1,6 @@
-"""Coverage marks: every `Note` that the core can emit, found in its source.
+"""This module finds the coverage marks in the source of the core: every `Note` that the core can emit.
 
-Knows: how a note looks in the code.  Does not know: when it is emitted.
-Invariant: it only reads.  A note needs a constant text to be a mark, and all notes of the core have one.
+A note needs a constant text to be a mark, and all notes of the core have one.
 """
 
 import ast
@@ -11,13 +10,13 @@ from odradek import core
 
 
 def marks() -> dict[str, str]:
-    """By text, the file of the core that emits the note."""
-    found: dict[str, str] = {}
+    """Return the file of the core that emits each note, by the text of the note."""
+    files: dict[str, str] = {}
     for folder in core.__path__:
         for path in sorted(Path(folder).rglob("*.py")):
             for text in texts(ast.parse(path.read_text(encoding="utf-8"))):
-                found.setdefault(text, path.relative_to(folder).as_posix())
-    return found
+                files.setdefault(text, path.relative_to(folder).as_posix())
+    return files
 
 
 def texts(tree: ast.AST) -> list[str]:

@@ -1,6 +1,7 @@
-"""Measures the simulator: which changes of the core it finds, and which lines no seed reaches.
+"""`sim mutate` measures the simulator: which mutations of the core it detects, and which lines no seed reaches.
 
-Knows: seeds, mutants and outcomes.  Does not know: what a change means, so not whether one that lives is a bug.
+It cannot decide whether a surviving mutant is a bug.
+
 Invariant: a mutant is run only with seeds in which its change matters, and which pass without it.
 """
 
@@ -23,8 +24,8 @@ from odradek.sim.world.chance import stream
 
 CORE: Final = "odradek.core"
 LINES_GROWN: Final = 20
-"""A run with a mutant is ended when it has executed so many times the statements of the changed module that it did
-without."""
+"""A run with a mutant is ended when it has executed this many times as many statements of the mutated module as the
+baseline run did, plus `LINES_SPARE`."""
 LINES_SPARE: Final = 1_000_000
 
 FOUND, CHANGED, SAME, NO_CASE, UNREACHED = FATES = ("found", "lives", "same steps", "no case", "not reached")
@@ -32,15 +33,15 @@ ROW: Final = "{:<24} {:>8} {:>6} {:>6} {:>11} {:>8} {:>12}  {}"
 
 
 class Place(NamedTuple):
-    """Modules of the core; with a `line`, only that line of the one module."""
+    """A place is the code to mutate: some modules of the core, or one `line` of a single module."""
 
     name: str
     modules: list[str]
     line: int | None
 
     def mutants(self) -> list[Mutant]:
-        every = [one for module in self.modules for one in mutants(module, source_of(module))]
-        return [one for one in every if self.line in (None, one.line)]
+        every = [mutant for module in self.modules for mutant in mutants(module, source_of(module))]
+        return [mutant for mutant in every if self.line in (None, mutant.line)]
 
 
 class Baseline(NamedTuple):
@@ -69,21 +70,21 @@ def place_of(text: str) -> Place:
     if not hasattr(module, "__path__"):
         return Place(text, [name], None)
     inside = pkgutil.walk_packages(module.__path__, f"{name}.")
-    return Place(text, sorted(one.name for one in inside if not one.ispkg), None)
+    return Place(text, sorted(submodule.name for submodule in inside if not submodule.ispkg), None)
 
 
 def sampled(places: Sequence[Place], size: int, seed: str) -> list[Mutant]:
-    """So many mutants, from each place in turn."""
+    """Draw `size` mutants, taking one from each target in turn."""
     heaps = [place.mutants() for place in places]
     for place, heap in zip(places, heaps, strict=True):
         stream(seed, "mutants", place.name).shuffle(heap)
-    in_turn = dict.fromkeys(one for row in zip_longest(*heaps) for one in row if one is not None)
+    in_turn = dict.fromkeys(mutant for row in zip_longest(*heaps) for mutant in row if mutant is not None)
     return sorted(list(in_turn)[:size])
 
 
 def baseline(plan: Plan, modules: Sequence[str], sample: Sequence[Mutant]) -> Baseline:
     """Run a plan with the code as it is."""
-    some = {name: [one for one in sample if one.module == name] for name in modules}
+    some = {name: [mutant for mutant in sample if mutant.module == name] for name in modules}
     with ExitStack() as stack:
         probes = {name: stack.enter_context(probing(name, source_of(name), some[name])) for name in modules}
         outcome = quickly(plan, hashed=True)
@@ -93,22 +94,22 @@ def baseline(plan: Plan, modules: Sequence[str], sample: Sequence[Mutant]) -> Ba
 
 def chosen(mutant: Mutant, baselines: Sequence[Baseline], tries: int) -> list[Baseline]:
     """The runs in which the change matters most often.  Those beyond the fault budget judge less, and come last."""
-    some = [one for one in baselines if one.cases[mutant]]
-    return sorted(some, key=lambda one: (one.plan.beyond, -one.cases[mutant]))[:tries]
+    some = [run for run in baselines if run.cases[mutant]]
+    return sorted(some, key=lambda run: (run.plan.beyond, -run.cases[mutant]))[:tries]
 
 
 def fate_of(mutant: Mutant, baselines: Sequence[Baseline]) -> tuple[str, str]:
     """What becomes of a mutant in these runs, and the evidence."""
     changed = []
-    for one in baselines:
-        most = LINES_GROWN * one.lines[mutant.module].total() + LINES_SPARE
+    for run in baselines:
+        most = LINES_GROWN * run.lines[mutant.module].total() + LINES_SPARE
         with probing(mutant.module, mutant.source(source_of(mutant.module)), most=most):
-            outcome = quickly(one.plan, hashed=True)
+            outcome = quickly(run.plan, hashed=True)
         if outcome.code != OK:
-            return FOUND, f"{outcome.rule} in seed {one.plan.seed}"
-        if outcome.digest != one.outcome.digest:
-            changed.append(one)
-    return CHANGED if changed else SAME, "in seeds " + " ".join(one.plan.seed for one in changed or baselines)
+            return FOUND, f"{outcome.rule} in seed {run.plan.seed}"
+        if outcome.digest != run.outcome.digest:
+            changed.append(run)
+    return CHANGED if changed else SAME, "in seeds " + " ".join(compared.plan.seed for compared in changed or baselines)
 
 
 def measure(places: Sequence[Place], plans: Sequence[Plan], size: int, tries: int, jobs: int) -> int:
@@ -119,10 +120,10 @@ def measure(places: Sequence[Place], plans: Sequence[Plan], size: int, tries: in
     fates = {}
     with workers(jobs) as pool:
         runs = list(pool.map(partial(baseline, modules=modules, sample=sample), plans))
-        for one in runs:
-            if one.outcome.code != OK:
-                print(f"seed {one.plan.seed} fails without any change: {one.outcome.rule}: {one.outcome.what}")
-        baselines = [one for one in runs if one.outcome.code == OK]
+        for run in runs:
+            if run.outcome.code != OK:
+                print(f"seed {run.plan.seed} fails without any change: {run.outcome.rule}: {run.outcome.what}")
+        baselines = [candidate for candidate in runs if candidate.outcome.code == OK]
         missed = {name: unreached(name, baselines) for name in modules}
         seeds = {mutant: chosen(mutant, baselines, tries) for mutant in sample}
         trials = {mutant: pool.submit(fate_of, mutant, some) for mutant, some in seeds.items() if some}
@@ -139,7 +140,7 @@ def measure(places: Sequence[Place], plans: Sequence[Plan], size: int, tries: in
         lines = sum(len(statements(source_of(name))) for name in place.modules)
         reached = f"{lines - sum(len(missed[name]) for name in place.modules)} of {lines}"
         print(ROW.format(place.name, counts.total(), *[counts[fate] for fate in FATES], reached))
-    return max(one.outcome.code for one in runs)
+    return max(finished.outcome.code for finished in runs)
 
 
 def untried(mutant: Mutant, missed: dict[str, set[int]]) -> str:
@@ -150,7 +151,7 @@ def untried(mutant: Mutant, missed: dict[str, set[int]]) -> str:
 
 def unreached(module: str, baselines: Sequence[Baseline]) -> set[int]:
     """The statements of a module that no run executed."""
-    return {line for line in statements(source_of(module)) if not any(one.lines[module][line] for one in baselines)}
+    return {line for line in statements(source_of(module)) if not any(run.lines[module][line] for run in baselines)}
 
 
 def spans(lines: set[int], module: str) -> str:

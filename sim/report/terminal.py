@@ -1,6 +1,5 @@
-"""The standard output of the simulator's commands.
+"""This module sets up the standard output of the simulator's commands.
 
-Knows: how pipes behave on each system.  Does not know: the commands.
 Invariant: neither a closed pipe nor a character outside of the locale's encoding causes a traceback.
 """
 

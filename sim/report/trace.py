@@ -1,7 +1,6 @@
-"""Writes the steps of a run, its walks through a module, or what clients saw, as lines of JSON.
+"""This module writes JSON lines: the steps of a run, its walks through a specification, or the clients' history.
 
-Knows: the shape of the lines.  Does not know: what they mean.
-Invariant: writing a trace changes nothing of the run.
+Invariant: writing a trace does not change the run.
 """
 
 import json
@@ -45,17 +44,17 @@ def walked(plan: Plan, module: str, path: Path, revision: str = "") -> Outcome:
 
 def line(step: Step) -> str:
     """One step as JSON."""
-    row: dict[str, object] = {"step": step.number, "t_ms": step.time / MS, "who": step.who}
+    fields: dict[str, object] = {"step": step.number, "t_ms": step.time / MS, "who": step.who}
     if step.event is None:
-        row["said"] = step.said
+        fields["said"] = step.said
     else:
-        row["event"] = spelled(step.event)
-        row["effects"] = [spelled(effect) for effect in step.effects]
+        fields["event"] = spelled(step.event)
+        fields["effects"] = [spelled(effect) for effect in step.effects]
         if isinstance(step.event, Received):
-            row["frame"] = bytes(step.event.frame).hex()
+            fields["frame"] = bytes(step.event.frame).hex()
         elif isinstance(step.event, Offered):
-            row["frames"] = {conn: [frame.hex() for frame in frames] for conn, frames in step.event.frames.items()}
-    return json.dumps(row)
+            fields["frames"] = {conn: [frame.hex() for frame in frames] for conn, frames in step.event.frames.items()}
+    return json.dumps(fields)
 
 
 def write_history(entries: list[Entry], path: Path) -> None:

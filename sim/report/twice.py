@@ -1,7 +1,6 @@
-"""Checks determinism: runs a seed in two processes with different hash seeds, locales and numbers of cores.
+"""`sim twice` checks determinism. It runs a seed in two processes that differ in hash seed, locale and cores.
 
-Knows: how to run a seed in another process.  Does not know: what a step means.
-Invariant: the two traces are equal, or their first different step is shown from both.
+If the two traces differ, the first differing step of each is shown.
 """
 
 import os
@@ -22,19 +21,19 @@ SIDES: tuple[tuple[str, dict[str, str], int], ...] = (
 
 
 def twice(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> int:
-    """0 when both are alike."""
+    """Run the seed in both processes. Return 0 if the traces are equal, and otherwise `UNLIKE`."""
     with tempfile.TemporaryDirectory(prefix="sim-twice-") as folder:
         files = [Path(folder) / str(number) for number in range(len(SIDES))]
         for (_, settings, cores), file in zip(SIDES, files, strict=True):
             elsewhere(seed, safety_ms, nodes, settings, cores, file, *workloads)
         first, second = (file.read_text(encoding="utf-8").splitlines() for file in files)
-    found = divergence(first, second)
-    if found is None:
+    differing_line = divergence(first, second)
+    if differing_line is None:
         print(f"alike: {len(first) - 1} steps, {first[-1]}")
         return 0
-    print(f"seed {seed} diverges at line {found + 1}")
+    print(f"seed {seed} diverges at line {differing_line + 1}")
     for (name, _, _), lines in zip(SIDES, (first, second), strict=True):
-        print(f"  {name}:\n    {lines[found] if found < len(lines) else '(ended)'}")
+        print(f"  {name}:\n    {lines[differing_line] if differing_line < len(lines) else '(ended)'}")
     return UNLIKE
 
 
@@ -49,14 +48,14 @@ def elsewhere(
 
 def divergence(first: list[str], second: list[str]) -> int | None:
     """The first line in which two runs differ, None when they do not."""
-    for number, (one, other) in enumerate(zip_longest(first, second)):
-        if one != other:
+    for number, (left, right) in enumerate(zip_longest(first, second)):
+        if left != right:
             return number
     return None
 
 
 def one_side(seed: str, safety_ms: int, nodes: int, file: Path, *workloads: str) -> None:
-    """What the other process does."""
+    """Run the seed in this child process, and write its steps and its hash to the file."""
     with file.open("w", encoding="utf-8") as to:
         plan = draw_plan(seed, safety_ms, nodes=nodes, workloads=workloads)
         outcome = perform(plan, lambda step: print(step.number, step.time, step.who, step.said, file=to))

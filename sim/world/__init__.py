@@ -1,7 +1,6 @@
-"""The simulated world: a queue of scheduled actions, a clock, and a rolling hash of all steps.
+"""The simulated world is a queue of scheduled actions, a clock, and a rolling hash of all steps.
 
-Knows: the order of actions.  Does not know: what they do.
-Invariant: actions run in the order of their times, and at equal times in the order of scheduling; only `pop` and
+Invariant: actions run in the order of their times, and at equal times in the order of scheduling. Only `pop` and
 `run_before` move the clock.
 """
 
@@ -29,37 +28,42 @@ class Violation(Exception):
 
 
 class Step(NamedTuple):
-    """One transition: `who` took it, `said` is its canonical text; `event` and `effects` are a node's own, if it is
-    one."""
+    """A step is one transition of a node, or another occurrence that is part of the hash, such as a fault."""
 
     number: int
     time: Instant
     who: str
+    """The name of the node or client that the step concerns."""
     said: str
+    """The canonical text of the step."""
     event: Any
+    """The event that the node handled; None if this is not a step of a node."""
     effects: Any
 
 
 class World:
-    """`seed` determines every random stream.  Times are true nanoseconds since the run began.  Without `hashed`
-    there is no digest, and only a listener makes steps into text."""
+    """The world is the scheduler and the clock of one run. Times are true nanoseconds since the run began."""
 
     def __init__(self, seed: str, hashed: bool = True) -> None:
         self.seed = seed
+        """The seed from which every random stream is derived."""
         self.hashed = hashed
+        """Whether a digest is computed. If not, steps are turned into text only when there is a listener."""
         self.now: Instant = 0
         self.steps = 0
         self.happenings = 0
+        """The number of scheduled actions that have run."""
         self._interrupted = False
         self._acts: list[Callable[[], None]] = []
-        """The next action is the last.  Most are due soon, so inserting moves little, and costs less than a heap."""
+        """The scheduled actions, the next one last. Most are due soon, so inserting costs less than with a heap."""
         self._times: list[int] = []
-        """Their times, negated so that they ascend."""
+        """The time of each action in `_acts`, negated so that the list ascends."""
         self._hash = blake2b(digest_size=8)
         self.listener: Callable[[Step], None] | None = None
         self.tallies: dict[str, int] = {}
         """All counters, by name."""
         self._unfelt: dict[str, bool] = {}
+        """The kinds of faults that have struck and have had no observable effect yet."""
         self.taken: tuple[str, Any] = ("", None)
         """The node in whose step an exception was raised, and the event."""
 
@@ -72,9 +76,9 @@ class World:
         key = -time if time > self.now else -self.now
         times = self._times
         if times and times[-1] >= key:
-            place = bisect_left(times, key)
-            times.insert(place, key)
-            self._acts.insert(place, act)
+            index = bisect_left(times, key)
+            times.insert(index, key)
+            self._acts.insert(index, act)
         else:
             times.append(key)
             self._acts.append(act)
@@ -127,7 +131,7 @@ class World:
         self.tallies[what] = self.tallies.get(what, 0) + by
 
     def struck(self, fault: str) -> None:
-        """A fault of this kind begins: it has not changed anything yet."""
+        """Record that a fault of this kind has begun. It is counted only when `felt` reports an effect."""
         self._unfelt[fault] = True
 
     def felt(self, fault: str) -> None:
@@ -143,7 +147,7 @@ class World:
             self.steps += 1
 
     def step(self, who: str, said: str, event: Any = None, effects: Any = None) -> None:
-        """A node took a step, or something as important happened: it is part of the hash from now on."""
+        """Count a step, add its text to the hash, and pass it to the listener."""
         self.steps += 1
         self._hash.update(f"{self.steps} {self.now} {who} {said}\n".encode())
         if self.listener is not None:

@@ -1,6 +1,5 @@
-"""Random streams: each part of the simulation has its own generator, derived from the seed and the part's name.
+"""Each part of the simulation has its own random stream, derived from the seed and the part's name.
 
-Knows: how a seed and a name become a `random.Random`.  Does not know: what is drawn.
 Invariant: a stream depends only on its seed and name, so removing one part or fault does not change what the others
 draw.
 """
@@ -32,6 +31,6 @@ def chosen(rng: Random, things: Sequence[T]) -> T:
 
 
 def skewed(rng: Random, low: int, high: int, count: int = 1) -> int:
-    """An integer from `low` to `high`, small ones far more often: what latencies look like.  With `count`, the
-    largest of so many.  Always one draw."""
+    """Draw an integer from `low` to `high`, with small values far more likely, as latencies are. With `count`, the
+    result is distributed as the maximum of `count` such values. Always one draw."""
     return low + floor(power(rng.random(), 4 / count) * (high - low))

@@ -1,7 +1,7 @@
-"""Lets an aimed fault wait for a request, as it can for a note: "sends AlterPartition", "receives RemoveRaftVoter".
+"""A cue is a text such as "sends AlterPartition" or "receives RemoveRaftVoter", which can trigger a fault.
 
-Knows: where a frame has the key of its API.  Does not know: faults.
-Invariant: it only reads.  A node sends requests on the connections that it opened, which have negative numbers.
+Cues let a fault wait for a request in the same way as it can wait for a note. This module only reads. A node sends
+requests on the connections that it opened, which have negative ids.
 """
 
 from collections.abc import Callable
@@ -16,10 +16,11 @@ CUES: Final = ("sends ", "receives ")
 
 
 class Cues:
-    """A `Watcher`.  `tell` gets each cue, as it gets the notes of a node."""
+    """This `Watcher` reports a cue for each request that a node sends or receives."""
 
     def __init__(self, tell: Callable[[Host, str], None]) -> None:
         self.tell = tell
+        """The callback that receives each cue; it is the same one that receives the notes of a node."""
 
     def began(self, host: Host) -> None: ...
 

@@ -1,7 +1,6 @@
-"""Silent damage at a chosen place of a log, for scenes that must not depend on luck.
+"""These functions silently corrupt a chosen position of a log, for scenarios that must not depend on luck.
 
-Knows: where the batches of a segment are.  Does not know: what a node makes of the damage.
-Invariant: only faults beyond the budget use it.
+Invariant: only faults beyond the fault budget use them.
 """
 
 from fnmatch import fnmatchcase
@@ -16,7 +15,7 @@ BYTES_MIN = 100
 
 
 def matching(disk: Disk, pattern: str) -> list[FileName]:
-    """The files with such a name that are not nearly empty."""
+    """Return the files whose names match the pattern and that are larger than `BYTES_MIN`."""
     return [name for name, size in disk.listing() if size > BYTES_MIN and fnmatchcase(name, pattern)]
 
 
@@ -26,7 +25,7 @@ def last_batch_at(disk: Disk, name: FileName) -> int:
 
 
 def misplace(disk: Disk, name: FileName, rng: Random, now: Instant) -> None:
-    """A batch is also written over the earliest others that have its size together."""
+    """Simulate a misdirected write: copy a later batch over the earliest run of batches of the same total size."""
     data = bytes(disk.files[name].cache or b"")
     sizes = {at: header.size for at, header in scan(data)}
     for to in sizes:

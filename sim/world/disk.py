@@ -1,9 +1,10 @@
-"""The simulator's disk: a page cache, a platter, and for each file a journal of what no sync has covered yet.
+"""The simulated disk has a page cache, a platter, and for each file a journal of the changes not yet synced.
 
-Knows: the effect contract of `core/effects.py`, and how a disk may fail.  Does not know: time (`disk_timing`), what
-is stored.
+It follows the effect contract of `core/effects.py`, and models the ways in which a disk fails. Operations take no time
+here; `disk_timing` adds the latency.
+
 Invariant: what a completed sync covered survives a power cut, and what a completed append wrote survives a kill, unless
-a fault beyond the budget was injected.  Nothing above a sector is atomic.
+a fault beyond the budget was injected. Nothing larger than a sector is written atomically.
 """
 
 from random import Random
@@ -36,29 +37,34 @@ class Change:
 
 
 class File:
-    """`cache` is what a read returns, None if the file does not exist; `platter` what is sure to survive a power cut;
-    `cut` what was last truncated; `scars` the corrupted bytes by position, each with its old value and the time of the
-    change."""
+    """A simulated file has a cached copy, a durable copy, and the unsynced changes between them."""
 
     __slots__ = ("__weakref__", "cache", "changes", "cut", "platter", "scars")
 
     def __init__(self) -> None:
         self.scars: dict[int, tuple[int, Instant]] = {}
+        """The corrupted bytes by position, each with its original value and the time of the corruption."""
         self.cut = b""
+        """The bytes that the last truncation removed. They may reappear in a torn sector."""
         self.cache: bytearray | None = None
+        """The content that a read returns; None if the file does not exist."""
         self.platter: bytearray | None = None
+        """The content that is certain to survive a power cut."""
         self.changes: list[Change] = []
 
 
 class Disk:
-    """`sector` bytes; `capacity` in bytes over all files.  Methods are immediate: `timed_disk` adds the latency."""
+    """The disk holds the files of one machine. Its methods take effect immediately; `TimedDisk` adds the latency."""
 
     def __init__(self, rng: Random, sector: int = 512, capacity: int = UNBOUNDED) -> None:
         self.rng = rng
         self.sector = sector
+        """The size of a sector, in bytes."""
         self.capacity = capacity
+        """The limit for the total size of all files, in bytes."""
         self.files: dict[FileName, File] = {}
         self.number = 0
+        """The sequence number of the latest `Change`."""
         self.bad: dict[FileName, list[tuple[int, int]]] = {}
         """Ranges that give EIO when read, until they are written again."""
 
@@ -72,7 +78,7 @@ class Disk:
         return self.capacity == UNBOUNDED or self.used + len(data) <= self.capacity
 
     def append(self, name: FileName, data: bytes, upto: int | None = None) -> bool:
-        """Write behind the last byte.  False, and nothing changed, when there is no room; `upto` cuts it short."""
+        """Append `data`, or only its first `upto` bytes. Return False and change nothing if the disk is full."""
         if not self._fits(data):
             return False
         file = self._made(name)
@@ -100,7 +106,7 @@ class Disk:
             _heal(file, size)
 
     def replace(self, name: FileName, data: bytes) -> bool:
-        """Put `data` in place of the whole file, durable at once.  False when there is no room for both."""
+        """Replace the whole file with `data`, durably. Return False if the old and new contents do not both fit."""
         check(name)
         if not self._fits(data):
             return False
@@ -124,7 +130,7 @@ class Disk:
         return tuple(sorted((name, len(file.cache)) for name, file in self.files.items() if file.cache is not None))
 
     def sync(self, name: FileName, upto: int = SYNCED_ALL) -> None:
-        """Every change of the file numbered up to `upto` is on the platter."""
+        """Make every change of the file with a number up to `upto` durable."""
         file = self.files.get(name)
         if file is None:
             return
@@ -143,7 +149,7 @@ class Disk:
                 _apply(file, change)
 
     def unsynced(self) -> int:
-        """Changes that a power cut may lose."""
+        """Return the number of changes that a power cut may lose."""
         return sum(len(file.changes) for file in self.files.values())
 
     def _made(self, name: FileName) -> File:
@@ -281,9 +287,9 @@ class Disk:
         file = self.files[name]
         assert file.cache is not None
         wrong = (
-            place
-            for place, (was, when) in file.scars.items()
-            if at <= place < at + size and when < before and file.cache[place] != was
+            position
+            for position, (original, when) in file.scars.items()
+            if at <= position < at + size and when < before and file.cache[position] != original
         )
         return min(wrong, default=None)
 
@@ -294,13 +300,13 @@ class Disk:
 
 def _scar(file: File, at: int, size: int, now: Instant) -> None:
     """Remember what these bytes are, before they change."""
-    for place, was in enumerate((file.cache or b"")[at : at + size], at):
-        file.scars.setdefault(place, (was, now))
+    for position, original in enumerate((file.cache or b"")[at : at + size], at):
+        file.scars.setdefault(position, (original, now))
 
 
 def _heal(file: File, size: int) -> None:
-    """The file was cut: what is written there from now on is right."""
-    file.scars = {place: scar for place, scar in file.scars.items() if place < size}
+    """Forget the corruption at and after `size`, because the file was truncated there."""
+    file.scars = {position: scar for position, scar in file.scars.items() if position < size}
 
 
 def check(name: FileName) -> None:

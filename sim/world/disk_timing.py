@@ -1,9 +1,9 @@
-"""The timing of a node's disk: each effect takes time, and a crash may interrupt it.
+"""This module adds timing to a node's disk: each effect takes time, and a fault or a crash may interrupt it.
 
-Knows: the order the contract gives effects of one file, and the faults that fail an effect.  Does not know: what is
-stored, which machine emitted an effect.
-Invariant: effects of one file that move data happen in the order asked for; a sync covers exactly what was asked of its
-file before it; completions of one kind keep their order.
+Each file has two queues: one for syncs, and one for all other effects. So a slow sync does not delay later appends.
+
+Invariant: the effects that move data of one file happen in the order of submission. A sync covers exactly the effects
+that were submitted for its file before it. Completions of one kind keep their order.
 """
 
 from collections import defaultdict, deque
@@ -24,7 +24,7 @@ UNTOLD = 1 << 62
 
 
 class Job:
-    """An effect that was asked for and is not complete."""
+    """A job is a disk effect that was submitted and has not completed."""
 
     __slots__ = ("due", "effect", "lane", "life", "number", "timed_disk", "upto")
 
@@ -36,29 +36,31 @@ class Job:
         self.effect = effect
         self.due = due
         self.upto: Job | None = None
+        """For a sync, the last earlier job of its file, until that job completes."""
 
     def end(self) -> None:
-        """Its time has come.  Nothing happens if its process has died."""
+        """Complete the job at its due time, unless the process that submitted it has died."""
         if self.life == self.timed_disk.life:
             self.timed_disk.complete(self)
 
 
 class Lane:
-    """The effects of one file: `moving` data, in order, and `syncing`, in order."""
+    """A lane holds the pending jobs of one file, in two ordered queues."""
 
     __slots__ = ("covered", "last_move", "last_sync", "moving", "syncing")
 
     def __init__(self) -> None:
         self.moving: deque[Job] = deque()
+        """The pending jobs other than syncs."""
         self.syncing: deque[Job] = deque()
         self.last_move: Instant = 0
         self.last_sync: Instant = 0
         self.covered: dict[int, int] = {}
-        """By number of a sync in flight: the disk's number when all that it covers had been done."""
+        """For each pending sync, by job number: the number of the last change of the disk that the sync covers."""
 
 
 class TimedDisk:
-    """The disk of one machine, as one process of it uses it.  `tell` takes completions."""
+    """A timed disk performs the disk effects of one machine's process, with latency and injected faults."""
 
     def __init__(
         self, world: World, name: str, disk: Disk, options: dict[str, Any], tell: Callable[[Event], None]
@@ -70,11 +72,13 @@ class TimedDisk:
         self.append_us = int(options["append_us_max"])
         self.sync_us = int(options["sync_us_max"])
         self.tell = tell
+        """The callback that receives completions."""
         self.lanes: dict[FileName, Lane] = defaultdict(Lane)
         self.numbers = 0
         self.life = 0
+        """A counter of process deaths, by which the jobs of a dead process are recognised."""
         self.dead = ""
-        """Why every effect fails: this process met an error that a directory does not survive."""
+        """The fatal error after which every effect of this process fails; empty if there was none."""
         self.excuse = ""
         """The last fault of this process that may justify a halt."""
         self.failed = False
@@ -82,10 +86,10 @@ class TimedDisk:
         self.lied = False
         """An fsync failed since the machine was started: clean pages may be missing on the platter."""
         self.stuck: dict[FileName, tuple[Event, int]] = {}
-        """Files whose append found no room: the event that says so, and the number up to which effects were asked for
-        before the node could know of it (contract, clause 7)."""
+        """For each file whose append failed with ENOSPC: the failure event, and the number of the last job submitted
+        before the node received that event. Appends up to that number fail too (contract, clause 7)."""
         self.armed: dict[str, int] = {}
-        """Faults that wait for the next effect they fit: kind to how many."""
+        """For each kind of fault, how many such faults wait for the next effect that they apply to."""
         self.slow_until: Instant = 0
         self.slow_factor = 1
         self.hung_until: Instant = 0
@@ -96,7 +100,7 @@ class TimedDisk:
     # Asking ------------------------------------------------------------------------------------------------------
 
     def ask(self, effect: DiskEffect) -> None:
-        """Take up an effect; its completion comes later."""
+        """Submit an effect. Its completion is delivered later."""
         lane = self.lanes[getattr(effect, "file", "")]
         now = self.world.now
         self.numbers += 1
@@ -124,7 +128,7 @@ class TimedDisk:
 
     @property
     def pending(self) -> int:
-        """Effects asked for and not complete."""
+        """The number of effects that were submitted and have not completed."""
         return sum(len(lane.moving) + len(lane.syncing) for lane in self.lanes.values())
 
     def _latency(self, effect: DiskEffect) -> int:
@@ -142,7 +146,7 @@ class TimedDisk:
     # Completing --------------------------------------------------------------------------------------------------
 
     def complete(self, job: Job) -> None:
-        """Perform an effect, and tell the node."""
+        """Perform an effect, and deliver its completion to the node."""
         lane = job.lane
         if type(job.effect) is Sync:
             first = lane.syncing.popleft()
@@ -161,7 +165,7 @@ class TimedDisk:
         self.tell(event)
 
     def _cover(self, lane: Lane, job: Job) -> None:
-        """Syncs that waited for this effect know what they cover now."""
+        """Fix which changes are covered by the syncs that waited for this job."""
         for sync in lane.syncing:
             if sync.upto is job:
                 sync.upto = None
@@ -286,7 +290,8 @@ class TimedDisk:
     # Dying -------------------------------------------------------------------------------------------------------
 
     def kill(self) -> None:
-        """The process dies: of each file's effects a prefix happened, the append behind it perhaps in part."""
+        """Simulate the death of the process. Of each file's pending effects a prefix is performed, and the next append
+        may be written in part."""
         self.life += 1
         pending = self.pending
         for name in sorted(self.lanes):

@@ -1,8 +1,8 @@
-"""The faults of a run: how each is drawn, what it does, and whether the budget allows it.
+"""This module defines the faults of a run: how each is drawn, what it does, and whether the budget allows it.
 
-Knows: hosts, disks and links from outside.  Does not know: the node's state, clients.
-Invariant: within the budget a correct broker can keep every configured guarantee; a fault that could break one by
-itself is allowed only in a run that is labelled `beyond`.
+The fault budget is the set of faults under which a correct broker can keep every configured guarantee.
+
+Invariant: a fault that could break a guarantee by itself is allowed only in a run that is labelled `beyond`.
 """
 
 from collections.abc import Callable
@@ -33,27 +33,29 @@ WIPE_EVERY_MS: Final = 500
 times."""
 
 WIPE_MS: Final = WIPE_TRIES * WIPE_EVERY_MS
-"""When a disk was not lost by then, it never is."""
+"""A wipe that has not happened this long after its planned time is abandoned."""
 
 AFTER_NOTE: Final = "after_note"
 AFTER_US: Final = "after_us"
 ON_NOTER: Final = "on_noter"
-"""Options of an aimed fault: from its time on it waits for this note of any node (or see `cues`), then for so
-many microseconds, and strikes that node instead of its own if the last one is true."""
+"""The options of an aimed fault. From its planned time on, the fault waits until any node emits the note or cue (see
+`cues`) in `AFTER_NOTE`, and then for `AFTER_US` microseconds. If `ON_NOTER` is true, it strikes the node that emitted
+the note instead of the planned node."""
 
 
 class Kind(NamedTuple):
-    """`often`: at most this many in one run; 0 if only a workload adds it.  `beyond`: a single node cannot survive it
-    without loss."""
+    """A kind of fault has one function that draws its options, and one that applies it."""
 
     often: int
+    """The maximum number of such faults drawn for one run; 0 if only a workload adds them."""
     beyond: bool
+    """Whether the fault is beyond the budget: a single node cannot survive it without loss."""
     draw: Callable[[Random], Options]
     apply: Callable[["Faults", Host, Options], None]
 
 
 class Faults:
-    """Performs the faults of a plan; heals everything when the safety phase ends."""
+    """This class injects the faults of a plan, and heals everything when the safety phase ends."""
 
     def __init__(self, world: World, net: Net, hosts: dict[str, Host], plan: Plan) -> None:
         self.world = world
@@ -65,8 +67,9 @@ class Faults:
         self.beyond = False
         """Whether a fault beyond the budget has struck.  Until then every rule holds, in any plan."""
         self.damaged: list[Callable[[], None]] = []
-        """Called before the first such fault."""
+        """Callbacks that run before the first fault beyond the budget."""
         self.forgot = False
+        """Whether damage has made a node lose records in a way that it cannot detect."""
         self.was_cut = False
         """Whether a machine of a cluster has lost power."""
         self.lossy: list[Callable[[bool], None]] = []
@@ -80,7 +83,7 @@ class Faults:
         self.refusals: dict[str, int] = {}
         """By host: how many processes in a row halted before they were ready."""
         self.aimed: dict[str, list[FaultPlan]] = {}
-        """By the note for which they wait."""
+        """The aimed faults that are waiting, by the text of the note that triggers them."""
         for host in hosts.values():
             host.on_halt = partial(self._halted, host)
             host.on_note = partial(self.noted, host)
@@ -118,8 +121,8 @@ class Faults:
     def _exceed(self) -> None:
         if not self.beyond:
             self.beyond = True
-            for tell in self.damaged:
-                tell()
+            for callback in self.damaged:
+                callback()
 
     def bury(self) -> None:
         """Kill some machines permanently; the others have all their data."""
@@ -132,8 +135,8 @@ class Faults:
     # Crashes and restarts ----------------------------------------------------------------------------------------
 
     def crash(self, host: Host, options: Options, power: bool) -> None:
-        """Now, or when the next write is pending (at most two seconds later).  With the option `lingers_ms`, the
-        requests that a killed process has in flight arrive so much later."""
+        """Kill the process or cut the power: now, or when the next write is pending (at most two seconds later). The
+        option `lingers_ms` delays the requests that a killed process has in flight."""
         fired: list[bool] = []
 
         def now() -> None:
@@ -169,8 +172,8 @@ class Faults:
         self.was_cut |= len(self.hosts) > 1
         host.power(mood)
         self.world.count("power cuts of a cluster in sync" if elsewhere else "power cuts")
-        for tell in self.lossy:
-            tell(elsewhere)
+        for callback in self.lossy:
+            callback(elsewhere)
 
     def wipe(self, host: Host, options: Options, tries: int = WIPE_TRIES) -> None:
         """Take a machine's disk away, as soon as the others have all that it has."""
@@ -181,10 +184,10 @@ class Faults:
             return
         self.world.felt("wipe")
         host.wipe()
-        for tell in self.lossy:
-            tell(True)
-        for told in self.wiped:
-            told(host)
+        for callback in self.lossy:
+            callback(True)
+        for on_wiped in self.wiped:
+            on_wiped(host)
         self.world.after(int(options["down_ms"]) * MS, "fault", lambda: self.up(host))
 
     def up(self, host: Host) -> None:
@@ -199,8 +202,8 @@ class Faults:
             self.cut_power(host, between(self.rng, 0, 9))
         elif host.timed_disk.failed and self.was_cut:
             # It will not vouch for its logs, so a replica that lost records in an earlier power cut may succeed it.
-            for tell in self.lossy:
-                tell(False)
+            for callback in self.lossy:
+                callback(False)
         host.start()
 
     def _halted(self, host: Host, why: str) -> None:
@@ -273,7 +276,7 @@ class Faults:
         return chosen(self.rng, files)
 
     def flip(self, host: Host, options: Options) -> None:
-        """One bit rots: any, or one of the `header_byte` of the last batch."""
+        """Flip one bit of a stored file: anywhere, or in the byte `header_byte` of its last batch."""
         if name := self._victim(host, options, "flip_rest"):
             at = between(self.rng, 0, len(host.disk.files[name].cache or b"") - 1)
             if "header_byte" in options:
@@ -285,7 +288,7 @@ class Faults:
             host.disk.spoil(name, between(self.rng, 0, len(host.disk.files[name].cache or b"") - 1), 1)
 
     def misdirect(self, host: Host, options: Options) -> None:
-        """The next write goes elsewhere too; or, with the option `files`, an earlier one has."""
+        """Make the next write also land at a wrong position. With the option `files`, misdirect a past write."""
         if "files" not in options:
             _armed("misdirect")(self, host, options)
         elif name := self._victim(host, options, "misdirect"):

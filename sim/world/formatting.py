@@ -1,9 +1,8 @@
-"""Formats the disks of the initial voters, as `odradek format --initial-controllers` does.
+"""This module formats the disks of the initial voters, as `odradek format --initial-controllers` does.
 
-The snapshot also has the feature levels, which the command wrote up to release 0.3.0.
+The snapshot also contains the feature levels, which the command wrote up to release 0.3.0.
 
-Knows: hosts before their first start.  Does not know: later changes of the quorum.
-Invariant: each starts with the same snapshot, which names the initial voters and ends where the log begins.
+Invariant: every initial voter starts with the same snapshot, which names these voters and ends where the log begins.
 """
 
 from collections.abc import Sequence

@@ -1,8 +1,9 @@
-"""One simulated machine: its clock, its disk, and the driver of its node's process.
+"""A host is one simulated machine: its clock, its disk, and the driver of its node's process.
 
-Knows: how events reach a node, how effects are performed, how a process dies and restarts.  Does not know: why it dies
-(`faults`), what the node's state means (`checkers`).
-Invariant: a node gets input only through `step`; events for a dead process never reach the next one.
+The host queues events in an inbox, passes them to the node one at a time, and performs the resulting effects on the
+simulated disk and network. `faults` decides when a process dies, and `checkers` examine the node's state.
+
+Invariant: a node gets input only through `step`. Events for a dead process never reach the next process.
 """
 
 from collections import deque
@@ -56,7 +57,7 @@ class Watcher(Protocol):
 
 
 class Host:
-    """A machine of the plan.  `node` is None while no process runs."""
+    """A host simulates one machine of the plan, through all restarts of its process."""
 
     # CPython reads attributes slowly where an object without slots has more than 30.
     __slots__ = (
@@ -110,18 +111,20 @@ class Host:
         self.capacity = self.disk.capacity
         self.timed_disk = TimedDisk(world, plan.name, self.disk, disk_options, self.deliver)
         self.worker: SimulatedWorker | None = None
-        """Without one, nothing is compacted."""
+        """The compaction worker. If it is None, nothing is compacted."""
         self.bucket: SimulatedBucket | None = None
         """Needed by a node with `remote.storage.url`.  The machines of a cluster share one."""
         self.gather_ns = 0
         """If set, an idle process reads a frame this late, and offers the node all frames that have come by then."""
         self.node: Node | None = None
+        """The running node; None while no process runs."""
         self.lives = 0
+        """The number of processes that have been started on this machine."""
         self.sockets: dict[ConnId, Socket] = {}
         self.sent: Sent | None = None
-        """While the node handles a frame of another node: the sender and the time."""
+        """While the node handles a frame from another node: the sender, and the step in which it sent the frame."""
         self.ports: dict[int, bool] = {}
-        """Where the process listens, and whether to clients."""
+        """For each port on which the process listens, whether it is a port for clients."""
         self.inbox: deque[ev.Event | Socket] = deque()
         """A socket in it means that its next frame may be read, unless the node has paused it."""
         self.paused_until: Instant = 0
@@ -130,10 +133,11 @@ class Host:
         self.stood_until: Instant = 0
         """The end of the last pause of any process."""
         self.armed: Instant | None = None
+        """The true time for which the timer is set."""
         self._deadline: Instant | None = None
         """The node's deadline after its last step."""
         self._due: Instant = 0
-        """The same in true time."""
+        """`_deadline` converted to true time."""
         self._rate = MILLION + plan.drift_ppm
         self.mono: Instant = 0
         """The monotonic clock at the node's last step."""
@@ -147,6 +151,7 @@ class Host:
         self.on_note: Callable[[str], None] | None = None
         self.notes: dict[str, int] = {}
         self.awake = 0
+        """The number of consecutive wake-ups after which the node was due again at once."""
 
     # The clock ---------------------------------------------------------------------------------------------------
 
@@ -186,8 +191,8 @@ class Host:
         limits = attrs.evolve(Limits(), **life.limits)
         rng = self.world.stream("node", self.name, str(self.lives))
         config = parse_broker(dict(life.config))
-        quorum = {one.port: False for one in config.controller_listeners}
-        self._listen({one.port: True for one in config.listeners} | quorum)
+        quorum = {listener.port: False for listener in config.controller_listeners}
+        self._listen({listener.port: True for listener in config.listeners} | quorum)
         self.node = Node(config, limits, rng, self.identity)
         self.halted = None
         self.armed = None
@@ -207,7 +212,7 @@ class Host:
         return self.node is not None and self.node.broker.ready
 
     def stop(self) -> None:
-        """Tell the node to stop in an orderly way."""
+        """Request a graceful shutdown of the node."""
         if self.running:
             self.post(ev.Stopping())
 
@@ -245,7 +250,7 @@ class Host:
         self.net.died(self.name, power)
 
     def pause(self, ms: int) -> None:
-        """The process stands still while the clock runs on."""
+        """Suspend the process while the clock keeps running."""
         self.paused_until = self.stood_until = self.world.now + ms * MS
         self.stood = max(self.stood, ms * MS)
         self.world.at(self.paused_until, self.name, self._drain)
@@ -270,7 +275,7 @@ class Host:
             self._drain()
 
     def _drain(self) -> None:
-        """Give the node what waits for it.  If nothing does, a timer rang."""
+        """Pass the events in the inbox to the node, and set the timer. An empty inbox means that a timer fired."""
         node, inbox, now = self.node, self.inbox, self.world.now
         if node is None or now < self.paused_until:
             return
@@ -307,7 +312,7 @@ class Host:
             self.world.at(due, self.name, self._drain)
 
     def _with_the_next(self, event: ev.Event) -> ev.Event:
-        """Completions of appends that follow one another become one event."""
+        """Merge this append completion with those that directly follow it in the inbox."""
         if not _is_appended(event):
             return event
         dones = [event]
@@ -318,11 +323,15 @@ class Host:
 
     def _offer(self, node: Node) -> None:
         """Offer the frames that wait, if there are several."""
-        ready = [one for one in self.sockets.values() if one.backlog and not one.paused and not one.closing]
-        if sum(len(one.backlog) for one in ready) < 2:
+        ready = [
+            candidate
+            for candidate in self.sockets.values()
+            if candidate.backlog and not candidate.paused and not candidate.closing
+        ]
+        if sum(len(pending.backlog) for pending in ready) < 2:
             return
         for effect in self._step(
-            node, ev.Offered({one.id: [memoryview(frame) for frame in one.backlog] for one in ready})
+            node, ev.Offered({offered.id: [memoryview(frame) for frame in offered.backlog] for offered in ready})
         ):
             if type(effect) is ef.Taken:
                 for socket, count in zip(ready, effect.counts, strict=True):
@@ -428,9 +437,9 @@ class Host:
         self.halted = why
         self.world.step(self.name, f"halts {why!a}")
         self.watcher.dies(self, power=False)
-        told = self.on_halt
-        if told is not None:
-            told(why)
+        on_halt = self.on_halt
+        if on_halt is not None:
+            on_halt(why)
         self.node = None
         self.sockets.clear()
         self.inbox.clear()
@@ -488,7 +497,7 @@ class Host:
         self.world.count("frame refused by its size")
 
     def socket_gone(self, socket: Socket) -> None:
-        """What came before the end is read first."""
+        """Post `Closed` for the socket, behind the frames that arrived before it closed."""
         if self.sockets.get(socket.id) is socket and not socket.gone:
             socket.gone = True
             self.post(ev.Closed(socket.id))
@@ -503,7 +512,7 @@ class Host:
 
 
 def describe(host: Host) -> dict[str, Any]:
-    """Where a host stands, for the box of a failure."""
+    """Return the restart count and the stage of a host, for a failure report."""
     node = host.node
     return {"life": host.lives, "stage": node.stage.value if node is not None else f"down ({host.halted})"}
 

@@ -1,16 +1,16 @@
-"""Simulated TCP connections: ordered bytes that may stall, or break at any point and lose an unknown suffix.
+"""The network simulates TCP connections: ordered bytes that may stall, or break and lose an unknown suffix.
 
-Knows: bytes, delays, resets, deaths of processes and machines.  Does not know: frames, requests, what an endpoint is.
-Invariant: what arrives in one direction is a prefix of what was sent.  A live endpoint learns of a close at most once,
-and not before the network could deliver that.
+Invariant: what arrives in one direction is a prefix of what was sent. A live endpoint learns of a close at most once,
+and not before the network could deliver it.
 
 What happens to the bytes in flight when an endpoint goes away:
 
-* It closed, or its process died.  All bytes arrive, then the close, as soon as the path is open.  Newer bytes of the
-  same machine on another connection may arrive earlier.
-* Its process died with unread bytes, or the network reset the connection.  The same, but a suffix may be lost.
-* Its machine lost power.  A suffix may be lost, and the peer is not notified.  When bytes reach the restarted
-  machine, it resets the connection.
+* It closed, or its process died. All bytes arrive, then the close, as soon as the path is open. Newer bytes of the same
+  machine on another connection may arrive earlier.
+* Its process died with unread bytes, or the network reset the connection. The close arrives likewise, but a suffix of
+  the bytes may be lost.
+* Its machine lost power. A suffix may be lost, and the peer is not notified. When bytes reach the restarted machine, it
+  resets the connection.
 """
 
 from collections import deque
@@ -28,9 +28,9 @@ PATIENCE_MS = 3000
 END: Final = b""
 """The last piece of a direction, as a socket reads it."""
 PACKETS: Final = 6
-"""Where bytes are cut: in how many packets those behind the cut travel."""
+"""When a send is split in two, the second part travels in this many packets and arrives with the slowest."""
 UNREAD: Final = 0.3
-"""How often a process that dies has not read all that came: its machine resets the connection."""
+"""The probability that a dying process has unread bytes, so that its machine resets the connection."""
 
 
 class End(Protocol):
@@ -54,7 +54,7 @@ class Listener(Protocol):
 
 
 class Pipe:
-    """One direction: the time before which nothing more arrives, and what is on its way."""
+    """A pipe is one direction of a connection, with the pieces of data that are in flight."""
 
     __slots__ = ("conn", "ended", "last", "late", "owed", "queue", "sent", "stuck", "to", "to_server", "way")
 
@@ -63,10 +63,11 @@ class Pipe:
         self.to_server = to_server
         self.way = (conn.client, conn.server) if to_server else (conn.server, conn.client)
         self.last: Instant = 0
+        """The arrival time of the last scheduled piece. No later piece arrives before it."""
         self.late: Instant = 0
         """Nothing lands before this time, though it was due."""
         self.queue: deque[bytes] = deque()
-        """On its way, in order."""
+        """The pieces in flight, in order."""
         self.owed = 0
         """Deliveries that a clog or a black hole holds back."""
         self.stuck: Instant = 0
@@ -74,7 +75,7 @@ class Pipe:
         self.ended = False
         """Whether its last piece was sent."""
         self.sent: deque[int] = deque()
-        """Of each frame of a node that no node has taken yet: the step of the world in which it was sent."""
+        """For each frame that a node sent and no node has read yet, the step in which it was sent."""
         self.to: End | None = None
         """The reading endpoint; None when it is gone."""
 
@@ -105,8 +106,10 @@ class Pipe:
 
 
 class Conn:
-    """One connection from `client` to a port of `server`, by the names of the two ends.  An end is named by whether it
-    is the server's."""
+    """A connection leads from the endpoint named `client` to a port of the endpoint named `server`.
+
+    Methods identify an end by a boolean, which is true for the server's end.
+    """
 
     __slots__ = ("client", "net", "number", "pipes", "port", "rng", "server")
 
@@ -118,7 +121,7 @@ class Conn:
         self.port = port
         self.rng = net.world.stream("link", client, server, str(net.dialled[client, server]))
         self.pipes = {True: Pipe(self, True), False: Pipe(self, False)}
-        """By the end that reads."""
+        """The two directions, by whether the server is the end that reads."""
 
     def send(self, to_server: bool, data: bytes) -> None:
         """Give bytes to the network."""
@@ -167,7 +170,7 @@ class Conn:
     # How it ends -------------------------------------------------------------------------------------------------
 
     def close(self, by_server: bool) -> None:
-        """One end closes in order: what it sent before still arrives, then the other learns of the end."""
+        """Close one end gracefully: the bytes that it has sent still arrive, followed by the close."""
         if self.pipes[by_server].to is not None:
             self._fly(not by_server, END)
             self.over(by_server)
@@ -207,7 +210,7 @@ class Conn:
             self._fly(not to_server, END)
 
     def over(self, server: bool) -> None:
-        """One end knows that it is over."""
+        """Detach one end, and notify it that the connection has closed."""
         end, self.pipes[server].to = self.pipes[server].to, None
         self._forget()
         if end is not None:
@@ -219,7 +222,10 @@ class Conn:
 
 
 class Net:
-    """All connections.  `options`: delay_us_min, delay_us_max, cuts (whether each send is cut at any place)."""
+    """The network holds all connections and listeners, and the faults that block paths between endpoints.
+
+    Its options are `delay_us_min`, `delay_us_max` and `cuts` (whether each send is split at a random position).
+    """
 
     def __init__(self, world: World, options: dict[str, Any]) -> None:
         self.world = world
@@ -227,7 +233,7 @@ class Net:
         self.cuts = bool(options["cuts"])
         self.conns: dict[int, Conn] = {}
         self.listeners: dict[tuple[str, int], Listener] = {}
-        """By the name and port that one dials."""
+        """The listeners, by host name and port."""
         self.dialled: dict[tuple[str, str], int] = {}
         self.dark: dict[str, None] = {}
         """Machines without power."""

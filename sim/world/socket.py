@@ -1,7 +1,6 @@
-"""A machine's end of a connection: splits bytes into frames.
+"""A socket is a simulated machine's end of a connection. It splits the arriving bytes into frames.
 
-Knows: the four length bytes, which side of the connection this is.  Does not know: the node, and when it reads.
-Invariant: a frame is whole when it enters `backlog`, and frames keep their order.
+Invariant: a frame is complete when it enters `backlog`, and frames keep their order.
 """
 
 from collections import deque
@@ -22,13 +21,13 @@ class Sent(NamedTuple):
 
 
 class Owner(Protocol):
-    """The machine."""
+    """The owner is the machine that a socket notifies of frames and of the end of its connection."""
 
     def post(self, socket: "Socket", /) -> None:
-        """One more frame is in its backlog."""
+        """Report that one more frame is in the socket's backlog."""
 
     def deliver(self, socket: "Socket", /) -> None:
-        """The same, and the machine may read it before this returns."""
+        """Report a frame as `post` does, but the machine may read the frame before this call returns."""
 
     def size_refused(self, socket: "Socket") -> None:
         """A frame was announced that is too long."""
@@ -39,25 +38,26 @@ class Owner(Protocol):
 
 @final
 class Socket:
-    """`id` is the number that the node knows it by; `server`: whether this is the end that was dialled.
-
-    `conn` is None while the connection is being made.
-    """
+    """A socket buffers the bytes of one connection, and queues complete frames for its node."""
 
     __slots__ = ("backlog", "buffer", "closing", "conn", "frame_bytes_max", "gone", "id", "owner", "paused", "server")
 
     def __init__(self, owner: Owner, number: ConnId, conn: Conn | None, frame_bytes_max: int) -> None:
         self.owner = owner
         self.id = number
+        """The id by which the node knows the connection."""
         self.conn = conn
+        """The connection; None while it is being established."""
         self.server = conn is not None
+        """Whether this end accepted the connection."""
         self.frame_bytes_max = frame_bytes_max
         self.buffer = bytearray()
         self.backlog: deque[bytearray] = deque()
+        """The complete frames that the node has not read yet."""
         self.paused = False
         self.closing = False
         self.gone = False
-        """Whether the node will be told, or was, that the connection has ended."""
+        """Whether the `Closed` event for this connection has been posted to the node."""
 
     def send(self, frame: bytes) -> None:
         """Give a frame to the network."""
@@ -72,7 +72,7 @@ class Socket:
         return self.backlog.popleft(), made(Sent, (pipe.way[0], pipe.sent.popleft())) if pipe.sent else None
 
     def close(self) -> None:
-        """End it in order."""
+        """Close the connection gracefully."""
         self.closing = True
         if self.conn is not None:
             self.conn.close(by_server=self.server)

@@ -1,7 +1,6 @@
-"""The simulated worker of compaction: the real pass on a simulated disk, spread over time.
+"""The simulated compaction worker performs `Clean` effects: it runs the real pass on a simulated disk, over time.
 
-Knows: the contract of `Clean`.  Does not know: what a job means.
-Invariant: a file appears whole and durable, one at a time, so a crash can come before, between and after them.
+Invariant: output files appear complete and durable, one at a time, so a crash can come before, between and after them.
 """
 
 from collections import deque
@@ -19,16 +18,17 @@ from odradek.sim.world.disk_timing import TimedDisk
 
 STEP_MS_MAX: Final = 150
 KILLED_SHARE: Final = 0.02
-"""Of the steps of a job."""
+"""The probability that the worker is killed at each step of a job."""
 
 
 class SimulatedWorker:
-    """The workers of one machine, and their `CleaningFiles`.  While it is `frozen`, no job gets further."""
+    """This class stands for all compaction workers of one machine, and implements their `CleaningFiles`."""
 
     def __init__(self, timed_disk: TimedDisk) -> None:
         self.timed_disk = timed_disk
         self.rng = timed_disk.world.stream("worker", timed_disk.name)
         self.frozen = False
+        """While this is true, no job makes progress."""
         self.stopped = False
         self.unfinished = bytearray()
         self.finished: deque[tuple[FileName, bytes]] = deque()
