@@ -104,10 +104,21 @@ class Move:
         if not promotion.failure:
             self.planned = [place for place in self.places if place[0] in whole]
             client.world.count("planned promotions")
-        elif promotion.obstacle is not None and promotion.obstacle.kind is DifferenceKind.HEAD_MISSING:
-            client.world.count("promotions refused for a log start")  # A new leader of the source may begin earlier.
+        elif self._source_start_moved_back(promotion):
+            client.world.count("promotions refused for a log start")
         elif not any(obstacle in promotion.failure for obstacle in OBSTACLES):
             raise Violation("MirrorCatchesUp", promotion.failure)
+
+    def _source_start_moved_back(self, promotion: Promotion) -> bool:
+        """Whether the promotion was refused for a copy that begins later than its source, and the source caused it."""
+        obstacle = promotion.obstacle
+        if obstacle is None or obstacle.kind is not DifferenceKind.HEAD_MISSING:
+            return False
+        return any(
+            self.tie.partitions[partition].source_moved_back_from(status.log_start_offset)
+            for partition, status in promotion.statuses.items()
+            if str(partition) == obstacle.subject and partition in self.tie.partitions
+        )
 
     def forcer(self, client: Client) -> Program:
         """The other topics are promoted as they are."""

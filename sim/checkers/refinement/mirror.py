@@ -29,6 +29,7 @@ from odradek.core.log.segment import log_file
 from odradek.core.quorum.image import Image
 from odradek.core.records.batch import HEADER_BYTES, Header, parse
 from odradek.core.records.build import Record, records
+from odradek.core.replica.leader import Leader
 from odradek.core.types import TopicPartition
 from odradek.core.wire import mirrors as wire
 from odradek.sim.checkers.model import Place
@@ -113,6 +114,20 @@ class MirroredPartition:
         self.state = wire.MIRRORING
         self.promoted_in = -1
         self.stored: dict[int, Value] = {}
+        self._highest_source_start = 0
+        self._starts_moved_back: dict[int, int] = {}
+        """For a log start of the source, the lowest one that a leader of the source has had after it."""
+
+    def source_starts_at(self, start: int) -> None:
+        """A leader of the source has this log start now.  Each replica deletes by itself, so it may be an earlier one
+        than that of the leader before."""
+        highest = self._highest_source_start = max(self._highest_source_start, start)
+        if start < self._starts_moved_back.get(highest, highest):
+            self._starts_moved_back[highest] = start
+
+    def source_moved_back_from(self, copy_start: int) -> bool:
+        """Whether the log start of the source has reached `copy_start`, and was before it afterwards."""
+        return any(lowest < copy_start <= highest for highest, lowest in self._starts_moved_back.items())
 
     def written(self, header: Header, found: list[Record]) -> None:
         """The source has committed a batch."""
@@ -168,8 +183,8 @@ class Mirrored:
         self.partitions = partitions
         self.targets = targets
         self.readers: dict[tuple[str, Place], CommittedReader] = {}
-        self.highs: dict[str, dict[object, int]] = {}
-        """By node: the high watermark of each replica of its process, when it was last read."""
+        self.highs: dict[str, dict[object, tuple[int, int]]] = {}
+        """By node: the high watermark and log start of each replica of its process, when it was last read."""
         self.applied = -1
         self.spent_ns = 0
 
@@ -190,9 +205,10 @@ class Mirrored:
             self._decided(broker.metadata.image)
         commits = broker.ready or host.node.stage in (Stage.STOPPING, Stage.HALTED)  # Waiting fetches get the records.
         for replica in broker.replicas.by_log.values() if commits else ():
-            if highs.get(replica) == replica.high:
+            bounds = replica.high, replica.log.earliest
+            if highs.get(replica) == bounds:
                 continue
-            highs[replica] = replica.high
+            highs[replica] = bounds
             place, log = (replica.name, replica.partition.partition), replica.log
             one = self.partitions.get(place)
             if one is None or log.quarantined:
@@ -202,6 +218,8 @@ class Mirrored:
             if reader is None or reader.log is not log or reader.resets != resets:
                 reader = self.readers[host.name, place] = CommittedReader(log, resets)
             if not is_target:
+                if isinstance(replica, Leader):
+                    one.source_starts_at(log.earliest)
                 for header, found in reader.fresh(host, one.source_end, replica.high):
                     one.written(header, found)
             elif resets == one.resets:

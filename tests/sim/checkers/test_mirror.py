@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.log.segment import log_file
 from odradek.sim.checkers.model import Payload
-from odradek.sim.checkers.refinement.mirror import CommittedReader
+from odradek.sim.checkers.refinement.mirror import CommittedReader, MirroredPartition
 from odradek.sim.clients import words
 
 
@@ -21,3 +21,14 @@ def test_a_batch_is_read_although_the_step_that_committed_it_moved_the_start_bey
     found = reader.fresh(SimpleNamespace(disk=SimpleNamespace(files={log_file("t-0", 0): file})), 0, 1)
 
     assert [header.base_offset for header, _ in found] == [0]
+
+
+@pytest.mark.parametrize(
+    ("starts", "excused"), [((0, 5), []), ((0, 5, 3), [4, 5]), ((2, 1, 6), [2]), ((5, 4, 2, 5), [3, 4, 5])]
+)
+def test_a_copy_may_begin_later_than_its_source_only_where_the_source_has_begun_before(starts, excused):
+    partition = MirroredPartition(SimpleNamespace(count=lambda *_: None), ("t", 0), False, True)
+    for start in starts:
+        partition.source_starts_at(start)
+
+    assert [start for start in range(8) if partition.source_moved_back_from(start)] == excused
