@@ -200,10 +200,23 @@ class ComparingMachine(AskingMachine):
                     kind = DifferenceKind.STALE if key in stale else DifferenceKind.NOT_COPIED
                     text = f"{subject} has {key}={there} at the source, and {here or 'no value'} at the target"
                     found.append(Difference(kind, subject, text))
+            if "compact" not in original.values.get("cleanup.policy", "compact"):
+                found += self._compacted_copies(name)
             if replicas < (count := self.source.topics[name].replicas):
                 text = f"{subject} has {count} replicas at the source, and {replicas} at the target"
                 found.append(Difference(DifferenceKind.NOT_COPIED, subject, text))
         return found
+
+    def _compacted_copies(self, name: str) -> Iterator[Difference]:
+        """For a topic that the source does not compact.  If it once did, it may have removed the same records, and
+        only reading them shows that."""
+        statuses = {partition: self.statuses[partition] for partition in self.partitions_of(name)}
+        if compacted := [key for key, status in statuses.items() if status.compacted_end > status.log_start_offset]:
+            text = (
+                f"the target has compacted {named(compacted)}, and the source does not compact topic {name}: "
+                "the copy may lack records that the source has, which odradek mirror verify shows"
+            )
+            yield Difference(DifferenceKind.NOT_COPIED, f"topic {name}", text)
 
 
 def _compare_log(partition: NamedPartition, log: SourceLog, copy: wire.MirrorStatus) -> Iterator[Difference]:

@@ -4,6 +4,8 @@ Knows: its parts, and how often each runs.  Does not know: sockets, the clock, w
 Invariant: it keeps nothing that must survive it.  A new one goes on from what the target says, and fences the old one.
 """
 
+from itertools import islice
+
 from odradek.core.mirror import flow
 from odradek.core.mirror.asks import MirrorSetback, Script
 from odradek.core.mirror.groups import read_groups, write_groups
@@ -11,6 +13,7 @@ from odradek.core.mirror.joining import keep_joining
 from odradek.core.mirror.state import JOINS, TOPICS, MirrorPlan, MirrorState
 from odradek.core.mirror.topics import TopicFollower
 from odradek.core.types import Instant
+from odradek.core.wire.mirrors import NOT_CREATED, PARTITIONS_MAX, AppendMirrorsRequest, MirrorAppend, MirrorAppendTopic
 
 REPORT_MS = 2000
 REPORTS_PER_SECOND_MAX = 1000
@@ -18,6 +21,11 @@ REPORT_MS_MAX = 10_000
 FIRST_GROUPS_MS = 500
 RENEW_MS = 3_600_000
 """Offsets that have not changed are committed again so often, or they would expire at the target."""
+
+
+def report_interval_ms(partitions: int) -> int:
+    """How often a mirror of so many partitions reports about each."""
+    return min(REPORT_MS_MAX, max(REPORT_MS, 1000 * partitions // REPORTS_PER_SECOND_MAX))
 
 
 class Mirror(MirrorState):
@@ -28,6 +36,7 @@ class Mirror(MirrorState):
         self.start(TOPICS, TopicFollower(self).follow())
         self.start(JOINS, keep_joining(self))
         self.start("reports", self._keep_reporting())
+        self.start("refusals", self._keep_reporting_refusals())
         self.start("groups", self._follow_groups())
 
     @property
@@ -45,7 +54,18 @@ class Mirror(MirrorState):
             running = [copy for copy in self.copies() if copy.runs]
             for copy in running:
                 self.queue_of(copy).due[copy] = None
-            yield min(REPORT_MS_MAX, max(REPORT_MS, 1000 * len(running) // REPORTS_PER_SECOND_MAX))
+            yield report_interval_ms(len(running))
+
+    def _keep_reporting_refusals(self) -> Script[None]:
+        """Let the target know which topics are missing there, and why.  The response does not matter."""
+        while True:
+            topics = [
+                MirrorAppendTopic(name=name, generation=NOT_CREATED, partitions=(MirrorAppend(problem=problem),))
+                for name, problem in islice(self.refused_topics.items(), PARTITIONS_MAX)
+            ]
+            if topics:
+                yield [self.target.anywhere("refusals", AppendMirrorsRequest(topics=tuple(topics)))]
+            yield REPORT_MS
 
     def _follow_groups(self) -> Script[None]:
         while "*" not in self.plan.groups.excluded:

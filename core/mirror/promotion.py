@@ -17,6 +17,7 @@ from odradek.core.mirror.clusters import NamedPartition, in_portions, is_restore
 from odradek.core.mirror.comparison import CATCH_UP_MS, LANE, RETRY_MS, ComparingMachine, Difference, DifferenceKind
 from odradek.core.mirror.comparison import named as named  # noqa: PLC0414 - programs import it from here
 from odradek.core.mirror.groups import GroupMark, SeenGroup, read_groups, write_groups
+from odradek.core.mirror.machine import report_interval_ms
 from odradek.core.mirror.state import NameChoice
 from odradek.core.mirror.topics import TOPICS_AT_ONCE, describe_at
 from odradek.core.types import MS, NO_EPOCH, Instant, Offset
@@ -60,6 +61,7 @@ class Promotion(ComparingMachine):
         self.obstacle: Difference | None = None
         """The difference that held up the last attempt."""
         self._obstacle_since: Instant = 0
+        self._started_at: Instant = 0
         self._quiet_reason = QUIET
         """What to report during the quiet time: the last change of the source, if one was seen."""
         self.earlier: list[str] = []
@@ -72,6 +74,7 @@ class Promotion(ComparingMachine):
         self.start(LANE, self._promote())
 
     def _promote(self) -> Script[None]:
+        self._started_at = self.now.mono
         for step in (self._begin, self._await):
             by = self.now.mono + self.plan.timeout_ms * MS
             while not self.failure:
@@ -138,8 +141,9 @@ class Promotion(ComparingMachine):
         self.groups = {name: group for name, group in groups.items() if group.marks}
         self._require_quiet(last, _Look(ends, {name: group.marks for name, group in self.groups.items()}))
 
+        warnings = yield from self._check_mirror_runs(names)
         yield from self._write_settings(names)
-        warnings = yield from self._write_groups(ends, renew=True)
+        warnings += yield from self._write_groups(ends, renew=True)
         differences = yield from self.compare(names)
         if not self._accepts([found for found in differences if not found.subject.startswith("group ")]):
             return
@@ -187,6 +191,21 @@ class Promotion(ComparingMachine):
             if self.now.mono - last[1] >= self.plan.quiet_ms * MS:
                 return
         raise MirrorSetback(self._quiet_reason)
+
+    def _check_mirror_runs(self, names: list[str]) -> Script[list[str]]:
+        """Wait for the next report about each topic, for two intervals at most.  Returns a warning if none comes."""
+        wait_ms = 2 * report_interval_ms(len(self.statuses))
+        while True:
+            unreported = set(self.unreported())
+            silent = [name for name in names if unreported.issuperset(self.partitions_of(name))]
+            if not silent:
+                return []
+            if self.now.mono - self._started_at >= wait_ms * MS:
+                return [
+                    f"no mirror reported about {named(silent)} during the promotion: odradek mirror run had stopped"
+                ]
+            yield RETRY_MS
+            yield from self.read_target(silent)
 
     def _write_settings(self, names: list[str]) -> Script[None]:
         """The mirror copies settings only now and then."""

@@ -77,6 +77,8 @@ class MirrorState(AskingMachine):
         self.plan = plan
         self.source, self.target = SeenCluster(Side.SOURCE), SeenCluster(Side.TARGET)
         self.topics: dict[str, TopicCopy] = {}
+        self.refused_topics: dict[str, str] = {}
+        """Why each of these topics could not be created in the last round."""
         self.idle: dict[PartitionCopy, None] = {}
         self.feeds: dict[int, SourceFeed] = {}
         self.queues: dict[int, TargetQueue] = {}

@@ -81,6 +81,8 @@ class TopicFollower:
         self._cluster_id: str | None = None
         self._gone: dict[str, bool] = {}
         self._remarks: list[str] = []
+        self._refused: dict[str, str] = {}
+        """Why topics could not be created in this round."""
         self._untiered: set[str] = set()
         """Topics that the target has refused as tiered ones: it may have no bucket."""
 
@@ -118,7 +120,9 @@ class TopicFollower:
         if state.source.id != self._cluster_id:
             self._end(f"the source was cluster {self._cluster_id}, and is now cluster {state.source.id}")
             return False
+        self._refused = {}
         changed = yield from self._attach(described)
+        state.refused_topics = self._refused
         self._compare(described)
         changed |= yield from self._grow(described)
         yield from self._copy_settings()
@@ -207,8 +211,12 @@ class TopicFollower:
                     attached = True  # The next round follows at once.
                 elif result.error_code != ErrorCode.PRODUCER_FENCED:
                     why = error_text(result.error_code, result.error_message)
-                    self._remarks.append(f"topic {name} is not copied: the target: {why}")
+                    self._refuse(name, f"the target: {why}")
         return attached
+
+    def _refuse(self, name: str, why: str) -> None:
+        self._remarks.append(f"topic {name} is not copied: {why}")
+        self._refused[name] = f"the topic is not created: {why}"
 
     def _creations(self, names: Sequence[str]) -> Script[dict[str, wire.MirrorChange]]:
         """A topic whose settings are not known is not created: a default could delete its records."""
@@ -219,7 +227,7 @@ class TopicFollower:
         brokers = len((yield from one(listing)).brokers)
         for name, values in (yield from settings.read_values(state.source, LANE, names)).items():
             if isinstance(values, str):
-                self._remarks.append(f"topic {name} is not copied: its settings cannot be read: {values}")
+                self._refuse(name, f"its settings cannot be read: {values}")
                 continue
             there = state.source.topics[name]
             replicas = state.plan.replicas or min(there.replicas, brokers)

@@ -15,6 +15,7 @@ from odradek.core.log.log import Log
 from odradek.core.machine import Out
 from odradek.core.mirrored import source_epochs
 from odradek.core.mirrored.checkpoints import MirrorCheckpoints
+from odradek.core.mirrored.refused_topics import RefusedTopics
 from odradek.core.mirrored.sealing import LogSeal
 from odradek.core.quorum.mirror_records import MirrorPartitionRecord, epochs_as
 from odradek.core.replica.follower import Follower
@@ -56,11 +57,12 @@ class MirrorReport(NamedTuple):
 class MirroredReplicas:
     """A node has one from its first mirrored topic on."""
 
-    __slots__ = ("_broker", "_left", "_pause_ms", "_reports", "_seals", "checkpoints")
+    __slots__ = ("_broker", "_left", "_pause_ms", "_reports", "_seals", "checkpoints", "refused_topics")
 
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
         self.checkpoints = MirrorCheckpoints(broker)
+        self.refused_topics = RefusedTopics()
         self._reports: dict[TopicPartition, MirrorReport] = {}
         self._seals: dict[TopicPartition, LogSeal] = {}
         """The logs that are not sealed yet, the next to be looked at first; `_left` of them belong to this round."""
@@ -177,6 +179,7 @@ class MirroredReplicas:
             reported_ms=report.at,
             problem=report.problem,
             sealed=stored.sealed_epoch >= 0,
+            compacted_end=log.cleaned.end,
         )
 
 

@@ -18,6 +18,7 @@ from odradek.core.quorum.view import Decision
 from odradek.core.requests import loggers, node_state
 from odradek.core.requests.decisions import settle
 from odradek.core.requests.loggers import BROKER_LOGGER
+from odradek.core.requests.mirror_guard import GUARDED_SETTINGS, REFUSAL, is_closed_to
 from odradek.core.types import Now
 from odradek.core.wire.configs import (
     AlterConfigsRequest,
@@ -79,7 +80,29 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Answer an AlterConfigs request (key 33)."""
     body: AlterConfigsRequest = call.body
     blank = _blank(body.resources)
-    settle(broker, call, lambda it: it.alter_configs(body.resources, body.validate_only), blank, _altered, now, out)
+
+    def decide(controller: Controller) -> Decision[tuple[Altered, ...]]:
+        refusals = _mirror_refusals(controller, call, body.resources)  # It resets the settings that it does not name.
+        wanted = [resource for resource in body.resources if _key(resource) not in refusals]
+        decision = controller.alter_configs(wanted, body.validate_only)
+        return Decision(decision.records, (*decision.reply, *refusals.values()))
+
+    settle(broker, call, decide, blank, _altered, now, out)
+
+
+def _key(resource: Replacement | ResourceChange) -> tuple[int, str]:
+    return resource.resource_type, resource.resource_name
+
+
+def _mirror_refusals(
+    controller: Controller, call: Call, resources: Sequence[Replacement | ResourceChange]
+) -> dict[tuple[int, str], Altered]:
+    """The results for those of these resources that are mirrored topics, and closed to this client."""
+    return {
+        _key(resource): Altered(ErrorCode.POLICY_VIOLATION, REFUSAL, *_key(resource))
+        for resource in resources
+        if resource.resource_type == TOPIC_RESOURCE and is_closed_to(call, controller.image, resource.resource_name)
+    }
 
 
 def _altered(broker: Broker, call: Call, results: tuple[Altered, ...], code: ErrorCode | None, out: Out) -> None:
@@ -98,7 +121,11 @@ def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     blank = _blank(body.resources)
 
     def decide(controller: Controller) -> Decision[tuple[Altered, ...]]:
-        return controller.incremental_alter_configs(body.resources, body.validate_only)
+        guarded = [row for row in body.resources if any(config.name in GUARDED_SETTINGS for config in row.configs)]
+        refusals = _mirror_refusals(controller, call, guarded)
+        wanted = [resource for resource in body.resources if _key(resource) not in refusals]
+        decision = controller.incremental_alter_configs(wanted, body.validate_only)
+        return Decision(decision.records, (*decision.reply, *refusals.values()))
 
     settle(broker, call, decide, blank, _changed, now, out)
 

@@ -44,6 +44,9 @@ def append(broker: Broker, call: Call, now: Now, out: Out) -> None:
         why = f"a request names at most {w.PARTITIONS_MAX} partitions"
         broker.reply(call, refusal(call.body, call.version, ErrorCode.INVALID_REQUEST, why), out)
         return
+    for topic in topics:
+        if topic.generation == w.NOT_CREATED and topic.partitions and topic.partitions[0].problem:
+            broker.mirrored.refused_topics.add(topic.name, topic.partitions[0].problem, now.mono)
     appending = MirrorAppendCall(broker, call, now)
     if broker.park(call, appending, None):
         broker.turns.run(call.session.conn, appending, now, out)
@@ -161,6 +164,13 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
         response.next_topic, response.next_partition = name, first
         break
     response.topics = tuple(found)
+    if named is None and not body.first_topic:
+        response.refused_topics = tuple(
+            refused
+            for refused in broker.mirrored.refused_topics.recent(now.mono)
+            if refused.name not in broker.topics
+            and broker.authorizer.allows(call.session, Operation.DESCRIBE, ResourceType.TOPIC, refused.name)
+        )
     broker.reply(call, response, out)
 
 

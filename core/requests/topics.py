@@ -15,6 +15,7 @@ from odradek.core.machine import Out
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.view import Decision
 from odradek.core.requests.decisions import settle
+from odradek.core.requests.mirror_guard import REFUSAL, is_closed_to
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.types import Now
 from odradek.core.wire.topics import (
@@ -76,7 +77,14 @@ def create_partitions(broker: Broker, call: Call, now: Now, out: Out) -> None:
     blank = tuple(CreatePartitionsTopicResult(name=one.name) for one in body.topics)
 
     def decide(controller: Controller) -> Decision[tuple[CreatePartitionsTopicResult, ...]]:
-        return controller.create_partitions(body.topics, body.validate_only)
+        closed = {topic.name: None for topic in body.topics if is_closed_to(call, controller.image, topic.name)}
+        wanted = [topic for topic in body.topics if topic.name not in closed]
+        decision = controller.create_partitions(wanted, body.validate_only)
+        refusals = [
+            CreatePartitionsTopicResult(name=name, error_code=ErrorCode.POLICY_VIOLATION, error_message=REFUSAL)
+            for name in closed
+        ]
+        return Decision(decision.records, (*decision.reply, *refusals))
 
     settle(broker, call, decide, blank, _grown, now, out, body.timeout_ms)
 

@@ -5,8 +5,8 @@ POLICY_VIOLATION.  One client at a time fills it, the one with the newest *gener
 
     ATTACH ──▶ MIRRORING ── PROMOTE ──▶ PROMOTING ── every leader has sealed its log ──▶ PROMOTED
 
-Settings and the number of partitions change through the APIs of Kafka, and DeleteTopics deletes the topic.  Every
-request here may be repeated or delayed without harm.  All of it needs level 3 of `odradek.version`.
+Settings and the number of partitions change through the APIs of Kafka (see `CLIENT_IDS`), and DeleteTopics deletes the
+topic.  Every request here may be repeated or delayed without harm.  All of it needs level 3 of `odradek.version`.
 """
 
 from __future__ import annotations
@@ -36,6 +36,12 @@ STATE_NAMES: Final = ("not mirrored", "mirroring", "promoting", "promoted")
 
 ANY: Final = -1
 """In place of a generation or an expected end: no condition."""
+
+NOT_CREATED: Final = 0
+"""In place of a generation in AppendMirrors: the `problem` of the only partition says why the topic is missing."""
+
+CLIENT_IDS: Final = ("odradek-mirror", "odradek-cli", "odradek")
+"""Only these clients may add partitions to a topic that is MIRRORING, or change settings that remove its records."""
 
 PARTITIONS_MAX: Final = 1000
 """Partitions in one AppendMirrors request, and topics plus partitions in one DescribeMirrors response."""
@@ -231,7 +237,7 @@ class DescribeMirrorsRequest:
 @struct
 class MirrorStatus:
     """A partition at its leader, and the mirror's last report.  `reported_ms` is when this leader got that, or -1;
-    `sealed`: its part of the promotion is done."""
+    `sealed`: its part of the promotion is done.  The leader has compacted its log before `compacted_end`."""
 
     partition_index: int = int32()
     error_code: int = int16()
@@ -246,6 +252,15 @@ class MirrorStatus:
     reported_ms: int = int64(default=-1)
     problem: str = string()
     sealed: bool = boolean()
+    compacted_end: int = int64(tag=0)
+
+
+@struct
+class RefusedTopic:
+    """A topic that a mirror cannot create here."""
+
+    name: str = string()
+    problem: str = string()
 
 
 @struct
@@ -261,7 +276,8 @@ class DescribedMirror:
 
 @message(key=20002, versions=(0, 0), flexible=0)
 class DescribeMirrorsResponse:
-    """If `next_topic` is not None, there is more: ask again from there.  `now_ms` is the broker's clock."""
+    """If `next_topic` is not None, there is more: ask again from there.  `now_ms` is the broker's clock.  The first
+    response for all topics has the `refused_topics` that mirrors have lately reported to this broker."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -269,6 +285,7 @@ class DescribeMirrorsResponse:
     topics: tuple[DescribedMirror, ...] = array(DescribedMirror)
     next_topic: str | None = string(default=None, nullable=True)
     next_partition: int = int32()
+    refused_topics: tuple[RefusedTopic, ...] = array(RefusedTopic, tag=0)
 
 
 @struct

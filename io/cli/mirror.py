@@ -17,7 +17,7 @@ from odradek.io.cli.progress import Progress, StatusLine
 from odradek.io.cli.registry_options import registry_client
 from odradek.io.cli.terminal import Parser, positive, reaching, run, verbs, warn
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.mirrors import MirroredTopic, describe_mirrors
+from odradek.io.client.admin.mirrors import MirroredTopic, describe_mirrors, refused_topics
 from odradek.io.tools.mirror import status as states
 from odradek.io.tools.mirror.driver import drive
 
@@ -61,22 +61,29 @@ def status(argv: list[str]) -> int:
     reaching(parser, streams=True)
     chosen = parser.parse_args(argv)
     with options.target_client(chosen) as target:
-        rows, late = _awaited(target, chosen)
+        rows, late, refused = _awaited(target, chosen)
     if chosen.by_topic:
         cells = [(t.name, len(t.partitions), t.state, t.lag, t.lag_s, t.problem) for t in states.by_topic(rows)]
+        cells += [(name, 0, states.STOPPED, None, None, problem) for name, problem in refused.items()]
         show_rows(chosen.output, "TOPIC PARTITIONS STATE LAG LAG-SECONDS PROBLEM", cells)
     else:
         head = "TOPIC PARTITION STATE END SOURCE-END LAG LAG-SECONDS PROBLEM"
-        show_rows(chosen.output, head, [(*row.place, *row[1:]) for row in rows])
+        missing = [(name, None, states.STOPPED, None, None, None, None, problem) for name, problem in refused.items()]
+        show_rows(chosen.output, head, [*((*row.place, *row[1:]) for row in rows), *missing])
+    if chosen.wait and refused:
+        raise Failed(f"the mirror could not create {shown(named(list(refused)))} within {chosen.wait:g} s")
     if chosen.wait and (late or not rows):
         what = f"{len(late):,} partitions have not caught up" if late else "no topic is mirrored"
         raise Failed(f"{what} after {chosen.wait:g} s")
-    return int(any(row.state in FAILING for row in rows))
+    return int(bool(refused) or any(row.state in FAILING for row in rows))
 
 
-def _awaited(target: Client, chosen: argparse.Namespace) -> tuple[list[states.Standing], list[states.Standing]]:
-    """All partitions, and those that have not caught up.  Under load some partition is always behind: it is enough
-    that all reach, within `NEAR_S`, the ends that the source had."""
+def _awaited(
+    target: Client, chosen: argparse.Namespace
+) -> tuple[list[states.Standing], list[states.Standing], dict[str, str]]:
+    """All partitions, those that have not caught up, and why topics cannot be created.  Under load some partition is
+    always behind: it is enough that all reach, within `NEAR_S`, the ends that the source had."""
+    choice = options.topics_of(chosen)
     by, since = monotonic() + (chosen.wait or 0), monotonic()
     goals: dict[TopicPartition, int | None] = {}
     with StatusLine() as line:
@@ -88,8 +95,9 @@ def _awaited(target: Client, chosen: argparse.Namespace) -> tuple[list[states.St
             late = [
                 row for row in rows if row.state in FAILING or (row.state == states.BEHIND and _is_short(row, goals))
             ]
-            if (rows and not late) or monotonic() >= by:
-                return rows, late
+            refused = {name: problem for name, problem in refused_topics(target).items() if choice.has(name)}
+            if (rows and not late and not refused) or monotonic() >= by:
+                return rows, late, refused
             line.show(f"{len(late):,} of {len(rows):,} partitions have not caught up")
             sleep(POLL_S)
 
@@ -111,6 +119,7 @@ def verify(argv: list[str]) -> int:
     )
     options.source_options(parser)
     options.choice_options(parser, "topic", "group")
+    options.registry_options(parser, "compare")
     output_option(parser, "one object")
     reaching(parser, streams=True)
     chosen = parser.parse_args(argv)
@@ -125,6 +134,7 @@ def verify(argv: list[str]) -> int:
         if verification.failure:
             raise Failed(shown(verification.failure))
         warnings = AccessCopier(source, target).differences()
+        warnings += options.schema_copier(chosen).differences() if chosen.from_registry else []
         try:
             verdicts = list(compared(source, target, topics, progress))
         finally:

@@ -7,6 +7,7 @@ import argparse
 import os
 from collections.abc import Callable
 from functools import partial
+from typing import TYPE_CHECKING
 
 from odradek.core.mirror.state import NameChoice
 from odradek.io.base.errors import Failed, Usage
@@ -17,6 +18,9 @@ from odradek.io.cli.terminal import SECURITY, Parser, client
 from odradek.io.client import Client
 from odradek.io.client.admin.mirrors import has_mirrors
 from odradek.io.client.errors import ClientError
+
+if TYPE_CHECKING:
+    from odradek.io.web.registry.importing import SchemaCopier
 
 VARIABLES = "ODRADEK_FROM_"
 SCHEMAS_TOPIC = "_schemas"
@@ -55,7 +59,12 @@ def extra_options(parser: Parser) -> None:
     add = parser.add_argument
     add("--acls", action="store_true", help="also copy all ACLs")
     add("--quotas", action="store_true", help="also copy all quotas")
-    add("--from-registry", metavar="URL", help="also copy the schemas of this registry, with their ids")
+    registry_options(parser, "copy")
+
+
+def registry_options(parser: Parser, verb: str) -> None:
+    add = parser.add_argument
+    add("--from-registry", metavar="URL", help=f"also {verb} the schemas of this registry, with their ids")
     add("--from-registry-ca", metavar="FILE", help="the certificates to trust for it (those of the system)")
     naming_registry(parser)  # Without a default: the registry on this machine may be that of the source.
 
@@ -114,21 +123,26 @@ def extra_rounds(chosen: argparse.Namespace, source: Client, target: Client) -> 
 
     access, rounds = AccessCopier(source, target), Rounds()
     if chosen.from_registry:
-        from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415 - start-up time
-        from odradek.io.web.registry.importing import SchemaCopier  # noqa: PLC0415 - start-up time
-
-        if not chosen.registry:
-            raise Usage(f"--from-registry needs the registry of the target: use --registry URL, or {REGISTRY_VARIABLE}")
-        try:
-            there = RegistryClient(chosen.from_registry, ca=chosen.from_registry_ca, timeout_s=chosen.timeout)
-        except ValueError as error:
-            raise Usage(f"--from-registry: {error}") from None
-        here = registry_client(chosen)
-        if there.url == here.url:
-            raise Usage("--from-registry and --registry name the same registry")
-        rounds["schemas"] = SchemaCopier(there, here).schemas
+        rounds["schemas"] = schema_copier(chosen).schemas
     if chosen.acls:
         rounds["ACLs"] = access.acls
     if chosen.quotas:
         rounds["quotas"] = access.quotas
     return rounds | {ONCE: access.leftovers}
+
+
+def schema_copier(chosen: argparse.Namespace) -> "SchemaCopier":
+    """For the registries of --from-registry and --registry."""
+    from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415 - start-up time
+    from odradek.io.web.registry.importing import SchemaCopier  # noqa: PLC0415 - start-up time
+
+    if not chosen.registry:
+        raise Usage(f"--from-registry needs the registry of the target: use --registry URL, or {REGISTRY_VARIABLE}")
+    try:
+        there = RegistryClient(chosen.from_registry, ca=chosen.from_registry_ca, timeout_s=chosen.timeout)
+    except ValueError as error:
+        raise Usage(f"--from-registry: {error}") from None
+    here = registry_client(chosen)
+    if there.url == here.url:
+        raise Usage("--from-registry and --registry name the same registry")
+    return SchemaCopier(there, here)

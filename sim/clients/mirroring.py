@@ -10,6 +10,7 @@ from typing import Any
 
 from odradek.core.mirror.asks import Ask, AskingMachine, NoResponse, Side
 from odradek.core.types import MS, Instant, Now
+from odradek.core.wire.mirrors import CLIENT_IDS
 from odradek.core.wire.registry import APIS
 from odradek.sim.clients.channel import Channel
 from odradek.sim.plans.plan import PORT
@@ -82,7 +83,8 @@ class MirrorLane:
 
     def __init__(self, process: MirrorProcess, to: str) -> None:
         self.process = process
-        self.name = self.client_id = process.name
+        self.name = process.name
+        self.client_id = CLIENT_IDS[0]
         self.channel = Channel(self, to, deaf=False)
         self.asks: dict[int, Ask] = {}
         self.count = 0

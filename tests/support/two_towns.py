@@ -11,7 +11,7 @@ from odradek.core.mirror.state import MirrorPlan
 from odradek.core.records.batch import scan
 from odradek.core.records.build import records
 from odradek.core.types import Now
-from odradek.core.wire.mirrors import DescribeMirrorsRequest
+from odradek.core.wire.mirrors import CLIENT_IDS, DescribeMirrorsRequest
 from odradek.core.wire.registry import NAMES
 from tests.support.lab import Client
 from tests.support.talk import EARLIEST, coordinating, fetched, fetching, listing
@@ -118,7 +118,7 @@ class TwoTowns:
         key = machine, ask.side, node, ask.lane
         if key not in self._lanes:
             self._lanes[key] = town.client(node), deque()
-        self._lanes[key][0].send(ask.body, version)
+        self._lanes[key][0].send(ask.body, version, CLIENT_IDS[0])
         self._lanes[key][1].append(ask)
 
     def status(self, name: str = "t", index: int = 0) -> Any:

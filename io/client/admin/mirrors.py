@@ -132,6 +132,13 @@ def describe_mirrors(
     return dict(sorted(found.items()))
 
 
+def refused_topics(client: Client) -> dict[str, str]:
+    """The topics that a running mirror cannot create here, with the reason.  Every live broker is asked."""
+    responses = client.each_broker(lambda node, link: link.ask(DescribeMirrorsRequest()))
+    rows = [row for response in responses.succeeded.values() for row in response.refused_topics]
+    return dict(sorted((row.name, row.problem) for row in rows))
+
+
 def _described(link: Link, names: tuple[str, ...] | None, partitions: bool) -> list[tuple[int, DescribedMirror]]:
     request = DescribeMirrorsRequest(topics=names, with_partitions=partitions)
     found: list[tuple[int, DescribedMirror]] = []

@@ -37,6 +37,17 @@ class SchemaCopier:
         with _failing():
             return self._round()
 
+    def differences(self) -> list[str]:
+        """Names the versions that the target lacks, or has with another id.  It changes nothing.  Raises `Failed`."""
+        with _failing():
+            copies, originals = _versions(self._target, False), _versions(self._source, False)
+        return [
+            f"version {version} of subject {subject} has the id {original['id']} at the source, and "
+            + ("is missing at the target" if copy is None else f"{copy['id']} at the target")
+            for (subject, version), original in originals.items()
+            if (copy := copies.get((subject, version))) is None or copy["id"] != original["id"]
+        ]
+
     def _round(self) -> list[str]:
         live, there = _versions(self._source, False), _versions(self._source, True)
         live_here, here = _versions(self._target, False), _versions(self._target, True)

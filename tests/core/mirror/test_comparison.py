@@ -6,6 +6,7 @@ from odradek.core.mirror.comparison import DifferenceKind, Verification
 from odradek.core.mirror.groups import GroupMark, next_offset
 from odradek.core.mirror.state import NameChoice
 from odradek.core.wire import share_offsets
+from odradek.core.wire.membership import LeaveGroupRequest
 from tests.support import sharing, talk
 from tests.support.talk import TOPIC, batch, create, produce
 from tests.support.two_towns import TwoTowns, contents, ready_town
@@ -124,3 +125,37 @@ def test_a_copy_deletes_records_neither_on_request_nor_by_its_own_retention():
     two.run(3000)
 
     assert len(contents(two.target)) == 3
+
+
+def test_a_promotion_says_that_no_mirror_runs():
+    two = mirrored()
+    two.kill(two.machines[0])
+
+    (warning,) = two.promote().warnings
+    assert warning.startswith("no mirror reported about t ")
+
+
+def test_a_copy_that_was_compacted_although_its_source_is_not_is_named():
+    two = mirrored()
+    two.kill(two.machines[0])
+    two.new.send(
+        talk.altering(TOPIC, "t", cleanup_policy="compact", max_compaction_lag_ms="1"), client_id="odradek-cli"
+    )
+    assert two.run(20_000, lambda: two.status().compacted_end == 3)
+
+    assert any("the target has compacted t-0" in warning for warning in two.promote().warnings)
+
+
+def test_a_group_that_was_tried_at_the_target_keeps_its_offsets_as_long_as_a_copied_one():
+    retention = {"offsets_retention_minutes": "1", "offsets_retention_check_interval_ms": "1000"}
+    two = mirrored(group_initial_rebalance_delay_ms="0", **retention)
+    talk.commit(two.old, "g", "t", 1)
+    two.run(1500)
+    two.kill(two.machines[0])
+    member, _ = talk.join_alone(two.new, "g")
+    assert two.target.ask(1, LeaveGroupRequest(group_id="g", member_id=member), 2).error_code == 0
+    two.target.run(45_000)
+    assert two.promote().failure == ""
+    two.target.run(30_000)
+
+    assert talk.committed(two.new, "g", "t").committed_offset == 1

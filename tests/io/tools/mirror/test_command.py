@@ -110,11 +110,23 @@ def test_acls_quotas_and_schemas_follow_and_passwords_are_named(sides, odradek, 
             wait_until(lambda: "User:shop" not in odradek.ok("acl", "list", *new).out, "the ACL stays")
             odradek.ok("mirror", "status", "--topic=stock", "--wait=100", *new)
         last = source.register("last", Source("AVRO", '"string"'))
+        verified = odradek.ok("mirror", "verify", *sides.both("admin"), *extras[2:])
+        assert f"version 1 of subject last has the id {last} at the source, and is missing" in verified.err
 
         odradek.ok("mirror", "promote", "--quiet", "0.1", *sides.both("admin"), *extras)
 
         assert target.version("last").id == last
         assert target.register("own", Source("AVRO", '"bytes"')) == last + 1
+
+
+def test_status_names_a_topic_that_the_target_refuses_to_create(sides, odradek, tmp_path):
+    odradek.ok("topic", "create", "wide", *sides.old.admin)
+    status = partial(odradek, "mirror", "status", "--topic=wide", *sides.new.admin)
+
+    with MirrorProcess(tmp_path, *sides.both("admin"), "--topic=wide", "-r", "3"):
+        wait_until(lambda: status().code == 1, "the refusal")
+        assert re.search(r"wide .* stopped .*INVALID_REPLICATION_FACTOR", status().out)
+        assert "could not create wide" in status("--by-topic", "--wait=0.1").err
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,25 @@
+"""Keeps other clients from changing a mirrored topic in ways that its mirror cannot undo.
+
+Added partitions stay for good, and so does the loss of records to a compaction that the source does not make.  The
+mirror changes partitions and settings with Kafka's own requests, so it is recognized by its client id.  That guards
+against applications which are tried on a copy, not against attackers.  The mirror has the client id of every `odradek`
+command, so an operator is not refused; `odradek mirror promote` finds what an operator has changed.
+"""
+
+from typing import Final
+
+from odradek.core.connections.session import Call
+from odradek.core.quorum.image import Image
+from odradek.core.wire.mirrors import CLIENT_IDS, MIRRORING
+
+REFUSAL: Final = "The topic is a mirror, or is being restored: make this change at its source, or after its promotion."
+
+GUARDED_SETTINGS: Final = ("cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "remote.storage.enable")
+"""These can remove records of a copy.  Retention cannot, because it rests until the promotion."""
+
+
+def is_closed_to(call: Call, image: Image, topic_name: str) -> bool:
+    """Whether the topic is being mirrored, and the request does not come from a mirror."""
+    topic = image.topics.get(topic_name)
+    mirror = None if topic is None else image.mirrors.topics.get(topic.topic_id)
+    return mirror is not None and mirror.state == MIRRORING and call.client_id not in CLIENT_IDS

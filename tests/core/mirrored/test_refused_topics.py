@@ -1,0 +1,33 @@
+"""A mirror's reports about topics that it cannot create."""
+
+from odradek.core.mirrored.refused_topics import KEEP_MS, RefusedTopics
+from odradek.core.wire.mirrors import PARTITIONS_MAX, DescribeMirrorsRequest
+from tests.support.talk import create
+from tests.support.two_towns import TwoTowns
+
+
+def refused(two):
+    return {row.name: row.problem for row in two.target.ask(1, DescribeMirrorsRequest()).refused_topics}
+
+
+def test_a_refusal_is_shown_while_the_mirror_reports_it_and_the_topic_is_missing():
+    two = TwoTowns()
+    for name in "tu":
+        create(two.old, name)
+    mirror = two.mirror(replicas=3)
+    two.run(2500)
+    assert "INVALID_REPLICATION_FACTOR" in refused(two)["t"]
+
+    two.kill(mirror)
+    create(two.new, "t")
+    assert list(refused(two)) == ["u"]
+    two.target.run(KEEP_MS + 1000)
+    assert refused(two) == {}
+
+
+def test_only_the_newest_reports_are_kept():
+    reports = RefusedTopics()
+    for number in range(PARTITIONS_MAX + 1):
+        reports.add(str(number), "why", 0)
+
+    assert [row.name for row in reports.recent(0)] == [str(number) for number in range(1, PARTITIONS_MAX + 1)]
