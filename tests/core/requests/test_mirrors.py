@@ -167,7 +167,10 @@ def test_a_report_is_shown_and_the_time_of_a_compacted_copy_outlives_its_leader(
 
 def test_new_partitions_are_mirrored_and_a_long_description_comes_in_pages():
     mirror = ScriptedMirror()
-    mirror.ask(CreatePartitionsRequest(topics=(CreatePartitionsTopic(name=TOPIC, count=1100, assignments=None),)))
+    request = CreatePartitionsRequest(topics=(CreatePartitionsTopic(name=TOPIC, count=1100, assignments=None),))
+    client = mirror.town.client(1)
+    client.send(request, client_id=w.CLIENT_IDS[0])
+    assert mirror.town.run(70_000, client.answers)
     assert not mirror.append(0, source_batch(3), partition_index=1099).error_code
     first = mirror.ask(w.DescribeMirrorsRequest(with_partitions=True))
     rest = {"first_topic": first.next_topic, "first_partition": first.next_partition}
