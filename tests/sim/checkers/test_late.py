@@ -59,6 +59,19 @@ def tiered(refused_ms=0):
     return scene.plan
 
 
+def damaged_and_tiered():
+    """The scrub finds a flipped bit in a log whose records are uploaded, and stay on the disks."""
+    scene = Scene("late", 3, 22_000, 1, {"segment.bytes": "1024"})
+    scene.client("plain", 100, ops=10)
+    scene.change(nodes=extended(scene.plan, ["scrub", "tiering"]).nodes, workloads=("tiering",))
+    local = {"remote.storage.enable": "true", "local.retention.ms": "-2", "local.retention.bytes": "-2"}
+    scene.change(topics=tuple(attrs.evolve(topic, config=topic.config | local) for topic in scene.plan.topics))
+    scene.configure({"remote.storage.upload.interval.ms": "300", "remote.storage.description.interval.ms": "0"})
+    scene.configure({"remote.log.manager.task.interval.ms": "500"})
+    scene.fault(5000, "flip_rest", on="n2", files=DATA)
+    return attrs.evolve(scene.plan, liveness_ms=20_000)
+
+
 COMMIT, FOLLOWERS, REPLICAS = "log.commit", "replica.followers", "replica.replicas"
 NEGLECTS = {
     "RetentionKept": (alone, "log.log", "retention.retain(self, now, high_watermark, out)", "pass"),
@@ -100,6 +113,15 @@ def test_a_replica_that_waits_for_a_whole_bucket_is_found(old, new):
     assert outcome.rule == "RetentionKept", outcome.what
 
 
+def test_a_damaged_replica_that_waits_for_a_whole_bucket_is_found():
+    edit = Edit("odradek.core.tiering.evidence", "self.confirmed = offset", "pass")
+
+    with edited(edit.module, edit.source()):
+        outcome = perform(damaged_and_tiered(), hashed=False)
+
+    assert outcome.rule == "DamagedIsCopied", outcome.what
+
+
 @pytest.mark.parametrize("refused_ms", [0, 18_000])
 def test_a_replica_may_wait_for_as_long_as_its_bucket_refuses(refused_ms):
     outcome = perform(tiered(refused_ms), hashed=False)
@@ -107,7 +129,7 @@ def test_a_replica_may_wait_for_as_long_as_its_bucket_refuses(refused_ms):
     assert outcome.rule == "", outcome.what
 
 
-@pytest.mark.parametrize("plan", [alone, cluster, damaged])
+@pytest.mark.parametrize("plan", [alone, cluster, damaged, damaged_and_tiered])
 def test_the_same_plans_pass_with_a_correct_node(plan):
     outcome = perform(plan(), hashed=False)
 
