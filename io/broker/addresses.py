@@ -1,7 +1,4 @@
-"""The addresses of a node, for other nodes and for messages.
-
-Knows: bound sockets, and the name of this machine.  Does not know: which clients connect.
-"""
+"""This module derives the addresses that a node advertises and prints, from its bound sockets and the host name."""
 
 import socket
 from collections.abc import Sequence
@@ -19,26 +16,28 @@ def reachable(listener: Listener) -> str:
 
 def controller_endpoints(config: BrokerConfig) -> Endpoints:
     """The addresses of this controller for other nodes of the quorum."""
-    told = {one.name: one for one in config.advertised_controller_listeners}
-    listeners = [told.get(one.name, one) for one in config.controller_listeners]
-    return tuple(Endpoint(one.name, reachable(one), one.port) for one in listeners)
+    advertised = {listener.name: listener for listener in config.advertised_controller_listeners}
+    listeners = [advertised.get(listener.name, listener) for listener in config.controller_listeners]
+    return tuple(Endpoint(listener.name, reachable(listener), listener.port) for listener in listeners)
 
 
 def placed(config: BrokerConfig, clients: Sequence[socket.socket], quorum: Sequence[socket.socket]) -> BrokerConfig:
     """The configuration with the addresses and ports of these sockets.
 
-    A single node tells each client the host name that `listeners` has, for which a certificate may be issued; without
-    one, the address that the client connected to.  A node of a cluster tells the same address as the other nodes do:
-    clients that get two addresses of one broker would switch back and forth.
+    A single node advertises the host name in `listeners`, for which a certificate may be issued; without one, it
+    advertises the address that the client connected to.  A node of a cluster advertises the same address as the other
+    nodes report for it: clients that get two addresses of one broker would switch back and forth.
     """
     listeners, controllers = _found(config.listeners, clients), _found(config.controller_listeners, quorum)
-    named = [one.name for one in config.listeners if "listeners" in config.properties and _is_name(one.host)]
-    told = {one.name: one for one in listeners if one.name in named or not config.alone}
-    told |= {one.name: one for one in _completed(config.advertised_listeners, listeners)}
+    named = [
+        listener.name for listener in config.listeners if "listeners" in config.properties and _is_name(listener.host)
+    ]
+    advertised = {listener.name: listener for listener in listeners if listener.name in named or not config.alone}
+    advertised |= {listener.name: listener for listener in _completed(config.advertised_listeners, listeners)}
     return config._replace(
         listeners=listeners,
         controller_listeners=controllers,
-        advertised_listeners=tuple(told.values()),
+        advertised_listeners=tuple(advertised.values()),
         advertised_controller_listeners=_completed(config.advertised_controller_listeners, controllers),
     )
 
@@ -48,15 +47,18 @@ def _is_name(host: str) -> bool:
     return ":" not in host and bool(host.strip("0123456789."))
 
 
-def _completed(told: Sequence[Listener], opened: Sequence[Listener]) -> tuple[Listener, ...]:
+def _completed(advertised: Sequence[Listener], opened: Sequence[Listener]) -> tuple[Listener, ...]:
     """Advertised listeners with the name of this machine for an empty host, and the listener's port for 0."""
-    ports = {one.name: one.port for one in opened}
-    return tuple(Listener(one.name, reachable(one), one.port or ports[one.name]) for one in told)
+    ports = {listener.name: listener.port for listener in opened}
+    return tuple(
+        Listener(listener.name, reachable(listener), listener.port or ports[listener.name]) for listener in advertised
+    )
 
 
 def _found(listeners: Sequence[Listener], sockets: Sequence[socket.socket]) -> tuple[Listener, ...]:
     return tuple(
-        Listener(one.name, reachable(one), sock.getsockname()[1]) for one, sock in zip(listeners, sockets, strict=True)
+        Listener(listener.name, reachable(listener), sock.getsockname()[1])
+        for listener, sock in zip(listeners, sockets, strict=True)
     )
 
 
@@ -66,8 +68,8 @@ def introduction(config: BrokerConfig, clients: Sequence[socket.socket], quorum:
     if config.alone and clients:
         return where
     roles = " and ".join(config.process_roles)
-    behind = f" on {', '.join(map(shown, quorum))}" if clients and quorum else ""
-    return f"{where}, node {config.node_id}: {roles}{behind}"
+    quorum_suffix = f" on {', '.join(map(shown, quorum))}" if clients and quorum else ""
+    return f"{where}, node {config.node_id}: {roles}{quorum_suffix}"
 
 
 def shown(sock: socket.socket) -> str:
@@ -80,9 +82,9 @@ def own_address(config: BrokerConfig, clients: Sequence[socket.socket]) -> str:
     pairs = config.properties.get("listener.security.protocol.map", "").upper().replace(" ", "").split(",")
     protocols = dict(pair.partition(":")[::2] for pair in pairs)
     plain = {
-        one.name: sock.getsockname()[:2]
-        for one, sock in zip(config.listeners, clients, strict=True)
-        if protocols.get(one.name, one.name) == "PLAINTEXT"
+        listener.name: sock.getsockname()[:2]
+        for listener, sock in zip(config.listeners, clients, strict=True)
+        if protocols.get(listener.name, listener.name) == "PLAINTEXT"
     }
     if not plain:
         return ""

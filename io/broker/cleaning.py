@@ -1,6 +1,5 @@
-"""Performs `Clean` in a process of its own, which exists only while there is work.
+"""This module performs the `Clean` effect (log compaction) in a worker process, which exists only while there is work.
 
-Knows: the worker's process and its pipes.  Does not know: what a job means.
 Invariant: the hub never waits for the worker.  Each job has one completion, and after it nothing writes for that job.
 """
 
@@ -32,7 +31,8 @@ def unfinished(revision: int) -> str:
 
 
 class Cleaning:
-    """Completions collect in `events`; then `wake` is called from another thread."""
+    """`Cleaning` passes jobs to the worker from a thread. The thread adds each completion to `events`, and then calls
+    `wake`."""
 
     def __init__(self, root: str, wake: Callable[[], None]) -> None:
         self.events: deque[Event] = deque()
@@ -93,7 +93,8 @@ class Cleaning:
         return Failed(effect.then, result)
 
     def _ask(self, effect: Clean) -> object:
-        """The worker's answer: a result, or the reason of a failure as text."""
+        """Send the job to the worker, which is started if necessary. Returns the result, or the reason for a failure as
+        text."""
         process = self.process
         if process is None or process.poll() is not None:
             self._end_worker()

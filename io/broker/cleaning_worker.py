@@ -1,8 +1,8 @@
-"""The process that copies segments for compaction: jobs come on its standard input, results leave on its output.
+"""This is the process that copies segments for compaction. It reads jobs from its standard input, and writes results to
+its standard output.
 
-Knows: the files of one data directory.  Does not know: the node.
-Invariant: it changes no existing file, a new file gets its name only when it is complete and durable, and the process
-ends when its standard input closes: at the latest with its parent.
+Invariant: it changes no existing file, and a new file gets its name only when it is complete and durable.  The process
+ends when its standard input closes, so at the latest with its parent.
 """
 
 import contextlib
@@ -36,7 +36,7 @@ SPARE_PART = 20
 
 
 class WorkerFiles:
-    """The `CleaningFiles` of one job."""
+    """`WorkerFiles` implements `CleaningFiles` for one job, on real files and within the job's rate limit."""
 
     def __init__(self, root: str, job: CleaningJob) -> None:
         self._files = Files(root, 1)
@@ -77,10 +77,10 @@ class WorkerFiles:
         system.sync_file(self._output.fd)
         os.close(self._output.fd)
         self._output, self._unsynced = None, 0
-        above, _, last = file.rpartition("/")
-        directory = self._files.open_directory(above)
+        parent, _, base_name = file.rpartition("/")
+        directory = self._files.open_directory(parent)
         try:
-            os.rename(self._temporary, last, src_dir_fd=self._files.root, dst_dir_fd=directory)
+            os.rename(self._temporary, base_name, src_dir_fd=self._files.root, dst_dir_fd=directory)
             system.sync_directory(directory)
         finally:
             os.close(directory)

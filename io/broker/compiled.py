@@ -1,8 +1,7 @@
-"""Imports the modules that `odradek compile` wrote into a directory, in place of their sources.
+"""This module imports the extension modules that `odradek compile` wrote into a directory, instead of their sources.
 
-Knows: which modules are compiled, and the manifest.  Does not know: the compiler.
-Invariant: a build is used only with the sources and the kind of interpreter that it was made from.  Compiled code holds
-constants and field positions of other modules too.
+Invariant: a build is used only with the sources and the kind of interpreter that it was made from, because compiled
+code also contains constants and field positions of other modules.
 """
 
 import hashlib
@@ -29,11 +28,11 @@ MANIFEST: Final = "odradek-compiled.txt"
 
 
 class UnusableBuild(Exception):
-    """The text says why."""
+    """The compiled modules cannot be used; the message says why."""
 
 
 class BuildFinder:
-    """An entry of `sys.meta_path`."""
+    """A `BuildFinder` is the entry of `sys.meta_path` that finds the compiled modules."""
 
     def __init__(self, files: dict[str, Path]) -> None:
         self.files = files
@@ -43,7 +42,8 @@ class BuildFinder:
 
 
 def use(directory: str) -> None:
-    """Call it before any of `MODULES` is imported.  Raises `UnusableBuild`."""
+    """Import from the build in `directory` from now on. Call this before any of `MODULES` is imported. Raises
+    `UnusableBuild`."""
     home = Path(directory).absolute()
     try:
         made_from, *lines = (home / MANIFEST).read_text("ascii").splitlines()

@@ -1,6 +1,6 @@
-"""The data directory: its identity, and its lock for a single process.
+"""This module creates, locks and formats the data directory, and reads the node's identity from its `meta.properties`
+(the marker).
 
-Knows: the lock, the marker, other files that may be there.  Does not know: the data of the node.
 Invariant: nothing is written to a directory that contains other data.
 """
 
@@ -28,7 +28,8 @@ class Unusable(Exception):
 
 
 class DataDir:
-    """A claimed directory: locked until `release`.  `identity` is None until it is formatted, which is done once."""
+    """A `DataDir` is a data directory that this process has locked, until `release`. `identity` is None until the
+    directory is formatted, which happens once."""
 
     def __init__(self, path: str, node_id: int) -> None:
         self.path = path
@@ -62,7 +63,7 @@ class DataDir:
             "directory.id": id_text(identity.directory_id),
         }
         if identity.users:
-            marker["scram.users"] = " ".join(encode_struct(one, 0).hex() for one in identity.users)
+            marker["scram.users"] = " ".join(encode_struct(user, 0).hex() for user in identity.users)
             with contextlib.suppress(OSError):  # Keys of SCRAM allow guessing passwords.
                 os.chmod(self.path, os.stat(self.path).st_mode & ~0o007)
         _write(self.path, MARKER, "".join(f"{name}={value}\n" for name, value in marker.items()).encode())
@@ -84,7 +85,7 @@ def read_identity(path: str, node_id: int) -> Identity | None:
     if directory_id is None or not cluster_id:
         raise Unusable(f"{os.path.join(path, MARKER)} is incomplete: restore it, {ANOTHER}")
     try:
-        users = [bytes.fromhex(one) for one in marker.get("scram.users", "").split()]
+        users = [bytes.fromhex(user_hex) for user_hex in marker.get("scram.users", "").split()]
         return Identity(cluster_id, directory_id, tuple(decode_struct(UserScramCredentialRecord, 0, u) for u in users))
     except (ValueError, WireError):
         raise Unusable(f"scram.users in {os.path.join(path, MARKER)} is damaged: restore it, {ANOTHER}") from None
@@ -107,15 +108,15 @@ def _check_ours(path: str) -> None:
     """A directory that is not empty must have our marker.  Hidden files and a snapshot may remain of an interrupted
     formatting, and a new disk has lost+found."""
     try:
-        found = sorted(name for name in os.listdir(path) if not name.startswith(".") and name != LOST_AND_FOUND)
+        names = sorted(name for name in os.listdir(path) if not name.startswith(".") and name != LOST_AND_FOUND)
     except OSError as error:
         _refuse(path, error)
     marker = _marker(path)
-    if marker is None and found == _snapshots(path):
+    if marker is None and names == _snapshots(path):
         return
     if marker is None or marker.get("format") != FORMAT:
-        whose = "it has the data of another broker" if marker is not None else f"it contains {found[0]!r}"
-        raise Unusable(f"{path} is not a data directory of odradek ({whose}): choose an empty one with --data-dir")
+        reason = "it has the data of another broker" if marker is not None else f"it contains {names[0]!r}"
+        raise Unusable(f"{path} is not a data directory of odradek ({reason}): choose an empty one with --data-dir")
 
 
 def _snapshots(path: str) -> list[str]:
@@ -142,8 +143,8 @@ def _lock(path: str) -> int:
     except BlockingIOError:
         holder = os.pread(fd, 32, 0).decode("ascii", "replace").strip()
         os.close(fd)
-        who = f"process {holder}" if holder.isdigit() else "another process"
-        raise Unusable(f"the data directory {path} is in use by {who}: stop it, {ANOTHER}") from None
+        holder_name = f"process {holder}" if holder.isdigit() else "another process"
+        raise Unusable(f"the data directory {path} is in use by {holder_name}: stop it, {ANOTHER}") from None
     except OSError as error:  # Some network file systems have no locks.
         os.close(fd)
         _refuse(path, error)
@@ -154,13 +155,13 @@ def _lock(path: str) -> int:
 
 def _write(path: str, name: str, data: bytes) -> None:
     """Write the whole file, or none."""
-    fresh = os.path.join(path, f".{name}.tmp")
+    temporary_path = os.path.join(path, f".{name}.tmp")
     try:
-        with open(fresh, "wb") as file:
+        with open(temporary_path, "wb") as file:
             file.write(data)
             file.flush()
             system.sync_file(file.fileno())
-        os.rename(fresh, os.path.join(path, name))
+        os.rename(temporary_path, os.path.join(path, name))
         _sync_directory(path)
     except OSError as error:
         _refuse(path, error)

@@ -1,8 +1,7 @@
-"""Opens connections to other nodes.
+"""This module opens connections to other nodes, without blocking the hub on a name lookup or on `connect`.
 
-Knows: host names, their addresses, sockets that connect without blocking.  Does not know: what is sent on a connection.
-Invariant: each attempt ends once and within its time, with a connected socket or with the reason why there is none,
-unless it was cancelled.
+Invariant: unless it is cancelled, each attempt ends once and within its time, with a connected socket or with the
+reason for the failure.
 """
 
 import contextlib
@@ -24,7 +23,8 @@ Places = list[tuple[int, Any]]
 
 
 class Attempt:
-    """One connection attempt.  `by` is its deadline, `until` the deadline of the current address."""
+    """An `Attempt` connects to one host, by trying its addresses one after the other. `by` is the deadline of the whole
+    attempt, and `until` is the deadline for the current address."""
 
     __slots__ = ("addresses", "by", "dial", "lookup", "sock", "until", "why")
 
@@ -35,6 +35,7 @@ class Attempt:
         self.lookup = trio.CancelScope()
         self.sock: socket.socket | None = None
         self.why = "the name has no address"
+        """The reason for the most recent failure."""
 
 
 class Dialler:
@@ -60,6 +61,7 @@ class Dialler:
         self.attempts: dict[ConnId, Attempt] = {}
         self.by_fd: dict[int, Attempt] = {}
         self.found: deque[tuple[Attempt, Places]] = deque()
+        """Finished name lookups that wait for `collect`."""
 
     def begin(self, dial: Dial, now: Instant) -> None:
         """Begin to connect.  With an address this happens at once; a name is first looked up in a thread."""
@@ -71,25 +73,25 @@ class Dialler:
             trio.lowlevel.spawn_system_task(self._look_up, attempt)
 
     async def _look_up(self, attempt: Attempt) -> None:
-        found: Places = []
+        addresses: Places = []
         with attempt.lookup:
-            found = await trio.to_thread.run_sync(
+            addresses = await trio.to_thread.run_sync(
                 _addresses, attempt.dial.host, attempt.dial.port, 0, abandon_on_cancel=True
             )
         if self.attempts.get(attempt.dial.conn) is attempt:
-            self.found.append((attempt, found))
+            self.found.append((attempt, addresses))
             self.ring()
 
     def collect(self, now: Instant) -> None:
         """Continue with the names that were looked up."""
         while self.found:
-            attempt, found = self.found.popleft()
+            attempt, addresses = self.found.popleft()
             if self.attempts.get(attempt.dial.conn) is attempt:
-                attempt.addresses.extend(found)
+                attempt.addresses.extend(addresses)
                 self._next(attempt, now)
 
     def ready(self, fd: int, now: Instant) -> None:
-        """A socket is connected, or its connection failed."""
+        """Handle a socket that has connected, or has failed to connect."""
         attempt = self.by_fd[fd]
         assert attempt.sock is not None
         try:
@@ -127,7 +129,7 @@ class Dialler:
         self.failed(attempt.dial, attempt.why)
 
     def _take(self, attempt: Attempt) -> socket.socket:
-        """Take its socket out of the poller, and return it."""
+        """Take the attempt's socket out of the poller, and return it."""
         sock, attempt.sock = attempt.sock, None
         assert sock is not None
         del self.by_fd[sock.fileno()]
@@ -150,7 +152,7 @@ class Dialler:
         return min((attempt.until for attempt in self.attempts.values()), default=None)
 
     def expire(self, now: Instant) -> None:
-        """Replace addresses that do not answer in time by others, and end attempts whose time is over."""
+        """Try the next address where the current one has timed out, and end the attempts whose time is over."""
         for attempt in [attempt for attempt in self.attempts.values() if attempt.until <= now]:
             attempt.why = "no answer in time"
             if attempt.sock is not None:
@@ -172,8 +174,8 @@ def _addresses(host: str, port: int, flags: int) -> Places:
     if not 0 < port < 65536:
         return []
     with contextlib.suppress(OSError, ValueError):  # The name is unknown or invalid.
-        rows = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=flags)
-        return [(family, address) for family, _, _, _, address in rows]
+        entries = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=flags)
+        return [(family, address) for family, _, _, _, address in entries]
     return []
 
 

@@ -1,14 +1,14 @@
-"""Performs the disk effects on a real file system.
+"""This module performs the node's disk effects on a real file system, under the contract in `core/effects.py`.
 
-Knows: the contract in `core/effects.py`.  Does not know: what the bytes mean, sockets.
 Invariant: appends, reads, truncates and removes happen inline and in order.  Only syncs and replaces run in other
 threads, and while a file is being replaced, all other effects on it wait.
 
-Few descriptors: an effect whose file cannot be opened waits (`waiting`) until another file is closed.  The files that
-were unused for longest are synced in the background and then closed; effects on such a file wait meanwhile.
+When descriptors are scarce, an effect whose file cannot be opened waits (`Disk.waiting`) until another file is closed.
+The least recently used files are synced in the background and then closed; effects on such a file wait meanwhile.
 
-The completions of one file keep their order among the inline effects, and among the syncs of one kind.  A sync in
-flight does not delay the completion of a later append or read: no response waits for a sync that it does not need.
+The completions of one file keep their order among the inline effects, and among the syncs of one kind (commit or
+background).  A sync in flight does not delay the completion of a later append or read, so no response waits for a sync
+that it does not need.
 """
 
 import contextlib
@@ -29,10 +29,10 @@ IOV_MAX = 1024
 """Buffers in one `writev`: the limit of the kernel."""
 
 ARRIVALS = 64
-"""How many descriptors files leave free for new connections, if there are many ..."""
+"""The maximum number of descriptors that files leave free for new connections."""
 
 ARRIVALS_PART = 16
-"""... and if there are few, this fraction of all."""
+"""Files leave at most one in this many descriptors free for new connections."""
 
 Syncs = dict[OpenFile | FileName, SyncJob]
 """The files that one batch has to sync: by open file, so that a new file with an old name counts as another."""
@@ -48,10 +48,10 @@ class Named(Protocol):
 
 
 class Disk:
-    """Performs effects on the files below `root`; completions collect in `events`, for the hub to take.
+    """A `Disk` performs effects on the files below `root`, and collects their completions in `events` for the hub
+    (`driver.py`).
 
-    `wake` is called from another thread when `collect` has completions.  Only one process uses the directory.
-    `descriptors` are shared by its files and, with priority, the connections that `make_way` is called for.
+    `wake` is called from a sync thread when `collect` has completions to take.  Only one process uses the directory.
     """
 
     def __init__(self, root: str, wake: Callable[[], None], descriptors: int) -> None:
@@ -60,14 +60,19 @@ class Disk:
         """How many of the `events` are the `Done` of a cumulative append, at least.  The hub resets it with them."""
         self.root = root
         self.descriptors = descriptors
+        """The budget of descriptors that files and connections share. Connections have priority (`make_way`)."""
         self.health = Health(self._disown)
         self.files = Files(root, descriptors)
         self.commit = Syncer("commit", self.files, self.health, wake)
+        """The thread for replaces, and for the syncs that are not background syncs."""
         self.behind = Syncer("behind", self.files, self.health, wake, paced=True)
+        """The thread for background syncs, and for closing removed files."""
         self.dirty: dict[FileName, OpenFile] = {}
         """Files with appends to write."""
         self.full: list[OpenFile] = []
+        """Files in which an append has failed. Further appends to them fail until the next `flush`."""
         self.syncs: tuple[Syncs, Syncs] = ({}, {})
+        """The syncs that `flush` will submit: first those for `commit`, then those for `behind`."""
         self.replaces: list[Job] = []
         self.owed = False
         """Whether `flush` has to do something besides appends."""
@@ -83,7 +88,7 @@ class Disk:
         self.lists: list[List] = []
         """`List` effects that wait, because they must see the effects before them."""
         self.lent = 0
-        """Pins for slices that are to be sent."""
+        """The number of pins that are held for file slices in unsent responses."""
         self.acts: dict[type, Callable[[Any], None]] = {
             Append: self.append,
             Sync: self.sync,
@@ -93,6 +98,7 @@ class Disk:
             Remove: self.remove,
             List: self.list,
         }
+        """The method that performs each type of effect."""
 
     # Effects -----------------------------------------------------------------------------------------------------
 
@@ -135,7 +141,7 @@ class Disk:
         jobs[file or effect.file] = SyncJob(file, 0, (), [effect.then])
 
     def read(self, effect: Read) -> None:
-        """A missing file reads as empty."""
+        """Read a range of a file. A missing file reads as empty."""
         if self._held(effect):
             return
         try:
@@ -156,7 +162,7 @@ class Disk:
             self.files.unpin(file)
 
     def truncate(self, effect: Truncate) -> None:
-        """Slices that reach beyond the cut keep the old descriptor, which is marked: see `OpenFile.cut`."""
+        """Shorten a file. Unsent slices keep the old descriptor, which records the new end in `OpenFile.cut`."""
         if self._held(effect):
             return
         try:
@@ -184,12 +190,12 @@ class Disk:
         except OSError as error:
             self._refused(effect, error)
             return
-        above = parents(effect.file)
-        self.files.changed_entry(above[0])
+        directories = parents(effect.file)
+        self.files.changed_entry(directories[0])
         self.replacing[effect.file] = None
         self.held[effect.file] = deque()
         self.owed = True
-        self.replaces.append(ReplaceJob(effect.file, effect.data, self.files.unsynced(above), effect.then))
+        self.replaces.append(ReplaceJob(effect.file, effect.data, self.files.unsynced(directories), effect.then))
 
     def remove(self, effect: Remove) -> None:
         """Unlink at once.  The background thread frees the blocks, unless a reader still has the file open, and makes
@@ -198,8 +204,8 @@ class Disk:
             return
         try:
             self._settled(effect.file)
-            above = parents(effect.file)[0]
-            file = self.files.remove(effect.file, keep=any(parents(name)[0] == above for name in self.replacing))
+            directory = parents(effect.file)[0]
+            file = self.files.remove(effect.file, keep=any(parents(name)[0] == directory for name in self.replacing))
         except OSError as error:
             self._refused(effect, error)
             return
@@ -220,11 +226,11 @@ class Disk:
             return
         self._write_all()
         try:
-            found = self.files.listing()
+            listing = self.files.listing()
         except OSError as error:
             self.events.append(Failed(effect.then, self._reason(error)))
             return
-        self.events.append(Done(effect.then, found))
+        self.events.append(Done(effect.then, listing))
 
     # Slices to send ----------------------------------------------------------------------------------------------
 
@@ -242,7 +248,7 @@ class Disk:
         return file
 
     def unpin(self, file: OpenFile) -> None:
-        """The slice was sent, or will not be."""
+        """Release the file of a slice that was sent or discarded."""
         self.lent -= 1
         self.files.unpin(file)
 
@@ -252,8 +258,8 @@ class Disk:
         return self.lent > self.files.limit // 2 or self.files.table.get(file.name) is not file
 
     def make_way(self, connections: int) -> bool:
-        """Reserve descriptors for this many connections, and some for the next ones.  False: there is none for the last
-        connection yet; files are being closed."""
+        """Reserve descriptors for this many connections, and some for the next ones. Returns False if there is no
+        descriptor for the last connection yet, because files must be closed first."""
         spare = min(ARRIVALS, self.descriptors // ARRIVALS_PART)
         self.files.limit = max(1, self.descriptors - connections - spare)
         return self.files.open + connections <= self.descriptors
@@ -306,8 +312,9 @@ class Disk:
     # Details -----------------------------------------------------------------------------------------------------
 
     def _disown(self) -> None:
-        """Data in the page cache may never reach the disk, and may be lost at any time.  The next process must not
-        assume that the logs are complete because the system is still running (see `events.Started`)."""
+        """Remove the log's marker file after a disk failure, because data in the page cache may now be lost at any
+        time. The next process must not assume that the logs are complete just because the system is still running (see
+        `events.Started`)."""
         with contextlib.suppress(OSError):
             os.unlink(os.path.join(self.root, MARKER))
 
@@ -354,8 +361,8 @@ class Disk:
             self._release(name)
 
     def _make_room(self) -> None:
-        """Sync the files that were unused for longest, in order to close them: no more than others wait for, and not
-        too many at once."""
+        """Sync the least recently used files in order to close them: only as many as are needed, and at most a quarter
+        of the limit at once."""
         files = self.files
         if files.room() and not self.waiting:
             return
@@ -389,7 +396,7 @@ class Disk:
         When the disk is full for one, those after it fail too: their position in the file depended on it.
         """
         pending, file.pending = file.pending, []
-        kept = file.size
+        kept_size = file.size
         why = "ENOSPC" if file.full else "EIO" if self.health.dead else ""
         if not why:
             try:
@@ -402,20 +409,20 @@ class Disk:
                 self.events.append(made(Done, (then, None)))
                 self.cumulated += cumulative
             return
-        whole = 0
+        complete_appends = 0
         for chunks, then, _ in pending:
-            end = kept + sum(map(len, chunks))
+            end = kept_size + sum(map(len, chunks))
             if end > file.size:
                 break
             self.events.append(Done(then))
-            kept = end
-            whole += 1
-        self._cut_back(file, kept)
-        self.events.extend(Failed(then, why) for _, then, _ in pending[whole:])
+            kept_size = end
+            complete_appends += 1
+        self._cut_back(file, kept_size)
+        self.events.extend(Failed(then, why) for _, then, _ in pending[complete_appends:])
 
     def _cut_back(self, file: OpenFile, size: int) -> None:
-        """Restore the file to its state before the failed append.  Until the node knows of the failure, no other append
-        may take its place."""
+        """Restore the file to its state before the failed append. Until the node knows of the failure, no other append
+        may be written at that position."""
         file.full = True
         self.full.append(file)
         self.owed = True
@@ -427,17 +434,17 @@ class Disk:
             file.size = size
 
     def _submit(self, jobs: Syncs, syncer: Syncer) -> None:
-        handed: list[Job] = []
+        to_submit: list[Job] = []
         for key, job in jobs.items():
             file = job.file
             directories = self.files.unsynced(parents(key) if isinstance(key, str) else key.parents)
             if not directories and (file is None or file.clean):
                 self._synced(job, "EIO" if self.health.dead else "")
                 continue
-            handed.append(SyncJob(file, 0 if file is None else file.written, directories, job.thens))
+            to_submit.append(SyncJob(file, 0 if file is None else file.written, directories, job.thens))
         jobs.clear()
-        if handed:
-            syncer.submit(handed)
+        if to_submit:
+            syncer.submit(to_submit)
 
     def _synced(self, job: SyncJob, why: str) -> None:
         if job.file is not None:
@@ -461,8 +468,8 @@ class Disk:
         self._release(job.name)
 
     def _closed(self, file: OpenFile) -> None:
-        """Effects that were requested for the file meanwhile wait for a descriptor, after those that it was closed
-        for."""
+        """Finish the closing of a file. Effects that were requested for it meanwhile now wait for a descriptor, behind
+        the effects for which it was closed."""
         del self.closing[file]
         if self.held[file.name]:
             self.waiting[file.name] = None
@@ -492,13 +499,13 @@ def read_at(fd: int, at: int, size: int) -> bytes:
     if len(data) == size or not data:
         return data
     pieces = [data]
-    got = len(data)
-    while got < size:
-        data = os.pread(fd, size - got, at + got)
+    bytes_read = len(data)
+    while bytes_read < size:
+        data = os.pread(fd, size - bytes_read, at + bytes_read)
         if not data:
             break
         pieces.append(data)
-        got += len(data)
+        bytes_read += len(data)
     return b"".join(pieces)
 
 

@@ -1,8 +1,12 @@
-"""The hub: one task that feeds events to a node and performs its effects.
+"""The hub is the one trio task that feeds events to a node and performs the node's effects.
 
-Knows: when to feed, when to perform, when to sleep.  Does not know: what an event or effect means to the node.
-Invariant: no completion reaches the node within the step that requested it.  Everything between two awaits is one round
-with one `Now`, and at its end everything that can be done is done.
+The hub works in rounds.  A round reads the sockets that are ready, steps the node, writes the resulting appends, feeds
+their completions and sends the responses.  Requests that arrive together therefore share writes and syncs.  The hub has
+its own poller for all sockets, and waits in trio only when it is idle, because a wake-up through trio costs as much as
+a small request.
+
+Invariant: no completion reaches the node within the step that requested it.  A round has no await and one `Now`, and at
+its end everything that can be done is done.
 """
 
 import os
@@ -34,11 +38,11 @@ ROUNDS_PER_TURN = 8
 """Rounds of a busy hub after which timers are checked, and other tasks can run if they have waited for `TURN_MS`."""
 
 LINGER_MS = 3
-"""While requests follow one another within this time, the hub waits for the next one in its own poller.  A wake-up
-through trio costs as much as a small request ..."""
+"""While requests follow one another within this time, the hub waits for the next one in its own poller. A wake-up
+through trio costs as much as a small request."""
 
 TURN_MS = 5
-"""... but other tasks cannot run meanwhile, so it does this only for so long after they last could."""
+"""How long the hub may run or linger before it yields to the other trio tasks, which cannot run meanwhile."""
 
 GATHERED_MAX = 64
 """When this many frames are read, the node gets them before another connection is read."""
@@ -50,10 +54,10 @@ SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
 
 JOINING = "joining the quorum"
-"""The `Note` after which other nodes of the quorum may connect ..."""
+"""The text of the `Note` after which other nodes of the quorum may connect."""
 
 READY = "ready"
-"""... and the one after which clients may."""
+"""The text of the `Note` after which clients may connect."""
 
 
 class Node(Protocol):
@@ -66,11 +70,11 @@ class Node(Protocol):
 
 
 class Hub:
-    """Runs one node with one data directory.
+    """A `Hub` runs one node with one data directory.
 
     `on_ready()` is called when the node can serve for the first time; from then on connections are accepted (until then
-    the kernel queues them).  `tell(text, **fields)` gets every note.  `busy_poll_us` trades processor time for latency:
-    for how long to poll for more work before sleeping.
+    the kernel queues them).  `tell(text, **fields)` logs a note.  `busy_poll_us` trades processor time for latency: it
+    is how long the hub polls for more work before it sleeps.
     """
 
     def __init__(
@@ -89,16 +93,16 @@ class Hub:
         self.on_ready = on_ready
         self.busy_poll_us = busy_poll_us
         self.rounds_per_turn = ROUNDS_PER_TURN
-        """Another task lowers this while it needs many turns."""
+        """Rounds between two chances for other tasks to run. A task that must run often lowers it meanwhile."""
         self.after_round: Callable[[Instant], None] | None = None
-        """Is called at the end of each round, with the instant of its beginning."""
+        """A hook that is called at the end of each round, with the instant at which the round began."""
         self.after_frames: Callable[[Instant, int], None] | None = None
-        """Is called after a step that took frames, with the instant of its beginning and their number ..."""
+        """A hook that is called after a step that took frames, with the step's start and the number of frames."""
         self.timed: Sized = ()
-        """... if this is not empty then."""
+        """`after_frames` is called only if this collection is not empty after the step."""
         self.request_time: RequestTime | None = None
         self.on_note: dict[str, Callable[[dict[str, Any]], None]] = {}
-        """By the text of a note, what is called with its fields."""
+        """Hooks by the text of a note. Each is called with the fields of the note."""
         self.bell = system.bell()
         self.ring = self.bell.ring
         """Wakes the hub.  Can be called from any thread."""
@@ -107,18 +111,23 @@ class Hub:
         self.net.poller.register(self.bell.fd, READ)
         self.now = look()
         self.why: str | None = None
+        """The reason for the halt: None while the node runs, '' after a clean stop."""
         self.ready = False
         self.stop_by: Instant | None = None
+        """The deadline for a stop that was requested."""
         self.measure_from: Instant = 0
+        """When the free disk space is to be measured again."""
         self.timer = trio.CancelScope()
         self.armed: Instant | None = None
+        """The instant for which `timer` is set."""
         self.cleaning: Cleaning | None = None
         self.transfers: Transfers | None = None
-        """Set from outside, for a node with a bucket."""
+        """The transfers to and from the object store. The caller sets this for a node with a bucket."""
         self.gathered: dict[ConnId, list[memoryview]] = {}
         """Frames that were read in this round, and that the node has not seen yet."""
         self.gathered_count = 0
         self.taken: list[int] = []
+        """For each connection of the last `Offered` event, how many frames the node took."""
         self.acts: dict[type, Callable[[Any], None]] = {
             **self.disk.acts,
             **self.net.acts,
@@ -128,6 +137,7 @@ class Hub:
             Note: self._note,
             Halt: self._halt,
         }
+        """The function that performs each type of effect."""
 
     def listen(self, sock: socket.socket, quorum: bool = False) -> None:
         """Accept connections on a bound socket: from clients when the node is ready, from other nodes of the quorum
@@ -154,7 +164,7 @@ class Hub:
             self.bell.close()
 
     def stop(self) -> None:
-        """Tell the node to stop; `run` returns when it has, or after `limits.stop_ms_max`."""
+        """Begin to stop the node; `run` returns when it has stopped, or after `limits.stop_ms_max`."""
         if self.stop_by is None and self.why is None:
             self.stop_by = time.monotonic_ns() + self.limits.stop_ms_max * MS
             self.net.listeners.no_more_clients()
@@ -169,7 +179,7 @@ class Hub:
         while self.why is None:
             ready = poll(0)
             if not ready and self.busy_poll_us and rounds:
-                ready = self._look_longer()
+                ready = self._busy_poll()
             if ready:
                 self._round(ready)
                 rounds += 1
@@ -180,8 +190,8 @@ class Hub:
                 self._expire()
                 rounds += 1
             elif not ready:
-                patience = LINGER_MS * MS if due is None else min(LINGER_MS * MS, due - mono)
-                if mono < linger_until and (ready := poll(patience / 1e9)):
+                wait_ns = LINGER_MS * MS if due is None else min(LINGER_MS * MS, due - mono)
+                if mono < linger_until and (ready := poll(wait_ns / 1e9)):
                     self._round(ready)
                     rounds = 1
                 else:
@@ -205,7 +215,7 @@ class Hub:
         return began + TURN_MS * MS if self.rounds_per_turn == ROUNDS_PER_TURN else 0
 
     def _round(self, ready: list[tuple[int, int]], *events: Event) -> None:
-        """One batch: the events, what follows from them, and the responses."""
+        """Run one round: feed the events, serve the ready descriptors, and send the responses."""
         self.now = look()
         mono = self.now.mono
         for event in events:
@@ -246,8 +256,8 @@ class Hub:
         """Report the free disk space to the node.  If it cannot be determined, a write will fail with the reason."""
         self.measure_from = mono + SPACE_MEASURED_MS * MS
         with suppress(OSError):
-            found = os.statvfs(self.disk.root)
-            self._feed(SpaceMeasured(found.f_frsize * found.f_blocks, found.f_frsize * found.f_bavail))
+            space = os.statvfs(self.disk.root)
+            self._feed(SpaceMeasured(space.f_frsize * space.f_blocks, space.f_frsize * space.f_bavail))
 
     def _socket(self, conn: Connection, mask: int, mono: Instant) -> None:
         """Read from a connection that is ready.  Its frames wait in `gathered`."""
@@ -336,16 +346,16 @@ class Hub:
         self.net.touched[conn] = None
 
     def _deadline(self) -> Instant | None:
-        first = self.node.deadline
-        other = self.net.deadline
-        if other is not None and (first is None or other < first):
-            first = other
-        if self.stop_by is not None and (first is None or self.stop_by < first):
-            first = self.stop_by
-        return first
+        earliest = self.node.deadline
+        network_deadline = self.net.deadline
+        if network_deadline is not None and (earliest is None or network_deadline < earliest):
+            earliest = network_deadline
+        if self.stop_by is not None and (earliest is None or self.stop_by < earliest):
+            earliest = self.stop_by
+        return earliest
 
     def _expire(self) -> None:
-        """A round for everything that is due."""
+        """Run a round for all deadlines that have passed."""
         self.now = look()
         mono = self.now.mono
         self.net.expire(mono)
@@ -362,7 +372,7 @@ class Hub:
             self.armed = due
             self.timer.deadline = trio.current_time() + max(0, due - time.monotonic_ns()) / 1e9
 
-    def _look_longer(self) -> list[tuple[int, int]]:
+    def _busy_poll(self) -> list[tuple[int, int]]:
         poll, end = self.net.poller.poll, time.monotonic_ns() + self.busy_poll_us * 1000
         ready = poll(0)
         while not ready and time.monotonic_ns() < end:

@@ -1,8 +1,7 @@
-"""Settings from `KAFKA_*` variables, as the image `apache/kafka` reads them (KIP-975).
+"""This module reads settings from `KAFKA_*` variables, as the image `apache/kafka` does (KIP-975). The settings are
+validated elsewhere.
 
-Knows: how the name of a variable becomes that of a setting, and which variables mean something else.  Does not know:
-whether a setting is valid.
-Invariant: no message has the value of a variable that may be a secret.
+Invariant: no message contains the value of a variable that may be a secret.
 """
 
 import os
@@ -29,38 +28,38 @@ _QUOTED = r'"(?:[^"\\]|\\.)*+"'
 
 def variables(environment: Mapping[str, str]) -> dict[str, str]:
     """The settings that variables name: `_` is a dot, `__` an underscore, `___` a hyphen."""
-    found = {}
+    settings = {}
     for variable, value in environment.items():
         if variable.startswith("KAFKA_") and not NO_SETTINGS.fullmatch(variable) and not value.startswith("tcp://"):
             name = variable.removeprefix("KAFKA_").lower().replace("_", ".").replace("...", "-").replace("..", "_")
             if value or not name.endswith("listeners"):
-                found[name] = _value(variable, value)
-    return found
+                settings[name] = _value(variable, value)
+    return settings
 
 
 def with_environment(properties: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
     """The properties of a file, overridden by the variables.  Raises `ConfigError`."""
-    found = {**properties, **variables(environment), **_stores(environment)}
-    if advertised := found.get("advertised.listeners"):
-        found.setdefault("listeners", re.sub(r"://[^,]*:", "://0.0.0.0:", advertised))
+    settings = {**properties, **variables(environment), **_stores(environment)}
+    if advertised := settings.get("advertised.listeners"):
+        settings.setdefault("listeners", re.sub(r"://[^,]*:", "://0.0.0.0:", advertised))
     if level := environment.get("KAFKA_LOG4J_ROOT_LOGLEVEL"):
-        found.setdefault("logger.level", LEVELS.get(level.upper(), level.lower()))
-    return found
+        settings.setdefault("logger.level", LEVELS.get(level.upper(), level.lower()))
+    return settings
 
 
 def with_jaas_file(properties: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
-    """The properties of a node, and below them the logins of the JAAS file that KAFKA_OPTS names, if a listener uses
-    SASL.  Raises `ConfigError`."""
+    """The properties of a node, with the logins of the JAAS file that KAFKA_OPTS names as defaults, if a listener uses
+    SASL. Raises `ConfigError`."""
     protocols = properties.get("listener.security.protocol.map") or "sasl_plaintext:sasl_,sasl_ssl:sasl_"
     used = re.findall(r"[\w-]+", f"{properties.get('listeners')},{properties.get('controller.listener.names')}".lower())
     listeners = [name for name in re.findall(r"([\w-]+)\s*:\s*sasl_", protocols.lower()) if name in used]
     sections = _jaas_sections(environment) if listeners else {}
-    found = {}
+    logins = {}
     for listener in listeners:
         for module, mechanisms in _modules(sections.get(f"{listener}.KafkaServer") or sections.get("KafkaServer", "")):
             for mechanism in mechanisms:
-                found[f"listener.name.{listener}.{mechanism}.sasl.jaas.config"] = module
-    return found | dict(properties)
+                logins[f"listener.name.{listener}.{mechanism}.sasl.jaas.config"] = module
+    return logins | dict(properties)
 
 
 def client_login(mechanism: str, environment: Mapping[str, str]) -> str | None:
@@ -73,17 +72,17 @@ def client_login(mechanism: str, environment: Mapping[str, str]) -> str | None:
 
 def ignored_variables(environment: Mapping[str, str]) -> list[tuple[str, str]]:
     """The variables for Java whose effect a user would miss, each with the reason."""
-    found = []
+    ignored = []
     if "-javaagent:" in environment.get("KAFKA_OPTS", ""):
-        found.append(("KAFKA_OPTS", "no Java agent is loaded; http.listener serves the metrics"))
+        ignored.append(("KAFKA_OPTS", "no Java agent is loaded; http.listener serves the metrics"))
     for variable in ("JMX_PORT", "KAFKA_JMX_PORT"):
         if environment.get(variable):
-            found.append((variable, "there is no JMX; http.listener serves the metrics"))
-    return found
+            ignored.append((variable, "there is no JMX; http.listener serves the metrics"))
+    return ignored
 
 
 def cluster_id(environment: Mapping[str, str]) -> str | None:
-    """Raises `ConfigError`."""
+    """The id in CLUSTER_ID, else in KAFKA_CLUSTER_ID, else None. Raises `ConfigError` if it is malformed."""
     text = environment.get("CLUSTER_ID") or environment.get("KAFKA_CLUSTER_ID")
     if text and not re.fullmatch(r"[A-Za-z0-9_.+/=-]{1,255}", text):
         raise ConfigError("CLUSTER_ID", f"{text[:80]!r} is not a cluster id: use one that odradek random-uuid prints")
@@ -100,14 +99,16 @@ def _value(variable: str, text: str) -> str:
 
 
 def _stores(environment: Mapping[str, str]) -> dict[str, str]:
-    found = {}
+    settings = {}
     for store in ("keystore", "truststore", "key"):
         prefix = f"KAFKA_SSL_{store.upper()}"
         if name := environment.get(f"{prefix}_FILENAME"):
-            found[f"ssl.{store}.location"] = os.path.join(SECRETS, name)
+            settings[f"ssl.{store}.location"] = os.path.join(SECRETS, name)
         if name := environment.get(f"{prefix}_CREDENTIALS"):
-            found[f"ssl.{store}.password"] = _read(f"{prefix}_CREDENTIALS", os.path.join(SECRETS, name)).rstrip("\r\n")
-    return found
+            settings[f"ssl.{store}.password"] = _read(f"{prefix}_CREDENTIALS", os.path.join(SECRETS, name)).rstrip(
+                "\r\n"
+            )
+    return settings
 
 
 def _jaas_sections(environment: Mapping[str, str]) -> dict[str, str]:
@@ -116,17 +117,17 @@ def _jaas_sections(environment: Mapping[str, str]) -> dict[str, str]:
     if not paths:
         return {}
     jaas = _read("KAFKA_OPTS", paths[-1].removeprefix("file:"))  # As in Java, the last one counts.
-    jaas = re.sub(rf"(?s)({_QUOTED})|//[^\n]*|/\*.*?(?:\*/|\Z)", lambda found: found[1] or " ", jaas)
+    jaas = re.sub(rf"(?s)({_QUOTED})|//[^\n]*|/\*.*?(?:\*/|\Z)", lambda match: match[1] or " ", jaas)
     return dict(re.findall(rf'(?<![\w.])([\w.]++)\s*+\{{((?:{_QUOTED}|[^"{{}}])*+)\}}', jaas))
 
 
 def _modules(section: str) -> list[tuple[str, tuple[str, ...]]]:
     """The login modules of a section, each with the mechanisms that it is for."""
-    found = []
+    modules = []
     for module in re.findall(rf'(?:{_QUOTED}|[^";])++', section):
         if kind := re.match(r"\s*(?:\w+\.)*(\w+)LoginModule", module):
-            found.append((f"{module.strip()};", MODULES.get(kind[1], ())))
-    return found
+            modules.append((f"{module.strip()};", MODULES.get(kind[1], ())))
+    return modules
 
 
 def _read(variable: str, path: str) -> str:

@@ -1,7 +1,6 @@
-"""The open files of one data directory.
+"""This module keeps the table of open files of one data directory, and tracks which files and directory entries are not
+durable yet.
 
-Knows: names, descriptors, sizes, which directories have entries that are not durable yet.  Does not know: why a file is
-read or written, or when it is synced.
 Invariant: nothing outside the root is ever opened: names are checked, and every path component is opened with
 `O_NOFOLLOW`.
 """
@@ -32,11 +31,9 @@ Pending = list[tuple[list[Buffer], object, bool]]
 
 
 class OpenFile:
-    """One descriptor, and the state of its file.
+    """An `OpenFile` is one descriptor, with the state of its file.
 
-    `written` counts changes, and `synced` is the count that is known to be durable.  A file that was just opened counts
-    as changed: an earlier process may have ended between a write and its sync.  The bytes before `given` were
-    probably given to the disk; only the speed depends on that.
+    The bytes before the position `given` were probably handed to the disk already; only speed depends on that.
     """
 
     __slots__ = (
@@ -49,10 +46,16 @@ class OpenFile:
         self.fd = fd
         self.size = self.given = size
         self.pins = 1
+        """The number of users, including the table. The descriptor is closed when the last one unpins it."""
         self.written = 1
+        """A count of changes. It starts at 1, because an earlier process may have ended between a write and its
+        sync."""
         self.synced = 0
+        """The value of `written` up to which changes are known to be durable."""
         self.cut = NEVER_CUT
+        """The size to which the file was truncated while it was pinned. Slices beyond it must not be sent."""
         self.full = False
+        """Whether an append has just failed, so that the appends after it must fail too."""
         self.pending: Pending = []
         self.lock = Lock()
 
@@ -73,11 +76,10 @@ class OpenFile:
 
 
 class Files:
-    """A table of open files, the least recently used first, and their directories.
+    """`Files` is a table of open files, the least recently used first, with the sync state of their directories.
 
-    `open` counts the descriptors of files, including those that left the table and are still in use.  If another one
-    would exceed `limit`, the call raises OSError with EMFILE, as the kernel does at its own limit.  Only `borrowed` may
-    exceed it.
+    A call that would open more than `limit` files raises OSError with EMFILE, as the kernel does at its own limit.
+    Only `borrowed` may exceed the limit.
     """
 
     def __init__(self, root: str, limit: int) -> None:
@@ -85,15 +87,18 @@ class Files:
         self.root = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self.limit = limit
         self.open = 0
+        """The number of open descriptors, including those of files that left the table and are still in use."""
         self.table: dict[FileName, OpenFile] = {}
         self.changed: dict[str, int] = {}
+        """For each directory, a count of the changes to its entries. A directory that is missing here counts 1."""
         self.synced: dict[str, int] = {}
+        """For each directory, the count in `changed` up to which its entries are durable."""
 
     def existing(self, name: FileName) -> OpenFile | None:
         """The file, which is opened if necessary; None if it does not exist."""
         file = self.table.pop(name, None)
         if file is None:
-            self._need_room()
+            self._require_descriptor()
             file = self._open(name, os.O_RDWR)
             if file is None:
                 return None
@@ -101,8 +106,8 @@ class Files:
         return file
 
     def borrowed(self, name: FileName) -> OpenFile | None:
-        """The file, pinned, for a caller that reads it and unpins it soon.  If there is no room, it is opened beyond
-        the limit, and not added to the table."""
+        """The file, pinned, for a caller that reads it and unpins it soon. If no descriptor is free, the file is opened
+        beyond the limit, and is not added to the table."""
         try:
             file = self.existing(name)
         except OSError as error:
@@ -119,7 +124,7 @@ class Files:
         if file is not None:
             return file
         self.make_directories(name)
-        self._need_room()
+        self._require_descriptor()
         file = self._open(name, os.O_CREAT | os.O_EXCL)
         assert file is not None
         self.changed_entry(file.parents[0])
@@ -166,16 +171,20 @@ class Files:
         return fd
 
     def changed_entry(self, directory: str) -> None:
-        """An entry of this directory was added, removed or renamed."""
+        """Record that an entry of this directory was added, removed or renamed."""
         self.changed[directory] = self.changed.get(directory, 1) + 1
 
     def unsynced(self, above: tuple[str, ...]) -> tuple[tuple[str, int], ...]:
         """Those of the directories whose entries may not be durable, each with its current count of changes."""
         changed, synced = self.changed, self.synced
-        return tuple((d, changed.get(d, 1)) for d in above if synced.get(d, 0) < changed.get(d, 1))
+        return tuple(
+            (directory, changed.get(directory, 1))
+            for directory in above
+            if synced.get(directory, 0) < changed.get(directory, 1)
+        )
 
     def entries_durable(self, directories: tuple[tuple[str, int], ...]) -> None:
-        """These directories were synced, each up to this count of changes."""
+        """Record that these directories were synced, each up to the given count of changes."""
         for directory, count in directories:
             self.synced[directory] = max(count, self.synced.get(directory, 0))
 
@@ -218,7 +227,7 @@ class Files:
     def listing(self) -> tuple[tuple[FileName, int], ...]:
         """Every file below the root with its size, sorted by name.  Hidden names belong to the driver; its temporary
         files, left by a crash, are removed here."""
-        found: list[tuple[FileName, int]] = []
+        entries: list[tuple[FileName, int]] = []
         todo = [""]
         while todo:
             path = todo.pop()
@@ -226,18 +235,18 @@ class Files:
             try:
                 for name in os.listdir(fd):
                     status = os.stat(name, dir_fd=fd, follow_symlinks=False)
-                    whole = f"{path}/{name}" if path else name
+                    relative_path = f"{path}/{name}" if path else name
                     if is_temporary(name):
                         os.unlink(name, dir_fd=fd)
-                    elif name.startswith(".") or whole in DRIVERS_OWN:
+                    elif name.startswith(".") or relative_path in DRIVERS_OWN:
                         continue
                     elif stat.S_ISDIR(status.st_mode):
-                        todo.append(whole)
+                        todo.append(relative_path)
                     elif stat.S_ISREG(status.st_mode):
-                        found.append((whole, status.st_size))
+                        entries.append((relative_path, status.st_size))
             finally:
                 os.close(fd)
-        return tuple(sorted(found))
+        return tuple(sorted(entries))
 
     def close(self) -> None:
         """Close every descriptor.  No file may be in use any more."""
@@ -259,10 +268,10 @@ class Files:
         """Take up to `count` unused files out of the table, the least recently used first; they are pinned for the
         caller."""
         idle = (file for file in self.table.values() if file.idle and file.name not in keep)
-        found = list(islice(idle, max(0, count)))
-        for file in found:
+        taken = list(islice(idle, max(0, count)))
+        for file in taken:
             del self.table[file.name]
-        return found
+        return taken
 
     def _close_one(self) -> bool:
         for file in islice(self.table.values(), IDLE_LOOK):
@@ -271,7 +280,7 @@ class Files:
                 return True
         return False
 
-    def _need_room(self) -> None:
+    def _require_descriptor(self) -> None:
         if self.open >= self.limit and not self.room():
             raise OSError(errno.EMFILE, "the limit of open files is reached")
 
@@ -325,6 +334,6 @@ def parents(name: str) -> tuple[str, ...]:
 def check(name: FileName) -> None:
     """File names are made of ids and numbers by our own code: any other name is a bug, and halts the node."""
     parts = name.split("/")
-    fine = name.isascii() and name.isprintable() and name not in DRIVERS_OWN and "\\" not in name
-    if not fine or any(not p or p.startswith(".") or len(p) > NAME_BYTES_MAX - 5 for p in parts):
+    valid = name.isascii() and name.isprintable() and name not in DRIVERS_OWN and "\\" not in name
+    if not valid or any(not part or part.startswith(".") or len(part) > NAME_BYTES_MAX - 5 for part in parts):
         raise Broken(f"{name!r} is not a file name of the data directory")

@@ -1,7 +1,6 @@
-"""The option `--add-scram`: the users that a cluster begins with (KIP-900).
+"""This module parses the option `--add-scram`, which names the users that a cluster begins with (KIP-900).
 
-Knows: its syntax.  Does not know: where the users are kept.
-Invariant: no error repeats a part of the text.
+Invariant: no error repeats a part of the option's text, which contains passwords.
 """
 
 import re
@@ -22,15 +21,15 @@ _USER = re.compile(rf"(SCRAM-SHA-(?:256|512))=\[((?:{_PAIR.pattern})+)\][\s,;]*"
 
 def first_users(texts: list[str]) -> tuple[UserScramCredentialRecord, ...]:
     """The credentials in the values of the option; each may have several.  Raises ValueError."""
-    found: list[UserScramCredentialRecord] = []
+    users: list[UserScramCredentialRecord] = []
     rest = " ".join(texts).strip()
     while rest:
-        one = _USER.match(rest)
-        if one is None or len(found) == USERS_MAX:
-            raise ValueError(FORM if one is None else f"at most {USERS_MAX} users: add more with odradek user create")
-        found.append(_user(one[1], {name: quoted or bare for name, quoted, bare in _PAIR.findall(one[2])}))
-        rest = rest[one.end() :]
-    return tuple(found)
+        match = _USER.match(rest)
+        if match is None or len(users) == USERS_MAX:
+            raise ValueError(FORM if match is None else f"at most {USERS_MAX} users: add more with odradek user create")
+        users.append(_user(match[1], {name: quoted or bare for name, quoted, bare in _PAIR.findall(match[2])}))
+        rest = rest[match.end() :]
+    return tuple(users)
 
 
 def _user(mechanism: str, given: dict[str, str]) -> UserScramCredentialRecord:
@@ -43,9 +42,9 @@ def _user(mechanism: str, given: dict[str, str]) -> UserScramCredentialRecord:
         raise ValueError("salt and saltedpassword are base64") from None
     if bool(given.get("password")) == bool(salted) or (salted and not salt):
         raise ValueError("give either a password, or saltedpassword and salt")
-    wanted = upsertion(given.get("name", ""), given.get("password", ""), mechanism, int(iterations), salt)
-    wanted.salted_password = salted or wanted.salted_password
+    request = upsertion(given.get("name", ""), given.get("password", ""), mechanism, int(iterations), salt)
+    request.salted_password = salted or request.salted_password
     try:
-        return credential(wanted)
+        return credential(request)
     except Refused as refused:
         raise ValueError(refused.message) from None

@@ -1,10 +1,10 @@
-"""Splits received bytes into frames.
+"""This module splits received bytes into length-prefixed frames, within a memory budget for unfinished frames.
 
-Knows: the length prefix, one shared buffer, how much memory unfinished frames take.  Does not know: requests, which
-connections are paused.
-Invariant: memory grows with the received bytes, never with the announced length.  The beginning of a frame is kept and
-copied back to the start of the shared buffer while it is small.  After that it gets a buffer of its own, of at most
-four times the received size, or the buffer of an earlier frame to which no view is left.
+All connections read into one shared buffer.  While the received part of an unfinished frame is small, it is kept aside
+and copied back to the start of the shared buffer before the next read.  After that the frame gets a buffer of its own,
+of at most four times the received size, or the buffer of an earlier frame to which no view is left.
+
+Invariant: memory grows with the received bytes, never with the announced length.
 """
 
 from struct import Struct
@@ -39,22 +39,23 @@ class Readable(Protocol):
 
 
 class Inbox:
-    """The received part of the unfinished frame of one connection.
-
-    `started` is when this frame began, 0 if there is none.  `hungry`: there was no room for a buffer of its own.
-    `gone` is why nothing more is read: '' while the connection is fine.
-    """
+    """An `Inbox` holds the received part of the unfinished frame of one connection."""
 
     __slots__ = ("body", "filled", "gone", "hungry", "rest", "size", "started")
 
     def __init__(self) -> None:
         self.rest = b""
+        """The received bytes, with the length prefix, while the frame has no buffer of its own."""
         self.body: bytearray | None = None
+        """The frame's own buffer. `filled` bytes of it are received, and the whole frame has `size` bytes."""
         self.filled = 0
         self.size = 0
         self.started = 0
+        """When the unfinished frame began; 0 if there is none."""
         self.hungry = False
+        """Whether the frame needs a buffer of its own, for which the memory budget had no space."""
         self.gone = ""
+        """The reason why nothing more is read; '' while the connection is usable."""
 
     @property
     def came(self) -> int:
@@ -63,8 +64,7 @@ class Inbox:
 
 
 class Receiver:
-    """Reads frames from sockets.  One buffer serves all connections; `partial_bytes` is the memory of unfinished
-    frames."""
+    """A `Receiver` reads frames from sockets, through one buffer that all its connections share."""
 
     def __init__(self, limits: Limits, frame_bytes_min: int = FRAME_BYTES_MIN) -> None:
         assert limits.receive_buffer_bytes > limits.partial_bytes_first + LENGTH_BYTES
@@ -73,10 +73,15 @@ class Receiver:
         self.frame_bytes_min = frame_bytes_min
         self.frame_bytes_max = limits.frame_bytes_max
         self.first = limits.partial_bytes_first
+        """Up to this many received bytes, an unfinished frame needs no buffer of its own."""
         self.total = limits.partial_bytes_total
+        """The budget for `partial_bytes`."""
         self.partial_bytes = 0
+        """The total size of the buffers of unfinished frames."""
         self.growing: dict[Inbox, None] = {}
+        """The inboxes whose frames have their own buffers, the oldest first."""
         self.spare = bytearray()
+        """The buffer of an earlier large frame, kept for reuse."""
 
     def receive(self, inbox: Inbox, sock: Readable, now: int, reads: int = READS_MAX) -> list[memoryview]:
         """Read once, or up to `reads` times if the frames are large.  Returns the frames that are now complete, each
@@ -93,21 +98,21 @@ class Receiver:
                 assert len(rest) < len(view)
             if rest:
                 view[: len(rest)] = rest
-                came = sock.recv_into(view[len(rest) :])
+                received = sock.recv_into(view[len(rest) :])
             else:
-                came = sock.recv_into(view)
+                received = sock.recv_into(view)
         except BlockingIOError:
             return []
         except OSError as error:
             inbox.gone = error.strerror or "reset"
             return []
-        if came == 0:
+        if received == 0:
             inbox.gone = "closed by the other side"
             return []
-        size = came - LENGTH_BYTES
+        size = received - LENGTH_BYTES
         if not rest and read_length(view)[0] == size and self.frame_bytes_min <= size <= self.frame_bytes_max:
-            return [memoryview(self.shared[LENGTH_BYTES:came])]  # One whole frame: the result of nearly every read.
-        end = len(rest) + came
+            return [memoryview(self.shared[LENGTH_BYTES:received])]  # One whole frame: the result of nearly every read.
+        end = len(rest) + received
         frames = self._split(inbox, end, now)
         if (
             end == len(self.shared)
@@ -119,8 +124,8 @@ class Receiver:
         return frames
 
     def starved(self, inbox: Inbox) -> bool:
-        """Whether there is no room to continue with this frame.  The oldest unfinished frame always has room, so that
-        some frame is always completed."""
+        """Whether this frame must wait for memory. The oldest unfinished frame never waits, so that some frame is
+        always completed."""
         if self.partial_bytes <= self.total:
             return False
         if inbox.body is None:
@@ -137,7 +142,7 @@ class Receiver:
         inbox.started = 0
 
     def hand_over(self, inbox: Inbox, to: "Receiver") -> None:
-        """Another receiver reads this connection from now on."""
+        """Move the accounting of an unfinished frame to the receiver that reads the connection from now on."""
         if inbox.body is not None:
             self.partial_bytes -= len(inbox.body)
             to.partial_bytes += len(inbox.body)
@@ -163,29 +168,29 @@ class Receiver:
             return frames
         if frames or not inbox.started:
             inbox.started = now
-        begun = end - at - LENGTH_BYTES
-        inbox.hungry = begun > self.first and self.partial_bytes > self.total
-        if begun <= self.first or inbox.hungry:
+        body_received = end - at - LENGTH_BYTES
+        inbox.hungry = body_received > self.first and self.partial_bytes > self.total
+        if body_received <= self.first or inbox.hungry:
             inbox.rest = bytes(view[at:end])
         else:
             inbox.rest = b""
             self._own(inbox, size, view[at + LENGTH_BYTES : end])
         return frames
 
-    def _own(self, inbox: Inbox, size: int, begun: memoryview) -> None:
-        came = len(begun)
-        body = self._reused(size, came) or bytearray(min(size, GROWTH * came))
-        memoryview(body)[:came] = begun
+    def _own(self, inbox: Inbox, size: int, prefix: memoryview) -> None:
+        received = len(prefix)
+        body = self._reused(size, received) or bytearray(min(size, GROWTH * received))
+        memoryview(body)[:received] = prefix
         inbox.body = body
-        inbox.filled = came
+        inbox.filled = received
         inbox.size = size
         self.growing[inbox] = None
         self.partial_bytes += len(body)
 
-    def _reused(self, size: int, came: int) -> bytearray | None:
+    def _reused(self, size: int, received: int) -> bytearray | None:
         """The spare buffer with this size, if it has about this size and is no longer in use."""
         body = self.spare
-        if size > len(body) + came or self.partial_bytes + size > self.total:
+        if size > len(body) + received or self.partial_bytes + size > self.total:
             return None
         try:
             body.extend(bytes(max(1, size - len(body))))
@@ -201,11 +206,11 @@ class Receiver:
             more = min(inbox.size, GROWTH * filled) - filled
             body.extend(bytes(more))
             self.partial_bytes += more
-        came = sock.recv_into(memoryview(body)[filled:])
-        if came == 0:
+        received = sock.recv_into(memoryview(body)[filled:])
+        if received == 0:
             inbox.gone = "closed by the other side"
             return []
-        inbox.filled = filled = filled + came
+        inbox.filled = filled = filled + received
         if filled < inbox.size:
             return []
         self.drop(inbox)

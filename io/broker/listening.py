@@ -1,9 +1,8 @@
-"""The bound sockets of a node, and when they accept connections.
+"""This module keeps the bound sockets of a node, and decides when they accept connections.
 
-Knows: which sockets are for the quorum, and which for clients.  Does not know: which peers connect.
 Invariant: the quorum's sockets accept from when the node joins the quorum, because otherwise no node could ever be
-ready; the others while the node can serve.  Until then the kernel queues connections, or refuses them if the socket
-does not listen yet.
+ready.  The sockets for clients accept while the node can serve.  Until then the kernel queues connections, or refuses
+them if the socket does not listen yet.
 """
 
 import socket
@@ -18,19 +17,21 @@ BACKLOG = 1024
 
 
 class Entrance(NamedTuple):
-    """The name of a listener, and what reads its connections until they have logged in."""
+    """An `Entrance` is the name of a listener, with the receiver that reads its connections until they authenticate."""
 
     listener: str
     receiver: Receiver
 
 
 class Listeners:
-    """`open` has the sockets that accept, by file descriptor.  `again` is when a pause ends, 0 if there is none."""
+    """`Listeners` holds the bound sockets for clients and for the quorum, and registers them with the poller."""
 
     def __init__(self, poller: Poller) -> None:
         self.poller = poller
         self.open: dict[int, socket.socket] = {}
+        """The sockets that accept connections, by file descriptor."""
         self.again: Instant = 0
+        """When a pause in accepting ends; 0 if there is no pause."""
         self._clients: list[socket.socket] = []
         self._quorum: list[socket.socket] = []
 
@@ -56,14 +57,14 @@ class Listeners:
         self._clients.clear()
 
     def rest(self, now: Instant) -> None:
-        """There is no descriptor left for a connection: pause for a short time."""
+        """Pause accepting for `RETRY_MS`, for example because no descriptor is left for a connection."""
         if not self.again:
             for fd in self.open:
                 self.poller.unregister(fd)
             self.again = now + RETRY_MS * MS
 
     def resume(self) -> None:
-        """The pause has ended."""
+        """Accept connections again after a pause."""
         self.again = 0
         for fd in self.open:
             self.poller.register(fd, system.READ)

@@ -1,8 +1,9 @@
-"""Sockets: the table of connections, and which of them are read and written.
+"""This module keeps the node's connections, and decides which of their sockets are read and written. It does not look
+into frames.
 
-Knows: one poller, addresses, deadlines of peers.  Does not know: the content of frames, the node, the disk.
-Invariant: a connection is registered for exactly what it can use: for reading, unless it is paused, has no room, or
-does not take its responses; for writing, only while responses wait.  For each `Opened` there is exactly one `Closed`.
+Invariant: a connection is registered with the poller for exactly what it can use.  It is registered for reading unless
+it is paused, the memory budget for its frame is used up, or the peer does not read its responses.  It is registered for
+writing only while responses wait.  For each `Opened` there is exactly one `Closed`.
 """
 
 import contextlib
@@ -62,12 +63,8 @@ def bind(host: str, port: int, queues: bool = True) -> socket.socket:
 
 
 class Connection:
-    """One socket with its two queues: that of a client or, with a negative id, one that the node opened.
-
-    `backlog` has frames that were read before the connection was paused.  `full`: while more than this waits to be
-    sent, the connection is not read.  `stuck`: since when the peer has taken nothing (0: it takes its responses).
-    `armed`: when its deadlines are checked.  `stream` is what is read and written: the socket, or TLS over it.
-    """
+    """A `Connection` is one socket with its inbox and outbox. Its id is positive if it was accepted, and negative if
+    the node opened it."""
 
     __slots__ = (
         "armed",
@@ -91,26 +88,33 @@ class Connection:
         self.id = conn
         self.sock = sock
         self.stream: Stream = sock
+        """What is read and written: the socket, or TLS over it."""
         with contextlib.suppress(OSError):  # macOS refuses this when the peer has closed; the next read shows that.
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.peer = peer
         self.receiver = receiver
         self.full = full
+        """While more bytes than this wait to be sent, the connection is not read."""
         self.inbox = Inbox()
         self.outbox = Outbox()
         self.backlog: deque[memoryview] = deque()
+        """Frames that were read, but that the node could not take yet, for example because of a pause."""
         self.interest = READ
+        """The events for which the socket is registered with the poller."""
         self.paused = False
         self.closing = False
         self.counted = 0
+        """The bytes of the outbox that are included in `Network.memory`."""
         self.stuck = 0
+        """Since when the peer has accepted no bytes; 0 while it reads its responses."""
         self.armed = 0
+        """When the deadlines of this connection are checked next; 0 for never."""
 
 
 class Network:
-    """All sockets of one node.  Events collect in `events`, for the hub to take.
+    """A `Network` holds all sockets of one node, and collects their events in `events` for the hub (`driver.py`).
 
-    `tell(text, **fields)` is called with notes for the log.  `ring()` wakes the hub.
+    `tell(text, **fields)` logs a note.  `ring()` wakes the hub.
 
     The rules for clients do not hold for connections that the node opened.  These are not counted, may be silent, and
     the sender of a request decides how long a frame may take.  They are read even while much waits to be sent:
@@ -120,10 +124,12 @@ class Network:
     def __init__(self, limits: Limits, shelf: Shelf, tell: Callable[..., None], ring: Callable[[], None]) -> None:
         self.limits = limits
         self.shelf = shelf
+        """The disk, which provides the file slices of responses and shares its descriptors with connections."""
         self.tell = tell
         self.poller = system.poller()
         self.receiver = Receiver(limits)
         self.answers = Receiver(attrs.evolve(limits, frame_bytes_max=limits.answer_bytes_max), ANSWER_BYTES_MIN)
+        """The receiver for responses, on the connections that this node opened."""
         self.dialler = Dialler(self.poller, limits.dial_ms_max, ring, self._dialled, self._not_dialled)
         self.events: list[Event] = []
         self.listeners = Listeners(self.poller)
@@ -136,12 +142,18 @@ class Network:
         self.by_id: dict[ConnId, Connection] = {}
         self.clients = 0
         self.hosts: dict[str, int] = {}
+        """The number of accepted connections from each host."""
         self.touched: dict[Connection, None] = {}
+        """Connections for which `flush` must send data or update the registration."""
         self.starving: dict[Connection, None] = {}
+        """Connections that are not read because the memory budget for unfinished frames is used up."""
         self.resumed: dict[Connection, None] = {}
+        """Connections with a backlog or with decrypted bytes, which the hub can now feed to the node."""
         self.due: list[tuple[Instant, int]] = []
+        """A heap of (deadline, connection id). An entry that differs from `Connection.armed` is stale."""
         self.last_id = 0
         self.memory = 0
+        """The bytes of unsent responses that are in memory, over all connections."""
         self.acts: dict[type, Callable[[Any], None]] = {
             Dial: self.dial,
             Send: self.send,
@@ -217,12 +229,12 @@ class Network:
             del self.hosts[host]
 
     def admit(self, conn_id: ConnId) -> None:
-        """A client has logged in: its frames may have the full size."""
+        """Allow frames of the full size on a connection whose client has authenticated."""
         conn = self.by_id.get(conn_id)
         if conn is not None:
             conn.receiver.hand_over(conn.inbox, self.receiver)
             conn.receiver = self.receiver
-            self._feed_the_starving()
+            self._resume_starved()
 
     def _opened(self, conn: Connection, subject: str | None, now: Instant) -> None:
         sock = conn.sock
@@ -240,13 +252,13 @@ class Network:
         self.dialler.begin(effect, look().mono)
 
     def collect(self, now: Instant) -> None:
-        """Continue with what threads have found out."""
+        """Continue with the name lookups and handshake steps that threads have finished."""
         self.dialler.collect(now)
         if self.handshakes is not None:
             self.handshakes.collect(now)
 
     def ready(self, fd: int, now: Instant) -> None:
-        """A socket is ready whose connection is not open yet."""
+        """Handle a ready socket that is still connecting, or is in its TLS handshake."""
         if fd in self.dialler.by_fd:
             self.dialler.ready(fd, now)
         elif self.handshakes is not None and fd in self.handshakes.by_fd:
@@ -268,10 +280,10 @@ class Network:
             self.starving[conn] = None
             self.touched[conn] = None
             return []
-        begun = inbox.body is not None
+        had_partial_frame = inbox.body is not None
         frames = receiver.receive(inbox, conn.stream, now)
-        if frames and begun:
-            self._feed_the_starving()
+        if frames and had_partial_frame:
+            self._resume_starved()
         if inbox.started:
             self._arm(conn, now)
         return frames
@@ -282,8 +294,8 @@ class Network:
         else:
             self.unread.pop(conn, None)
 
-    def _feed_the_starving(self) -> None:
-        """Memory was freed: read the connections again that had no room."""
+    def _resume_starved(self) -> None:
+        """Resume reading the connections that waited for memory, because some was freed."""
         self.touched.update(self.starving)
         self.starving.clear()
 
@@ -316,7 +328,7 @@ class Network:
             self.touched[conn] = None
 
     def resume(self, effect: Resume) -> None:
-        """Read it again; frames that were read before the pause come first, from `resumed`."""
+        """Read the connection again; frames that were read before the pause come first, through `resumed`."""
         conn = self.by_id.get(effect.conn)
         if conn is not None and conn.paused:
             conn.paused = False
@@ -401,7 +413,7 @@ class Network:
         self.memory -= conn.counted
         conn.outbox.clear(self.shelf)
         if conn.inbox.body is not None:
-            self._feed_the_starving()
+            self._resume_starved()
         conn.receiver.drop(conn.inbox)
         self.starving.pop(conn, None)
         self.resumed.pop(conn, None)
@@ -415,17 +427,17 @@ class Network:
     @property
     def deadline(self) -> Instant | None:
         """When `expire` must be called next; None for never."""
-        first = self.due[0][0] if self.due else None
-        again = self.listeners.again
-        if again and (first is None or again < first):
-            first = again
+        earliest = self.due[0][0] if self.due else None
+        accept_again = self.listeners.again
+        if accept_again and (earliest is None or accept_again < earliest):
+            earliest = accept_again
         if self.handshakes is not None and self.handshakes.by_fd:
-            first = min(self.handshakes.deadline, first or NEVER)
+            earliest = min(self.handshakes.deadline, earliest or NEVER)
         if self.dialler.attempts:
             dialling = self.dialler.deadline
             assert dialling is not None
-            return dialling if first is None else min(first, dialling)
-        return first
+            return dialling if earliest is None else min(earliest, dialling)
+        return earliest
 
     def expire(self, now: Instant) -> None:
         """Close connections whose peers are too slow or were silent for too long."""
@@ -462,8 +474,8 @@ class Network:
             grace = limits.partial_grace_ms + inbox.came * 1000 // limits.partial_bytes_per_s_min
             due = min(due, (inbox.started + grace * MS, "too slow with a frame"))
         if conn.stuck:
-            patience = CLOSING_MS_MAX if conn.closing else limits.send_timeout_ms
-            due = min(due, (conn.stuck + min(patience, limits.send_timeout_ms) * MS, "takes no answers"))
+            timeout_ms = CLOSING_MS_MAX if conn.closing else limits.send_timeout_ms
+            due = min(due, (conn.stuck + min(timeout_ms, limits.send_timeout_ms) * MS, "takes no answers"))
         return due
 
     def close(self) -> None:

@@ -1,6 +1,5 @@
-"""Counts notes, and writes them as log lines: text or JSON.
+"""This module counts notes (the node's log messages), and writes them as log lines in text or JSON.
 
-Knows: levels, time stamps, how to escape any value.  Does not know: what a note means.
 Invariant: one note is one line of printable characters, whatever a client sent; no text is ever used as a format.
 """
 
@@ -23,16 +22,15 @@ LEVEL_CHANGED = "log level changed"
 
 
 class Notes:
-    """Writes notes of at least `level` to a stream, one line each.  The default level of a note is info.
-
-    `counts` has the number of all notes by text, written or not.  Texts are constants of the code, so it is bounded.
-    """
+    """`Notes` writes each note of at least `level` to a stream, as one line. The default level of a note is info."""
 
     def __init__(self, stream: TextIO, level: str, form: str = "text") -> None:
         self.stream = stream
         self.shown = _from(level)
+        """The levels that are written."""
         self.line = _json_line if form == "json" else _text_line
         self.counts: dict[str, int] = {}
+        """The number of notes with each text, written or not. Texts are constants of the code, so this is bounded."""
         self._error_log: int | None = None
         """The descriptor of the file that gets a copy of each ERROR line."""
         self._source = ""

@@ -1,6 +1,5 @@
-"""Sends the queued responses of a connection.
+"""This module sends the queued responses of a connection, which consist of buffers and of slices of files.
 
-Knows: chunks, slices of files, how much a socket takes.  Does not know: frames, requests, other connections.
 Invariant: bytes are sent in the order in which they were queued, each exactly once.  If the bytes of a slice are gone,
 the connection is closed; they are never replaced by other bytes.
 """
@@ -48,7 +47,7 @@ class NotRead(Lost):
 
 
 class Shelf(Protocol):
-    """The source of slices: the disk."""
+    """A `Shelf` is the part of `Disk` that the network uses: it pins the files of slices, and shares descriptors."""
 
     def pin(self, name: FileName) -> OpenFile | None: ...
     def unpin(self, file: OpenFile) -> None: ...
@@ -65,17 +64,20 @@ class Held(NamedTuple):
 
 
 class Outbox:
-    """The queue of one connection.  `size` is everything still to send, `memory` the part of it that is in memory, in
-    bytes."""
+    """An `Outbox` is the send queue of one connection."""
 
     __slots__ = ("lost", "memory", "queue", "size", "slices")
 
     def __init__(self) -> None:
         self.queue: deque[Buffer | Held] = deque()
         self.size = 0
+        """The number of bytes that are still to be sent."""
         self.memory = 0
+        """The part of `size` that is in memory rather than in files."""
         self.slices = 0
+        """The number of file slices in the queue."""
         self.lost = False
+        """Whether the file of a slice could not be pinned. `flush` raises `Lost` when the queue is empty."""
 
     def put(self, chunks: Chunks, shelf: Shelf) -> None:
         """Queue one response.  Buffers are kept, not copied."""

@@ -1,4 +1,5 @@
-"""What a parent process needs to run `odradek serve`: the command, its time to stop, the syntax of its file."""
+"""This module has what a parent process needs to run `odradek serve`: the command, the time that it may take to stop,
+and the escaping for its config file."""
 
 import sys
 

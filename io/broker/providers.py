@@ -1,9 +1,8 @@
-"""Values from other sources, as Kafka's three config providers read them: `${env:NAME}`, `${file:PATH:KEY}` and
-`${dir:PATH:FILE}` (KIP-297, KIP-887).
+"""This module resolves references in settings, as Kafka's three config providers do: `${env:NAME}`, `${file:PATH:KEY}`
+and `${dir:PATH:FILE}` (KIP-297, KIP-887).
 
-Knows: these three classes, and the parameters that restrict them.  Does not know: what a setting means.
-Invariant: only the settings with which a node starts are resolved, never those that a client sets.  No message has a
-value that was read.
+Invariant: only the settings with which a node starts are resolved, never those that a client sets.  No message contains
+a value that was read.
 """
 
 import os
@@ -24,14 +23,18 @@ _REFERENCE = re.compile(r"\$\{([^{}:]*+):(?:([^{}:]*+):)?([^{}]*+)\}")
 def resolved(properties: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
     """The properties with every reference replaced, and without those of the providers.  Raises `ConfigError`: Kafka
     keeps a reference that it cannot resolve, which would make its text a password."""
-    providers = [one.strip() for one in properties.get(PROVIDERS, "").split(",")]
+    providers = [alias.strip() for alias in properties.get(PROVIDERS, "").split(",")]
 
     def value(name: str, found: re.Match[str]) -> str:
         provider, path, key = found[1], found[2] or "", found[3]
         if not provider or provider not in providers:
             return found[0]
-        own = f"{PROVIDERS}.{provider}."
-        parameters = {one.removeprefix(own): text.strip() for one, text in properties.items() if one.startswith(own)}
+        prefix = f"{PROVIDERS}.{provider}."
+        parameters = {
+            setting.removeprefix(prefix): text.strip()
+            for setting, text in properties.items()
+            if setting.startswith(prefix)
+        }
         try:
             return _provided(parameters, path, key, environment)
         except (OSError, ValueError, BadProperties, re.error) as error:
@@ -56,13 +59,13 @@ def _provided(parameters: Mapping[str, str], path: str, key: str, environment: M
     if kind not in (FILE, DIRECTORY):
         raise ValueError(f"the provider's class must be one of {ENVIRONMENT}, {FILE}, {DIRECTORY}")
     path = os.path.abspath(os.path.join(path, key) if kind == DIRECTORY else path)
-    allowed = [os.path.abspath(one.strip()) for one in parameters.get("param.allowed.paths", "").split(",") if one]
-    if allowed and not any(os.path.commonpath((one, path)) == one for one in allowed):
+    allowed = [os.path.abspath(root.strip()) for root in parameters.get("param.allowed.paths", "").split(",") if root]
+    if allowed and not any(os.path.commonpath((root, path)) == root for root in allowed):
         raise ValueError("allowed.paths does not allow this file")
     if kind == DIRECTORY:
         with open(path, "rb") as file:
             return text_of(file.read(BYTES_MAX))
-    found = read_properties(path)
-    if key not in found:
+    properties = read_properties(path)
+    if key not in properties:
         raise ValueError("the file has no such key")
-    return found[key]
+    return properties[key]

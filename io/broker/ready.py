@@ -1,4 +1,5 @@
-"""The ready line in JSON, for programs that start a broker.  A later release may add fields, but removes none."""
+"""This module formats the ready line as JSON, for programs that start a broker. A later release may add fields, but
+removes none."""
 
 import json
 import os
@@ -7,6 +8,6 @@ from odradek.core.types import VERSION
 
 
 def ready_line(bootstrap_servers: str, cluster_id: str, **urls: str) -> str:
-    """One object, without a line end."""
+    """The ready line as one JSON object, without a line end."""
     fields = {"event": "ready", "bootstrap_servers": bootstrap_servers, "cluster_id": cluster_id}
     return json.dumps({**fields, **urls, "pid": os.getpid(), "version": VERSION})

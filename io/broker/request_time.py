@@ -1,6 +1,5 @@
-"""Measures how long the hub works for each connection, for the quota `request_percentage`.
+"""This module measures how long the hub works for each connection, for the quota `request_percentage`.
 
-Knows: the clock.  Does not know: quotas, principals.
 Invariant: the time of a round, with its writes and sends, is shared among the connections that were read in it, in
 proportion to the time that their requests took.
 """
@@ -14,23 +13,26 @@ REPORT_MS = 10
 
 
 class RequestTime:
-    """The time since the last report."""
+    """`RequestTime` accumulates the hub's working time, and reports it to the node at most every `REPORT_MS`."""
 
     __slots__ = ("busy", "by_conn", "mark", "report_at")
 
     def __init__(self) -> None:
         self.by_conn: dict[ConnId, int] = {}
+        """For each connection, the nanoseconds that its requests took since the last report."""
         self.busy = 0
+        """The nanoseconds of all rounds that served a connection, since the last report."""
         self.mark: Instant = 0
+        """When the hub last finished serving a connection."""
         self.report_at: Instant = 0
 
     def served(self, conn: ConnId, began: Instant) -> None:
-        """The requests of a connection were fed to the node, in the round that began at an instant."""
+        """Record that the requests of a connection were fed to the node, in the round that started at `began`."""
         since, self.mark = max(began, self.mark), monotonic_ns()
         self.by_conn[conn] = self.by_conn.get(conn, 0) + self.mark - since
 
     def round_ended(self, began: Instant) -> list[Spent]:
-        """The events that are due."""
+        """Count the round that started at `began`. If a report is due, returns a `Spent` event for each connection."""
         if self.mark >= began:
             self.busy += monotonic_ns() - began
         if began < self.report_at:

@@ -1,6 +1,6 @@
-"""What the driver does for the TLS and SASL of a node: it reads certificates, keys and tokens, and keeps them current.
+"""This module reads the certificates, signing keys and tokens that a node needs for TLS and SASL, and keeps them
+current.
 
-Knows: what each listener needs from outside.  Does not know: handshakes, logins.
 Invariant: what cannot be read at the start stops the node; later, the last good version stays in force.
 """
 
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 LOOK_S = 1.0
 DOWNLOAD_S_MIN = 10.0
-"""Between two downloads of keys, however many tokens name unknown ones."""
+"""The time between two downloads of keys, however many tokens name unknown keys."""
 
 UNVERIFIED_NOTES = {
     "issuer": "INSECURE: the issuer of tokens is not checked, so every tenant of the identity provider can log in",
@@ -49,23 +49,24 @@ UNVERIFIED_NOTES = {
 
 
 class Source(Protocol):
-    """Something outside that changes."""
+    """A `Source` is a file or an endpoint whose content may change, so that it must be read again."""
 
     def is_due(self) -> bool:
         """Whether to read it now."""
 
     def load(self) -> Provided | None:
-        """Read it; returns what the node must be told.  Blocks, and raises `ConfigError`."""
+        """Read the source, and return the event for the node, if any. Blocks, and raises `ConfigError`."""
 
 
 class IssuerKeys:
-    """The keys that sign the tokens of one listener (see `Source`).  `wanted`: a token has named an unknown one."""
+    """`IssuerKeys` is the `Source` of the keys that sign the OAuth tokens of one listener."""
 
     def __init__(self, settings: ListenerSettings) -> None:
         self._settings = settings
         self._text = ""
         self._asked = 0.0
         self.wanted = False
+        """Whether to download again soon, because a token has named an unknown key or a download has failed."""
 
     def is_due(self) -> bool:
         pause = self._settings["sasl.oauthbearer.jwks.endpoint.refresh.ms"] / 1000
@@ -86,7 +87,7 @@ class IssuerKeys:
 
 
 class OwnToken:
-    """The token with which this node logs in to one listener of others (see `Source`)."""
+    """`OwnToken` is the `Source` of the token with which this node authenticates to a listener of other nodes."""
 
     def __init__(self, settings: ListenerSettings) -> None:
         self._listener = settings.listener
@@ -102,7 +103,8 @@ class OwnToken:
 
 
 class Secured:
-    """Reads everything for the first time.  Raises `ConfigError`."""
+    """`Secured` holds all sources of a node. The constructor reads each for the first time, and raises
+    `ConfigError`."""
 
     def __init__(self, config: BrokerConfig, tell: Callable[..., None]) -> None:
         self._config = config
@@ -127,10 +129,10 @@ class Secured:
     def attach(self, hub: Hub) -> None:
         """Prepare a hub that does not run yet."""
         self._hub, net, config = hub, hub.net, self._config
-        receivers = {one.listener: _receiver(one, hub.limits) for one in accepting(config, "SASL")}
-        for one in (*config.listeners, *config.controller_listeners):
-            if one.name in config.secured:
-                net.entrances[one.port] = Entrance(one.name, receivers.get(one.name, net.receiver))
+        receivers = {listener.listener: _receiver(listener, hub.limits) for listener in accepting(config, "SASL")}
+        for settings in (*config.listeners, *config.controller_listeners):
+            if settings.name in config.secured:
+                net.entrances[settings.port] = Entrance(settings.name, receivers.get(settings.name, net.receiver))
         if self._certificates:
             from odradek.io.broker.tls.handshakes import Handshakes  # noqa: PLC0415 - costs time and memory
 
@@ -185,29 +187,32 @@ class Secured:
 
 
 def _certificates(config: BrokerConfig) -> dict[str, Certificates]:
-    accepted, used = ({one.listener: one for one in side(config, "SSL")} for side in (accepting, dialled))
+    accepted, used = (
+        {settings.listener: settings for settings in side(config, "SSL")} for side in (accepting, dialled)
+    )
     if not accepted and not used:
         return {}
     from odradek.io.broker.tls.certificates import Certificates  # noqa: PLC0415 - costs time and memory
 
     return {
         name: Certificates(
-            one,
+            settings,
             accepts=name in accepted,
             dials=name in used,
             with_sasl="SASL" in config.secured[name],
             alone=config.alone,
         )
-        for name, one in (accepted | used).items()
+        for name, settings in (accepted | used).items()
     }
 
 
 def _receiver(settings: ListenerSettings, limits: Limits) -> Receiver:
-    """For the connections of a listener that have not logged in.  A message without a header may have one byte."""
-    most = settings["sasl.server.max.receive.size"]
+    """The receiver for the connections of a listener that have not authenticated yet. A SASL message without a request
+    header may be as short as one byte."""
+    max_bytes = settings["sasl.server.max.receive.size"]
     small = attrs.evolve(
         limits,
-        frame_bytes_max=most,
+        frame_bytes_max=max_bytes,
         partial_bytes_total=limits.login_bytes_total,
         receive_buffer_bytes=2 * limits.partial_bytes_first,
     )

@@ -1,6 +1,5 @@
-"""The command `odradek serve`: from options to a running node, and back to an exit code.
+"""This module is the command `odradek serve`: it reads the configuration, runs a node, and returns an exit code.
 
-Knows: options, environment, the config file, signals, output.  Does not know: how a node works.
 Invariant: a user error is one line on stderr that says what to do.  Exit code 2 is for the command line, 1 for other
 errors, 0 for a clean stop.
 """
@@ -57,7 +56,7 @@ LINKS_MIN = 32
 
 LOCALHOST = "localhost"
 LOOPBACKS = ("127.0.0.1", "::1")
-"""The addresses of that name."""
+"""The addresses of `localhost`."""
 
 CLIENTS = "PLAINTEXT"
 """The listener that the options configure."""
@@ -81,7 +80,7 @@ further brokers may be starting.  Both raise `Failed`."""
 
 
 class CannotStart(Exception):
-    """The message is for the user.  `code` is the exit code."""
+    """The node cannot start. The message is for the user, and `code` is the exit code."""
 
     def __init__(self, message: str, code: int = 1) -> None:
         super().__init__(message)
@@ -200,7 +199,7 @@ def serve(chosen: argparse.Namespace, create: Callable[[str, bool], None] | None
     clients = [_bind(listener, config.alone) for listener in config.listeners]
     quorum = [_bind(listener, config.alone) for listener in config.controller_listeners]
     http = _bind_http(config.http_listener, [*clients, *quorum]) if config.http_listener else None
-    beside = _beside(config.listeners, clients, config.alone, notes)
+    ipv6_sockets = _beside(config.listeners, clients, config.alone, notes)
     config = placed(config, clients, quorum)
     path = tempfile.mkdtemp(prefix="odradek-") if chosen.ephemeral else config.log_dirs[0]
     doomed = path if chosen.ephemeral else None
@@ -213,15 +212,15 @@ def serve(chosen: argparse.Namespace, create: Callable[[str, bool], None] | None
             _format(claim, config, _cluster_id() if chosen.env else None, None if config.alone else chosen.add_scram)
             if chosen.add_scram and (config.alone or not chosen.env):
                 _add_users(claim, config, chosen.add_scram)
-            said = introduction(config, clients, quorum)
-            life = _Life(config, claim, said, notes, busy_poll_us, http)
+            description = introduction(config, clients, quorum)
+            life = _Life(config, claim, description, notes, busy_poll_us, http)
             if chosen.kafka_lines:
                 life.said += KAFKA_LINES.format(config.node_id)
             if create is not None:
                 life.populate = partial(_populating, chosen, create, own_address(config, clients), config.alone, notes)
             if chosen.ready_json:
                 life.json = _ready_json(config, clients, claim, http)
-            why = life.run([*clients, *beside], quorum, owned=chosen.owned is not None, doomed=doomed)
+            why = life.run([*clients, *ipv6_sockets], quorum, owned=chosen.owned is not None, doomed=doomed)
             if life.orphaned and chosen.owned:
                 doomed = _owned(chosen.owned, path)
         finally:
@@ -240,7 +239,8 @@ def serve(chosen: argparse.Namespace, create: Callable[[str, bool], None] | None
 def _populating(
     chosen: argparse.Namespace, create: Callable[[str, bool], None], brokers: str, alone: bool, notes: Notes
 ) -> None:
-    """Without `--init` a failure is only a warning, as in the images that read KAFKA_CREATE_TOPICS."""
+    """Create the declared topics. Without `--init` a failure is only a warning, as in the images that read
+    KAFKA_CREATE_TOPICS."""
     try:
         create(brokers, not alone)
     except Failed as error:
@@ -270,19 +270,19 @@ def _format(claim: DataDir, config: BrokerConfig, cluster_id: str | None, users:
     """A single node creates its own cluster id.  A node of a cluster must be formatted with the common id: otherwise
     each would begin a cluster of its own.  `cluster_id` is enough for that, unless the first voters must be named."""
     if claim.identity is not None:
-        if cluster_id not in (None, found := claim.identity.cluster_id):
-            raise CannotStart(f"{claim.path} belongs to the cluster {found}: set CLUSTER_ID to that")
+        if cluster_id not in (None, stored_id := claim.identity.cluster_id):
+            raise CannotStart(f"{claim.path} belongs to the cluster {stored_id}: set CLUSTER_ID to that")
         return
     if not config.alone and not (cluster_id and (config.controller_quorum_voters or not config.controller_listeners)):
         raise CannotStart(
             f"the data directory {claim.path} is not formatted, but this node is part of a cluster: run odradek format "
             "--config FILE --cluster-id ID first, with the same id for every node"
         )
-    drawn = new_identity(Random(os.urandom(32)))
+    identity = new_identity(Random(os.urandom(32)))
     if users:
-        drawn = _with_users(drawn, users)
+        identity = _with_users(identity, users)
     try:
-        claim.format(drawn._replace(cluster_id=cluster_id or drawn.cluster_id))
+        claim.format(identity._replace(cluster_id=cluster_id or identity.cluster_id))
     except Unusable as error:
         raise CannotStart(str(error)) from None
 
@@ -304,8 +304,7 @@ def _with_users(identity: Identity, text: str) -> Identity:
 
 
 class _Life:
-    """One node from start to halt.  `said` is its description for the ready line.  `orphaned`: the process that owned
-    it has ended, so this process must remove the data."""
+    """A `_Life` runs one node from start to halt, with the tasks that run beside its hub."""
 
     def __init__(
         self,
@@ -326,9 +325,11 @@ class _Life:
         if config.testing_faults_enable:
             said += ", accepts faults from clients"
         self.said = f"{said}, data in {claim.path}, durability {config.durability}, cluster id {cluster_id}"
+        """The description of the node in the ready line."""
         self.orphaned = False
+        """Whether the process that owned this one has ended, so that this process must remove the data."""
         self.json = ""
-        """The ready line, if it is not the text."""
+        """The ready line as JSON, with `--ready-json`; otherwise empty."""
         self.populate: Callable[[], None] | None = None
         """Runs in a thread when the node is ready, before the ready line."""
         self._serving = trio.Event()
@@ -378,13 +379,13 @@ class _Life:
             self.hub.listen(sock, quorum=True)
         return trio.run(self._run, owned, doomed)
 
-    async def _run(self, owned: bool, doomed: str | None) -> str:
+    async def _run(self, owned: bool, to_delete: str | None) -> str:
         why = ""
-        obeyed = endings()
-        with trio.open_signal_receiver(*obeyed) as signals:
-            signal.pthread_sigmask(signal.SIG_UNBLOCK, obeyed)
+        stop_signals = endings()
+        with trio.open_signal_receiver(*stop_signals) as signals:
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, stop_signals)
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._obey, signals, doomed)
+                nursery.start_soon(self._obey, signals, to_delete)
                 if owned:
                     nursery.start_soon(self._watch, 0)
                     nursery.start_soon(self._watch, system.parent_end())
@@ -394,7 +395,7 @@ class _Life:
                     nursery.start_soon(task)
                 self.report()
                 why = await self.hub.run()
-                signal.pthread_sigmask(signal.SIG_BLOCK, obeyed)
+                signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
                 nursery.cancel_scope.cancel()
         return why or self._failure
 
@@ -423,13 +424,13 @@ class _Life:
         except OSError:
             return  # Standard output is closed.
 
-    async def _obey(self, signals: AsyncIterator[int], doomed: str | None) -> None:
-        """The first signal tells the node to stop, the second ends the process at once."""
+    async def _obey(self, signals: AsyncIterator[int], to_delete: str | None) -> None:
+        """Stop the node at the first signal, and end the process at once at the second."""
         stopping = False
         async for number in signals:
             if stopping:
-                if doomed is not None:
-                    shutil.rmtree(doomed, ignore_errors=True)
+                if to_delete is not None:
+                    shutil.rmtree(to_delete, ignore_errors=True)
                 os._exit(128 + number)
             stopping = True
             self.hub.stop()
@@ -528,26 +529,30 @@ def _replace(properties: dict[str, str], setting: str, address: str) -> None:
     """An option sets the listener for clients; the listeners for nodes stay as in the file.  If the file has TLS or
     SASL for clients, the option only moves their first listener."""
     if secured := first_beside_secured(properties):
-        rest = [one for one in properties.get(setting, "").split(",") if one.strip() and listener_name(one) != secured]
+        rest = [
+            entry
+            for entry in properties.get(setting, "").split(",")
+            if entry.strip() and listener_name(entry) != secured
+        ]
         properties[setting] = ",".join((f"{secured}://{address}", *rest))
         return
     named = f"{properties.get('controller.listener.names', '')},{properties.get('inter.broker.listener.name', '')}"
     nodes = {name.strip().upper() for name in named.split(",")} - {CLIENTS}
-    old = [one.strip() for one in properties.get(setting, "").split(",")]
-    kept = [one for one in old if one and one.partition("://")[0].upper() in nodes]
+    old = [entry.strip() for entry in properties.get(setting, "").split(",")]
+    kept = [entry for entry in old if entry and entry.partition("://")[0].upper() in nodes]
     properties[setting] = ",".join((f"{CLIENTS}://{address}", *kept))
 
 
 def _limits(config: BrokerConfig) -> Limits:
     """The default bounds, adapted to the configuration and to the system's limit of open files."""
     base = Limits(large_append_bytes=LARGE_APPEND_BYTES)
-    most = system.raise_file_limit()
-    spare = most - FILES_RESERVED - (FILES_FOR_BUCKET if config.remote_storage_url else 0)
+    file_limit = system.raise_file_limit()
+    spare = file_limit - FILES_RESERVED - (FILES_FOR_BUCKET if config.remote_storage_url else 0)
     links = min(base.links_max, max(LINKS_MIN, spare // 8))
     files = min(base.open_files, spare if config.alone else spare - links)
     if files < FILES_MIN:
         raise CannotStart(
-            f"this process may open only {most} files, but needs {most - files + FILES_MIN}: raise the limit with "
+            f"this process may open only {file_limit} files, but needs {file_limit - files + FILES_MIN}: raise the limit with "
             "ulimit -n, LimitNOFILE= of a systemd unit or --ulimit nofile= of a container; 100000 is plenty"
         )
     wanted = config.max_connections if "max.connections" in config.properties else 0
@@ -558,7 +563,8 @@ def _limits(config: BrokerConfig) -> Limits:
 
 
 def _bind_http(address: str, others: Sequence[socket.socket]) -> socket.socket:
-    """The sockets of a node in a cluster do not listen yet, so the system would not report a conflict with them."""
+    """Bind the HTTP listener. The other sockets of a node in a cluster do not listen yet, so the system would not
+    report a conflict with them, and their ports are compared here."""
     host, port = http_address(address)
     if any(sock.getsockname()[1] == port for sock in others):
         raise CannotStart(f"port {port} is used by another listener of this node: choose another one with --http")
@@ -581,15 +587,15 @@ def _bind(listener: Listener, queues: bool, flag: str = "--listen") -> socket.so
 def _beside(
     listeners: Sequence[Listener], sockets: Sequence[socket.socket], alone: bool, notes: Notes
 ) -> list[socket.socket]:
-    """For each listener on `localhost` a second socket, on the same port of the IPv6 loopback address: many systems try
-    that address first."""
-    found = []
+    """Bind a second socket for each listener on `localhost`, on the same port of the IPv6 loopback address: many
+    systems try that address first."""
+    ipv6_sockets = []
     for listener, sock in zip(listeners, sockets, strict=True):
         port = sock.getsockname()[1]
         if listener.host != LOCALHOST:
             continue
         try:
-            found.append(bind(LOOPBACKS[1], port, queues=alone))
+            ipv6_sockets.append(bind(LOOPBACKS[1], port, queues=alone))
         except OSError as error:
             if error.errno == errno.EADDRINUSE:  # Any other error: this machine has no IPv6.
                 notes.tell(
@@ -598,7 +604,7 @@ def _beside(
                     level="warning",
                     port=port,
                 )
-    return found
+    return ipv6_sockets
 
 
 def _address(text: str, flag: str) -> str:
@@ -608,11 +614,11 @@ def _address(text: str, flag: str) -> str:
     return text
 
 
-def _number(text: str | None, flag: str, most: int) -> int:
+def _number(text: str | None, flag: str, maximum: int) -> int:
     if text is None:
         return 0
-    if not (text.isascii() and text.isdigit() and int(text) <= most):
-        raise CannotStart(f"{flag} {ascii(text)[:80]} is not a number from 0 to {most}", code=2)
+    if not (text.isascii() and text.isdigit() and int(text) <= maximum):
+        raise CannotStart(f"{flag} {ascii(text)[:80]} is not a number from 0 to {maximum}", code=2)
     return int(text)
 
 

@@ -1,7 +1,6 @@
-"""A thread that makes files durable.
+"""This module has the thread that makes files durable. Jobs that wait together share one sync of each file.
 
-Knows: jobs; jobs that wait together share one sync of each file.  Does not know: events, the hub, the table of files.
-Invariant: after a sync failed, no job of the directory is reported as done any more.
+Invariant: after a sync has failed, no job of the data directory is reported as done any more.
 """
 
 import contextlib
@@ -22,28 +21,30 @@ from odradek.io.base.system import system
 from odradek.io.broker.files import Files, OpenFile, temporary
 
 SYNCS_IN_TURN = 4
-"""Up to this many files of a group are synced one after the other; more are synced ..."""
+"""Up to this many files of a group are synced one after the other; more are synced in parallel."""
 
 SYNCS_AT_ONCE = 8
-"""... this many at a time: the file system then commits its own journal once for several of them."""
+"""The number of parallel syncs. The file system then commits its own journal once for several files."""
 
 PIECE_BYTES = 1 << 20
 """Before a background sync, large files go to the disk in such pieces, one at a time.  If all their bytes were in the
 disk's queue at once, commits would wait behind them, and the hub's appends for the locks of these files."""
 
 PASSES = 3
-"""The files grow meanwhile.  After so many passes, the sync takes what is left."""
+"""How often the files are written back in pieces, since they grow meanwhile. The sync writes what is left."""
 
 Directories = tuple[tuple[str, int], ...]
 
 
 class SyncJob(NamedTuple):
-    """Sync everything up to the change `upto`, and the entries of `directories`; then each of `thens` is done."""
+    """A `SyncJob` syncs one file, and the entries of `directories`."""
 
     file: OpenFile | None
     upto: int
+    """The value of `OpenFile.written` that is durable after the sync."""
     directories: Directories
     thens: list[Any]
+    """The tokens of the effects that the sync completes."""
 
 
 class ReplaceJob(NamedTuple):
@@ -65,41 +66,42 @@ Job = SyncJob | ReplaceJob | CloseJob
 
 
 class Health:
-    """Whether the data directory can still be trusted.  Shared by the hub and both sync threads; `dead` never returns
-    to False.  `disown` is called at once when it becomes dead, whatever else the disk still does."""
+    """`Health` records whether the data directory can still be trusted. The hub and both sync threads share it."""
 
     __slots__ = ("dead", "disown")
 
     def __init__(self, disown: Callable[[], None]) -> None:
         self.dead = False
+        """Whether a write or a sync has failed. It never returns to False."""
         self.disown = disown
+        """A callback that runs at once on a failure, whatever else the disk still does."""
 
     def fail(self) -> None:
-        """A write or a sync failed."""
+        """Record that a write or a sync failed."""
         self.dead = True
         self.disown()
 
 
 class Syncer:
-    """One thread with one queue.  Finished jobs are in `finished` with their errors; then `wake` is called from the
-    thread.
-
-    `wake` is called once for each group of jobs, not for each job.  `paced`: see `PIECE_BYTES`.
-    """
+    """A `Syncer` is one thread with a queue of jobs. The thread calls `wake` once after each group of jobs."""
 
     def __init__(self, name: str, files: Files, health: Health, wake: Callable[[], None], paced: bool = False) -> None:
         self.paced = paced
+        """Whether large files are written back in pieces before their sync (see `PIECE_BYTES`)."""
         self.files = files
         self.health = health
         self.wake = wake
         self.queue: SimpleQueue[list[Job] | None] = SimpleQueue()
         self.finished: deque[tuple[Job, str]] = deque()
+        """Finished jobs, each with the errno name of its failure or ''."""
         self.waiting = 0
+        """The number of jobs that were submitted, and that `take` has not returned yet."""
         self.broken: BaseException | None = None
+        """The exception that ended the thread, which is a bug."""
         self.name = name
         self.thread: Thread | None = None
         self.durations = Durations()
-        """Of the syncs that succeeded."""
+        """The durations of the syncs that succeeded."""
         self._counting = Lock()
 
     def submit(self, jobs: list[Job]) -> None:
@@ -179,7 +181,8 @@ class Syncer:
         return why or self._sync_directories(tuple(directory for job in jobs for directory in job.directories))
 
     def _write_back(self, file: OpenFile) -> None:
-        """A failure counts as that of a sync (see `_sync_fd`); the sync that follows reports it."""
+        """Write a file back in pieces. A failure counts as a failed sync (see `_sync_fd`), and the sync that follows
+        reports it."""
         for at in range(file.given, file.size - PIECE_BYTES, PIECE_BYTES):
             with file.lock:
                 if self.health.dead:
@@ -238,11 +241,11 @@ class Syncer:
         usable."""
         if self.health.dead:
             return "EIO"
-        above, _, last = job.name.rpartition("/")
+        parent, _, base_name = job.name.rpartition("/")
         try:
-            directory = self.files.open_directory(above)
+            directory = self.files.open_directory(parent)
             try:
-                self._write_anew(directory, last, job.data)
+                self._write_anew(directory, base_name, job.data)
                 if self.health.dead:  # The other thread failed meanwhile: this may be the marker to remove.
                     self.health.disown()
             finally:
@@ -254,10 +257,10 @@ class Syncer:
             return errno.errorcode.get(error.errno or 0, "EIO")
         return self._sync_directories(job.directories)
 
-    def _write_anew(self, directory: int, last: str, data: bytes) -> None:
-        fresh = temporary(last)
+    def _write_anew(self, directory: int, base_name: str, data: bytes) -> None:
+        temporary_name = temporary(base_name)
         flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC
-        fd = os.open(fresh, flags, 0o644, dir_fd=directory)
+        fd = os.open(temporary_name, flags, 0o644, dir_fd=directory)
         try:
             view = memoryview(data)
             try:
@@ -265,13 +268,13 @@ class Syncer:
                     view = view[os.write(fd, view) :]
             except OSError:
                 with contextlib.suppress(OSError):
-                    os.unlink(fresh, dir_fd=directory)
+                    os.unlink(temporary_name, dir_fd=directory)
                 raise
             if self._sync_fd(fd, Lock(), system.sync_file):
                 raise OSError(errno.EIO, "sync failed")
         finally:
             os.close(fd)
-        os.rename(fresh, last, src_dir_fd=directory, dst_dir_fd=directory)
+        os.rename(temporary_name, base_name, src_dir_fd=directory, dst_dir_fd=directory)
 
     def _close(self, file: OpenFile) -> None:
         """Only the holder of the last pin may close a file, and the hub counts pins: so this frees the blocks, and

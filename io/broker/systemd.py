@@ -1,6 +1,5 @@
-"""Reports the state of a node to systemd (`Type=notify`; see sd_notify(3)).
+"""This module reports the state of a node to systemd (`Type=notify`; see sd_notify(3)).
 
-Knows: the variables and the datagrams of that protocol.  Does not know: why a node is in its state.
 Invariant: the watchdog is fed from the thread of the hub, so it fires if the hub hangs.  A failure to send never blocks
 or stops the node.
 """
@@ -25,7 +24,7 @@ RECOVERY_US = 300_000_000
 
 
 class Systemd:
-    """The service manager at `NOTIFY_SOCKET` of `environment`.  `tell(text, **fields)` gets notes for the log."""
+    """`Systemd` sends notifications to the `NOTIFY_SOCKET` of `environment`. `tell(text, **fields)` logs a note."""
 
     def __init__(self, node: Node, environment: Mapping[str, str], tell: Callable[..., None]) -> None:
         self.node = node

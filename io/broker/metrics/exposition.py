@@ -1,10 +1,9 @@
-"""Writes figures in the text format of Prometheus (version 0.0.4), in short steps.
+"""This module writes metrics in the text format of Prometheus (version 0.0.4), with either spelling of Kafka's names.
 
-Knows: the format, and the two spellings of Kafka's names.  Does not know: what a figure means, HTTP.
+It works in short steps: `prometheus_client` writes a whole page in one call, which would hold up the hub.  The parser
+of that library checks this module in the tests.
+
 Invariant: no value of a label can end its quotes or its line.
-
-`prometheus_client` writes a whole page in one call, which would hold up the hub.  Its parser checks this module in the
-tests.
 """
 
 from collections import deque
@@ -37,7 +36,8 @@ History = deque[tuple[Instant, float]]
 
 
 class Exposition:
-    """Makes the pages of one node.  Rates come from the readings for earlier pages, so the first page has none."""
+    """An `Exposition` writes the metrics page of one node. Rates are computed from the readings for earlier pages, so
+    the first page has none."""
 
     def __init__(self, tables: Iterable[Table], flat: bool) -> None:
         self.tables = tuple(tables)
@@ -94,8 +94,8 @@ class Exposition:
                 yield "".join(write(name, label, durations))
             return
         for at in range(0, len(values), LINES_AT_ONCE):
-            some = zip(labels[at : at + LINES_AT_ONCE], values[at : at + LINES_AT_ONCE], strict=True)
-            yield "".join([f"{name}{label} {value}\n" for label, value in some])
+            samples = zip(labels[at : at + LINES_AT_ONCE], values[at : at + LINES_AT_ONCE], strict=True)
+            yield "".join([f"{name}{label} {value}\n" for label, value in samples])
 
 
 def _type(name: str, kind: Kind) -> str:
@@ -119,5 +119,5 @@ def _histogram(name: str, labels: str, durations: Durations) -> Iterator[str]:
 
 
 def _with(labels: str, name: str, value: object) -> str:
-    """Spelled labels, and one more."""
+    """The formatted `labels`, with one more label added."""
     return (f"{labels[:-1]}," if labels else "{") + f'{name}="{value}"}}'

@@ -1,6 +1,5 @@
-"""The figures that only the driver has: durations, its queues and its buffers.
+"""This module measures what only the driver can see: durations, and the sizes of its queues and buffers.
 
-Knows: the hub, and the clock.  Does not know: how figures are shown.
 Invariant: the work for a round of the hub does not grow with the number of its requests.
 """
 
@@ -41,15 +40,19 @@ class RequestTimes:
 
 
 class Meter:
-    """Measures a hub; the `Source` of all figures.  `notes` has the number of notes by text."""
+    """A `Meter` measures a hub, and is the `Source` from which all metrics are read."""
 
     def __init__(self, node: Node, hub: Hub, notes: Mapping[str, int]) -> None:
         self.node = node
         self.hub = hub
         self.notes = notes
+        """How often each log message has occurred, by its text."""
         self.rounds = Durations()
+        """The durations of the hub's rounds."""
         self.delays = Durations()
+        """How late the timer of `run` fired."""
         self.slices = Durations()
+        """The durations of the slices of scrapes."""
         self.requests: defaultdict[str, RequestTimes] = defaultdict(RequestTimes)
         self.requests.update({name: RequestTimes() for name in ALWAYS_SHOWN})
         self.idle_s = 0.0
@@ -127,27 +130,31 @@ HUB = Table(
 def _times(name: str, help: str, read: Callable[[Any], Durations]) -> tuple[Figure, ...]:
     return (
         Figure(name, f"{help}.", read, Kind.TIMES),
-        Figure(f"{name}_max", f"{help}: the longest of about the last minute.", lambda one: read(one).longest_ms),
-        Figure(f"{name}_mean", f"{help}: the mean of about the last minute.", lambda one: read(one).mean_ms),
+        Figure(f"{name}_max", f"{help}: the longest of about the last minute.", lambda item: read(item).longest_ms),
+        Figure(f"{name}_mean", f"{help}: the mean of about the last minute.", lambda item: read(item).mean_ms),
     )
 
 
 def _of_requests(name: str, span: str, field: str) -> tuple[Figure, ...]:
     help = f"Milliseconds {span}, from a sample of the requests"
-    return _times(f"kafka_network_requestmetrics_{name}timems", help, lambda one: getattr(one[1], field))
+    return _times(f"kafka_network_requestmetrics_{name}timems", help, lambda entry: getattr(entry[1], field))
 
 
 def _requests(meter: Meter) -> list[tuple[str, RequestTimes]]:
     """`Fetch` has the fetches of clients and of replicas together."""
-    fetch, (one, other) = RequestTimes(), (meter.requests[name] for name in (BY_CLIENTS, BY_REPLICAS))
-    fetch.queue, fetch.local, fetch.total = one.queue + other.queue, one.local + other.local, one.total + other.total
+    fetch, (client, replica) = RequestTimes(), (meter.requests[name] for name in (BY_CLIENTS, BY_REPLICAS))
+    fetch.queue, fetch.local, fetch.total = (
+        client.queue + replica.queue,
+        client.local + replica.local,
+        client.total + replica.total,
+    )
     return [*meter.requests.items(), ("Fetch", fetch)]
 
 
 REQUESTS = Table(
     _requests,
     ("request",),
-    lambda one: (one[0],),
+    lambda entry: (entry[0],),
     each=(
         *_of_requests("total", "from reading a request to sending its response", "total"),
         *_of_requests("requestqueue", "for which a request waits for others of its round", "queue"),
@@ -202,7 +209,7 @@ def _queues(meter: Meter) -> Iterator[tuple[str, int]]:
 QUEUES = Table(
     _queues,
     ("queue",),
-    lambda one: (one[0],),
+    lambda entry: (entry[0],),
     each=(Figure("odradek_queue_length", "Entries in a queue.", itemgetter(1)),),
 )
 

@@ -1,7 +1,7 @@
-"""The pages of a node: /metrics, /healthz and /readyz.
+"""This module makes the HTTP pages of a node: /metrics, /healthz and /readyz.
 
-Knows: how a scrape shares the thread with the hub.  Does not know: HTTP, what a figure means.
-Invariant: one scrape is made at a time, in slices, and the hub can run between them.
+Invariant: a scrape shares its thread with the hub.  So only one scrape runs at a time, in slices between which the hub
+can run.
 """
 
 import socket
@@ -28,7 +28,7 @@ CHUNK_BYTES = 128 * 1024
 
 
 class Pages:
-    """The pages of the node that `hub` runs."""
+    """`Pages` serves the metrics and the probes of the node that `hub` runs."""
 
     def __init__(self, node: Node, hub: Hub, notes: Notes) -> None:
         self.meter = meter.Meter(node, hub, notes.counts)
@@ -43,16 +43,16 @@ class Pages:
             tasks.start_soon(self.server.run, sock)
 
     async def health(self) -> Page:
-        """The answer comes from the thread of the hub, so it shows that the hub does not hang."""
+        """Respond with 200. This runs in the thread of the hub, so a response shows that the hub does not hang."""
         return line(200, "ok")
 
     async def readiness(self) -> Page:
-        """200, or 503 with the reason."""
+        """Respond with 200 if the node is ready, and otherwise with 503 and the reason."""
         why = why_not_ready(self.meter.node)
         return line(503, f"not ready: {why}") if why else line(200, "ready")
 
     async def metrics(self) -> Page:
-        """The page is complete before it is sent, so that a slow reader delays no other scrape."""
+        """Make the metrics page. It is complete before it is sent, so that a slow reader delays no other scrape."""
         hub = self.meter.hub
         async with self._scraping:
             hub.rounds_per_turn = 1  # Otherwise the scrape of a saturated node would time out.

@@ -1,7 +1,6 @@
-"""The figures of this process, with the names that Prometheus clients give them.
+"""This module reads the metrics of this process, under the names that Prometheus clients give them.
 
-Knows: where the operating system reports them.  Does not know: the node.
-Invariant: a figure that the system does not report is left out.
+Invariant: a metric that the operating system does not report is left out.
 """
 
 import os
@@ -15,7 +14,7 @@ from odradek.core.figures.figure import Figure, Kind, Table
 
 PROC = "/proc/self"
 STARTED = time.time()
-"""This module is imported while the process starts."""
+"""The start time of the process, approximately: this module is imported while the process starts."""
 
 
 def _reported(file: str, field: bytes, unit: int = 1) -> int | None:

@@ -1,6 +1,5 @@
-"""A small HTTP/1.1 server for pages that are only read.
+"""This module is a small HTTP/1.1 server for read-only pages, built on h11.
 
-Knows: connections, their bounds, and h11.  Does not know: what the pages contain.
 Invariant: no request changes anything or stops the node; connections, their memory and their time are bounded.
 """
 
@@ -16,7 +15,7 @@ import trio
 ACCEPT_AGAIN_S = 0.1
 
 CONNECTIONS_MAX = 16
-"""Their descriptors are among those that `serve` reserves."""
+"""The maximum number of HTTP connections. Their descriptors are among those that `serve` reserves."""
 
 HEAD_BYTES_MAX = 16 * 1024
 READ_BYTES = 4096
@@ -29,7 +28,7 @@ RESPONSE_S_MAX = 30.0
 
 
 class Page(NamedTuple):
-    """A response.  The hub can run between two of its chunks."""
+    """A `Page` is an HTTP response. The hub can run between two of its chunks."""
 
     status: int
     chunks: Sequence[bytes]
@@ -42,8 +41,8 @@ def line(status: int, text: str) -> Page:
 
 
 class Server:
-    """Serves `pages` by their paths.  `tell(text, **fields)` gets notes for the log.  Each of `trees` serves its path
-    and all paths below it, and is given the requested one."""
+    """A `Server` serves `pages` by their paths. Each of `trees` serves its path and all paths below it, and is called
+    with the requested path. `tell(text, **fields)` logs a note."""
 
     def __init__(
         self,

@@ -1,8 +1,7 @@
-"""S3, GCS and Azure as object stores, through the library obstore.
+"""This module uses S3, GCS and Azure as object stores, through the library obstore. It does not retry requests.
 
-Knows: its options and its errors.  Does not know: when a request is tried again.
-Invariant: with configured keys, no other source of credentials is used, not even the environment.  An error is told in
-our own words, because the library quotes requests and responses.
+Invariant: with configured keys, no other source of credentials is used, not even the environment.  An error is reported
+in our own words, because the library's messages quote requests and responses.
 """
 
 import os
@@ -25,9 +24,9 @@ from odradek.core.types import Buffer
 from odradek.io.broker.objects.store import StoreFailure
 
 PART_BYTES = 8 << 20
-"""A larger object is uploaded in parts of this size ..."""
+"""An object that is larger than this is uploaded in parts of this size."""
 PARTS_AT_ONCE = 3
-"""... of which so many are in flight, and in memory."""
+"""The number of parts of one upload that are in flight, and therefore in memory."""
 
 IDLE_CONNECTIONS = 8
 PAGE_NAMES = 1000
@@ -53,13 +52,14 @@ CAUSES = (
     ("unreachable", "the host is unreachable"),
     ("redirect", "redirected: check the region"),
 )
-"""Patterns in the errors of the library, and what is said of them."""
+"""Patterns in the errors of the library, each with the message that is reported for it."""
 
 SECRET_FORMS = {"s3": "a secret access key", "gs": "the JSON key of a service account", "az": "an account key"}
 
 
 class CloudStore:
-    """See `ObjectStore`.  The settings have passed `check_store`.  Raises `ConfigError`."""
+    """A `CloudStore` is the `ObjectStore` for a bucket. Its settings must have passed `check_store`. The constructor
+    raises `ConfigError`."""
 
     def __init__(self, address: BucketAddress, properties: Mapping[str, str], timeout_ms: int) -> None:
         given = {name: text.strip() for name, text in properties.items() if text.strip()}
@@ -105,7 +105,7 @@ class CloudStore:
             raise
 
     def get(self, name: str, at: int, size: int) -> Buffer:
-        """A view of the library's buffer: a copy would hold the interpreter's lock."""
+        """Read a range. Returns a view of the library's buffer, because a copy would hold the interpreter's lock."""
         try:
             with self._failures(MISSING):
                 return memoryview(obstore.get_range(self._store, name, start=at, length=size))
@@ -123,14 +123,14 @@ class CloudStore:
                 raise
 
     def listing(self, folder: str, after: str, most: int) -> tuple[tuple[str, int], ...]:
-        """The library promises no order, but all three clouds list in the order of names."""
-        found: list[tuple[str, int]] = []
+        """List names and sizes. The library promises no order, but all three clouds list in the order of names."""
+        objects: list[tuple[str, int]] = []
         with self._failures():
             for page in obstore.list(self._store, folder, offset=after or None, chunk_size=min(most, PAGE_NAMES)):
-                found += [(one["path"], one["size"]) for one in page if one["path"] > after]
-                if len(found) >= most:
+                objects += [(entry["path"], entry["size"]) for entry in page if entry["path"] > after]
+                if len(objects) >= most:
                     break
-        return tuple(sorted(found)[:most])
+        return tuple(sorted(objects)[:most])
 
     def folders(self) -> list[str]:
         with self._failures():
@@ -199,12 +199,14 @@ def _encryption_from_variables(given: Mapping[str, str]) -> dict[str, str]:
     """The settings for which `ENCRYPTION_VARIABLES` stand in.  With a role, the library reads them itself."""
     if KEY_SECRET not in given or any(name in given for name in ENCRYPTION_VARIABLES.values()):
         return {}
-    found = {name: os.environ[variable] for variable, name in ENCRYPTION_VARIABLES.items() if os.environ.get(variable)}
+    settings = {
+        name: os.environ[variable] for variable, name in ENCRYPTION_VARIABLES.items() if os.environ.get(variable)
+    }
     try:
-        remote.check_store({**given, **found})
+        remote.check_store({**given, **settings})
     except ConfigError as error:
         raise ConfigError(error.name, f"{error.message} (from {' or '.join(ENCRYPTION_VARIABLES)})") from None
-    return found
+    return settings
 
 
 def _certificates(path: str) -> str:
@@ -248,5 +250,5 @@ def _classified(error: Exception, not_found: str) -> tuple[str, str]:
         return DENIED, detail
     if not status and re.search("timed ?out", text, re.IGNORECASE):
         return TIMED_OUT, ""
-    causes = (said for pattern, said in CAUSES if re.search(pattern, text, re.IGNORECASE))
+    causes = (message for pattern, message in CAUSES if re.search(pattern, text, re.IGNORECASE))
     return UNAVAILABLE, detail or next(causes, "the request failed")

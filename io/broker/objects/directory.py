@@ -1,8 +1,8 @@
-"""A directory as an object store: `file://`.
+"""This module uses a directory as an object store (`file://`), with one file for each object. Other processes may share
+the directory.
 
-Knows: that an object is a file.  Does not know: which other processes share the directory.
 Invariant: a put is synced, with all folders above it, before it returns.  A root that is gone is a failure: it is not
-made again, and its objects are not reported as missing.
+created again, and its objects are not reported as missing.
 """
 
 import errno
@@ -28,7 +28,7 @@ RENAMES_MAX = 5
 
 
 class DirectoryStore:
-    """See `ObjectStore`."""
+    """A `DirectoryStore` is the `ObjectStore` for the directory `root`."""
 
     def __init__(self, root: str) -> None:
         self.root = root

@@ -1,6 +1,6 @@
-"""From settings to a store.
+"""This module opens the object store that the settings name.
 
-Invariant: no store is made without the keys that `config.remote.check_store` demands, and making one sends no request.
+Invariant: no store is opened without the keys that `config.remote.check_store` demands, and opening sends no request.
 """
 
 from collections.abc import Mapping

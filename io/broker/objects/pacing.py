@@ -1,14 +1,14 @@
-"""Spreads the puts that may wait (`PutObject.behind`) over time, while the hub is busy.
+"""This module spreads the uploads that may wait (`PutObject.behind`) over time, while the hub is busy.
 
-Knows: the processor time of the thread that calls it.  Does not know: which puts may wait, and for how long.
-Invariant: at least `BYTES_PER_S` pass.  The puts of a hub that is known to be idle do not wait.
+Invariant: at least `BYTES_PER_S` pass.  The uploads of a hub that is known to be idle do not wait.
 """
 
 import time
 from collections.abc import Callable
 
 BYTES_PER_S = 32 << 20
-"""A segment of the default size takes half of the default `remote.storage.upload.yield.ms`."""
+"""The upload rate while the hub is busy. At this rate, a segment of the default size takes half of the default
+`remote.storage.upload.yield.ms`."""
 
 BUSY = 1 / 3
 """The share of a core from which the hub is busy.  Reading the records for uploads counts too."""
@@ -21,7 +21,8 @@ DELAY_S_MAX = 4.0
 
 
 class Pacing:
-    """Only the hub uses it."""
+    """`Pacing` computes the delay of each upload. It measures the processor time of the calling thread, so only the hub
+    may call it."""
 
     def __init__(
         self, clock: Callable[[], float] = time.monotonic, processor: Callable[[], float] = time.thread_time

@@ -1,7 +1,6 @@
-"""What every object store can do, in calls that block.
+"""This module defines the blocking interface that every object store implements.
 
-Knows: the interface.  Does not know: how a store implements it.
-Invariant: a call fails only with `StoreFailure`, whose text has no key.
+Invariant: a call fails only with `StoreFailure`, whose text contains no credentials.
 """
 
 from collections.abc import Iterator
@@ -11,7 +10,7 @@ from odradek.core.types import Buffer
 
 
 class StoreFailure(Exception):
-    """`why` and `detail` are those of `events.ObjectFailed`."""
+    """A call to the store failed. `why` and `detail` become the fields of `events.ObjectFailed`."""
 
     def __init__(self, why: str, detail: str = "") -> None:
         super().__init__(f"{why} ({detail})" if detail else why)
@@ -20,13 +19,13 @@ class StoreFailure(Exception):
 
 
 class ObjectStore(Protocol):
-    """Several threads may call it at once.  The calls mean what the effects on objects mean (`core/effects.py`)."""
+    """An `ObjectStore` performs the effects on objects (`core/effects.py`). Several threads may call it at once."""
 
     def put(self, name: str, pieces: Iterator[Buffer], size: int) -> None:
-        """`pieces` have `size` bytes in all.  A `StoreFailure` that they raise is passed on."""
+        """Store an object whose `pieces` have `size` bytes in all. A `StoreFailure` that they raise is passed on."""
 
     def get(self, name: str, at: int, size: int) -> Buffer:
-        """Empty if the object ends before `at`."""
+        """Read up to `size` bytes from position `at`. The result is empty if the object ends before `at`."""
 
     def delete(self, name: str) -> None: ...
 

@@ -1,10 +1,9 @@
-"""Performs the effects on objects, in threads.
-
-Knows: clauses 11 to 17 of the contract in `core/effects.py`.  Does not know: which store it is, what an object means.
-Invariant: the hub never waits for the store.  Each effect has one completion, even if its thread never returns.
+"""This module performs the effects on objects in threads, under clauses 11 to 17 of the contract in `core/effects.py`.
 
 A put succeeds only after the object was read back with the size and the checksum of what was sent.  Checksum headers
 would be cheaper, but some S3 servers ignore them, and an ETag is no checksum on Azure or under a KMS key.
+
+Invariant: the hub never waits for the store.  Each effect has one completion, even if its thread never returns.
 """
 
 import os
@@ -23,8 +22,9 @@ from odradek.io.broker.objects.pacing import Pacing
 from odradek.io.broker.objects.store import ObjectStore, StoreFailure
 
 PUTTERS = 8
+"""The number of threads for puts."""
 OTHERS = 16
-"""Threads for puts, and for all else: uploads never delay a read."""
+"""The number of threads for all other effects. They are separate, so that uploads never delay a read."""
 
 PIECE_BYTES = 1 << 20
 READ_BACK_BYTES = 16 << 20
@@ -33,25 +33,27 @@ LINGER_S = 30.0
 """An idle thread ends after this time."""
 
 GRACE = 1.25
-"""A store has its own timeout, which should come first."""
+"""The factor on the timeout after which a transfer is failed here. The store's own timeout should come first."""
 
 
 class Transfer:
-    """An effect in flight.  `moved_at` is in the future while it is delayed.  `spoiled`: a file of its slices was cut
-    or removed."""
+    """A `Transfer` is an effect on an object that is in flight."""
 
     __slots__ = ("effect", "moved_at", "sent_crc", "spoiled")
 
     def __init__(self, effect: ef.ObjectEffect, delay_s: float) -> None:
         self.effect = effect
         self.moved_at = time.monotonic() + delay_s
+        """When the transfer last made progress. While it is delayed, this is in the future."""
         self.spoiled = False
+        """Whether a file that the put reads from was truncated, removed or replaced."""
         self.sent_crc = 0
         """The CRC-32C of the bytes of a put that the store has taken so far."""
 
 
 class Crew:
-    """Up to `most` threads with one queue.  A transfer that times out leaves it, so it is bounded while all hang."""
+    """A `Crew` is a pool of up to `most` threads with one queue. A transfer that times out leaves the queue, so the
+    queue is bounded even while all threads hang."""
 
     def __init__(self, most: int, lock: RLock) -> None:
         self.most = most
@@ -62,7 +64,8 @@ class Crew:
 
 
 class Transfers:
-    """`root` is the data directory.  `wake` is called from another thread when `collect` has completions."""
+    """`Transfers` runs all transfers of a node whose data directory is `root`. `wake` is called from another thread
+    when `collect` has completions."""
 
     def __init__(self, store: ObjectStore, root: str, timeout_ms: int, wake: Callable[[], None]) -> None:
         self._store = store
@@ -71,7 +74,7 @@ class Transfers:
         self._wake = wake
         lock = RLock()
         self._lock = Condition(lock)
-        self._flying: dict[Transfer, Crew] = {}
+        self._in_flight: dict[Transfer, Crew] = {}
         self._ended: deque[tuple[Transfer, Event]] = deque()
         self._putters, self._others = Crew(PUTTERS, lock), Crew(OTHERS, lock)
         self._pacing = Pacing()
@@ -97,7 +100,7 @@ class Transfers:
 
     def _cut(self, file: FileName, size: int) -> None:
         for transfer, slices in self._reading.items():
-            if any(one.file == file and one.at + one.size > size for one in slices):
+            if any(part.file == file and part.at + part.size > size for part in slices):
                 transfer.spoiled = True
 
     def begin(self, effect: ef.ObjectEffect) -> None:
@@ -105,9 +108,9 @@ class Transfers:
         transfer, crew = Transfer(effect, min(delay_s, self._patience_s / 2)), self._others
         if isinstance(effect, ef.PutObject):
             crew = self._putters
-            self._reading[transfer] = [one for one in effect.chunks if isinstance(one, ef.FileSlice)]
+            self._reading[transfer] = [chunk for chunk in effect.chunks if isinstance(chunk, ef.FileSlice)]
         with self._lock:
-            self._flying[transfer] = crew
+            self._in_flight[transfer] = crew
             crew.queue[transfer] = None
             crew.queued.notify()
             try:
@@ -130,7 +133,7 @@ class Transfers:
     def close(self) -> None:
         """Abandon what is in flight.  `wake` is not called any more."""
         with self._lock:
-            self._flying.clear()
+            self._in_flight.clear()
             self._putters.queue.clear()
             self._others.queue.clear()
             self._lock.notify()
@@ -139,16 +142,17 @@ class Transfers:
 
     def _end(self, transfer: Transfer, event: Event) -> None:
         with self._lock:
-            if transfer in self._flying:
-                self._flying.pop(transfer).queue.pop(transfer, None)
+            if transfer in self._in_flight:
+                self._in_flight.pop(transfer).queue.pop(transfer, None)
                 self._ended.append((transfer, event))
                 self._wake()
 
     def _watch(self) -> None:
-        """Fail what stands still: in the queue, or in a store without timeouts, such as a directory over a network."""
+        """Fail the transfers that make no progress: in the queue, or in a store without timeouts, such as a network
+        file system."""
         with self._lock:
-            while self._flying:
-                oldest = min(self._flying, key=lambda one: one.moved_at)
+            while self._in_flight:
+                oldest = min(self._in_flight, key=lambda transfer: transfer.moved_at)
                 left_s = oldest.moved_at + self._patience_s - time.monotonic()
                 if left_s > 0:
                     self._lock.wait(left_s)
@@ -214,10 +218,11 @@ class Transfers:
             raise StoreFailure(DAMAGED, "the stored bytes differ from those that were sent")
 
     def _pieces(self, transfer: Transfer, chunks: ef.Chunks) -> Iterator[Buffer]:
-        """A store takes the next piece when it has room for it, so each piece counts as progress."""
+        """Yield the bytes of a put. A store takes the next piece when it can buffer it, so each piece counts as
+        progress."""
         for chunk in chunks:
             for piece in self._read(chunk) if isinstance(chunk, ef.FileSlice) else (chunk,):
-                if transfer.spoiled or transfer not in self._flying:
+                if transfer.spoiled or transfer not in self._in_flight:
                     raise StoreFailure(LOCAL, "the put was abandoned")
                 transfer.moved_at = time.monotonic()
                 transfer.sent_crc = crc32c(piece, transfer.sent_crc)
@@ -238,4 +243,4 @@ class Transfers:
 
 
 def _size(put: ef.PutObject) -> int:
-    return sum(one.size if isinstance(one, ef.FileSlice) else len(one) for one in put.chunks)
+    return sum(chunk.size if isinstance(chunk, ef.FileSlice) else len(chunk) for chunk in put.chunks)

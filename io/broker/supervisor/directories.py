@@ -1,6 +1,6 @@
-"""The data directories of the nodes of a machine: the first node's, and those of the others inside it.
+"""This module prepares the data directories of the nodes of a machine. The directories of the other nodes are inside
+the first node's directory.
 
-Knows: which nodes have data here, and how a new one is formatted.  Does not know: what a node stores.
 Invariant: all directories belong to one cluster.  Nothing is changed while a node runs on any of them.
 """
 
@@ -20,8 +20,8 @@ def further_nodes(root: str) -> dict[int, str]:
     """The formatted directories of nodes other than the first, by node id."""
     home = os.path.join(root, NODES)
     names = os.listdir(home) if os.path.isdir(home) else []
-    found = {int(name): os.path.join(home, name) for name in names if name.isascii() and name.isdigit()}
-    return {node: path for node, path in sorted(found.items()) if os.path.exists(os.path.join(path, MARKER))}
+    paths = {int(name): os.path.join(home, name) for name in names if name.isascii() and name.isdigit()}
+    return {node: path for node, path in sorted(paths.items()) if os.path.exists(os.path.join(path, MARKER))}
 
 
 def settings_file(root: str, node_id: int) -> str:

@@ -1,6 +1,5 @@
-"""The settings of all nodes of a machine, made from the settings of its first node.
+"""This module derives the settings of all nodes of a machine from the settings of its first node.
 
-Knows: which settings differ between the nodes.  Does not know: processes, or what is on the disk.
 Invariant: only the first node can be a controller, so a machine has one vote at most.  The id, ports and directory of a
 node do not depend on the number of nodes.
 """
@@ -34,8 +33,8 @@ class NodeSettings(NamedTuple):
     def address(self) -> str:
         """HOST:PORT of its first listener, for clients."""
         first = self.config.listeners[0]
-        told = next(one for one in self.config.advertised_listeners if one.name == first.name)
-        return str(Address(told.host, told.port))
+        advertised = next(listener for listener in self.config.advertised_listeners if listener.name == first.name)
+        return str(Address(advertised.host, advertised.port))
 
 
 def layout(given: Mapping[str, str], count: int, port_step: int, free_port: FreePort) -> list[NodeSettings]:
@@ -63,18 +62,18 @@ def layout(given: Mapping[str, str], count: int, port_step: int, free_port: Free
 def _own_quorum(
     config: BrokerConfig, given: Mapping[str, str], free_port: FreePort
 ) -> tuple[BrokerConfig, dict[str, str]]:
-    """The machine is the whole cluster.  Returns the first node with a listener for the others, and the settings by
-    which they find it."""
+    """Set up the quorum of a machine that is the whole cluster. Returns the first node's configuration with a
+    controller listener, and the settings by which the other nodes find that listener."""
     added = {}
     listeners = config.controller_listeners
     if not listeners:
         _require_unsecured(config, given)
-        last = max(one.port for one in config.listeners)
+        last = max(listener.port for listener in config.listeners)
         listeners = (Listener(CONTROLLER, "127.0.0.1", _moved(last, 1, free_port)),)
         added["controller.listener.names"] = CONTROLLER
         if given.get(PROTOCOL_MAP):
             added[PROTOCOL_MAP] = f"{given[PROTOCOL_MAP]},{CONTROLLER}:PLAINTEXT"
-    listeners = tuple(one._replace(port=one.port or free_port()) for one in listeners)
+    listeners = tuple(listener._replace(port=listener.port or free_port()) for listener in listeners)
     if not config.controller_quorum_voters and not config.controller_quorum_bootstrap_servers:
         _, host, port = (config.advertised_controller_listeners or listeners)[0]
         added["controller.quorum.bootstrap.servers"] = str(Address("localhost" if host in EVERYWHERE else host, port))
@@ -92,21 +91,21 @@ def _require_unsecured(config: BrokerConfig, given: Mapping[str, str]) -> None:
 
 def _own_settings(first: BrokerConfig, number: int, port_step: int, free_port: FreePort) -> dict[str, str]:
     node_id, shift = first.node_id + number * ID_STEP, number * port_step
-    opened = [one._replace(port=_moved(one.port, shift, free_port)) for one in first.listeners]
-    told = {one.name: one._replace(host=reachable(one)) for one in opened}
-    for one in first.advertised_listeners:
-        port = _moved(one.port, shift, free_port) if one.port else told[one.name].port
-        told[one.name] = Listener(one.name, reachable(one), port)
+    opened = [configured._replace(port=_moved(configured.port, shift, free_port)) for configured in first.listeners]
+    advertised = {bound.name: bound._replace(host=reachable(bound)) for bound in opened}
+    for controller in first.advertised_listeners:
+        port = _moved(controller.port, shift, free_port) if controller.port else advertised[controller.name].port
+        advertised[controller.name] = Listener(controller.name, reachable(controller), port)
     own = {"node.id": str(node_id), "log.dirs": first.log_dirs[0]}
     if number == 0:
         opened += first.controller_listeners
-        told |= {one.name: one for one in first.advertised_controller_listeners}
+        advertised |= {listener.name: listener for listener in first.advertised_controller_listeners}
     else:
         own |= {"process.roles": BROKER_ROLE, "log.dirs": os.path.join(first.log_dirs[0], NODES, str(node_id))}
     if first.http_listener:
         host, port = http_address(first.http_listener)
         own["http.listener"] = str(Address(host, _moved(port, shift, free_port)))
-    return own | {"listeners": _listed(opened), "advertised.listeners": _listed(told.values())}
+    return own | {"listeners": _listed(opened), "advertised.listeners": _listed(advertised.values())}
 
 
 def _moved(port: int, shift: int, free_port: FreePort) -> int:
@@ -118,7 +117,7 @@ def _moved(port: int, shift: int, free_port: FreePort) -> int:
 def _check_ports(configs: list[BrokerConfig]) -> None:
     users: dict[int, int] = {}
     for config in configs:
-        ports = [one.port for one in (*config.listeners, *config.controller_listeners)]
+        ports = [listener.port for listener in (*config.listeners, *config.controller_listeners)]
         for port in ports + ([http_address(config.http_listener)[1]] if config.http_listener else []):
             if users.setdefault(port, config.node_id) != config.node_id:
                 why = f"nodes {users[port]} and {config.node_id} would both use port {port}: choose another --port-step"
@@ -126,4 +125,4 @@ def _check_ports(configs: list[BrokerConfig]) -> None:
 
 
 def _listed(listeners: Iterable[Listener]) -> str:
-    return ",".join(f"{one.name}://{Address(one.host, one.port)}" for one in listeners)
+    return ",".join(f"{listener.name}://{Address(listener.host, listener.port)}" for listener in listeners)

@@ -1,6 +1,6 @@
-"""Runs the nodes of a machine as processes: starts them, passes on their logs, starts those again that end.
+"""The supervisor runs the nodes of a machine as processes: it starts them, passes on their logs, and restarts those
+that end. A node prints one line when it is ready, and stops when its standard input ends.
 
-Knows: that a node prints one line when it is ready, and stops when its standard input ends.  Does not know: settings.
 Invariant: no node outlives this process for longer than it needs to stop.  The first node, which may be the controller,
 is stopped last.
 """
@@ -32,7 +32,8 @@ NOT_INHERITED = ("ODRADEK_", "NOTIFY_SOCKET", "WATCHDOG_")
 
 
 class Supervisor:
-    """`commands` start the nodes, by their ids.  `on_ready()` is called once, when each has been ready."""
+    """A `Supervisor` keeps one process running for each node. `commands` has the command line for each node id.
+    `on_ready()` is called once, when every node has been ready."""
 
     def __init__(self, commands: Mapping[int, Sequence[str]], notes: Notes, on_ready: Callable[[], None]) -> None:
         self._commands = commands
@@ -48,15 +49,15 @@ class Supervisor:
         """Run until a signal, or until a node fails at its first start.  Returns the failure, '' after a clean stop."""
         first, *others = self._commands
         with trio.open_signal_receiver(*endings()) as signals:
-            async with trio.open_nursery() as beside:
-                beside.start_soon(self._obey, signals)
-                async with trio.open_nursery() as keepers:
+            async with trio.open_nursery() as signal_nursery:
+                signal_nursery.start_soon(self._obey, signals)
+                async with trio.open_nursery() as node_nursery:
                     for node in self._commands:
-                        keepers.start_soon(self._keep, node)
+                        node_nursery.start_soon(self._keep, node)
                     await self._stopping.wait()
                     await self._stop(others)
                     await self._stop([first])
-                beside.cancel_scope.cancel()
+                signal_nursery.cancel_scope.cancel()
         return self._failure
 
     async def _obey(self, signals: AsyncIterator[int]) -> None:
@@ -84,19 +85,19 @@ class Supervisor:
         while not self._stopping.is_set():
             began = trio.current_time()
             try:
-                how = await self._live(node)
+                failure = await self._live(node)
             except OSError as error:
-                how = f"no process: {error.strerror}"
+                failure = f"no process: {error.strerror}"
             if self._stopping.is_set():
-                if how and node not in self._awaited:
-                    self._failure = self._failure or f"node {node} did not stop in order ({how})"
+                if failure and node not in self._awaited:
+                    self._failure = self._failure or f"node {node} did not stop in order ({failure})"
             elif node in self._awaited:
-                self._failure = f"node {node} did not start ({how or 'it was stopped'})"
+                self._failure = f"node {node} did not start ({failure or 'it was stopped'})"
                 self._stopping.set()
             else:
                 pause_s = next_pause(pause_s, trio.current_time() - began)
                 text = "a node ended and is started again"
-                self._notes.tell(text, level="error", node=node, how=how or "it was stopped", pause_s=pause_s)
+                self._notes.tell(text, level="error", node=node, how=failure or "it was stopped", pause_s=pause_s)
                 with trio.move_on_after(pause_s):
                     await self._stopping.wait()
 

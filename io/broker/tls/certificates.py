@@ -1,6 +1,6 @@
-"""The certificates of one listener, which are read again when their files change.
+"""This module loads the certificates of one listener, and reloads them when their files change in a safe way (KIP-978).
+Open connections keep the certificates with which they began.
 
-Knows: the files, and which changes are safe (KIP-978).  Does not know: connections; those that are open keep theirs.
 Invariant: files that cannot be used never replace those in force.
 """
 
@@ -24,11 +24,16 @@ ROUNDS = 4
 
 
 class Certificates:
-    """`server` is the context of a listener that this node `accepts` on, `client` that of one that it `dials`.  A node
-    that is not `alone` must trust its own certificate where it does both.  Raises `ConfigError`."""
+    """`Certificates` holds the TLS contexts of one listener.
+
+    A node that is not `alone`, and that both `accepts` on the listener and `dials` it, must trust its own certificate.
+    The constructor raises `ConfigError`.
+    """
 
     server: ssl.SSLContext
+    """The context for accepted connections; set only with `accepts`."""
     client: ssl.SSLContext
+    """The context for connections to other nodes; set only with `dials`."""
 
     def __init__(self, settings: ListenerSettings, *, accepts: bool, dials: bool, with_sasl: bool, alone: bool) -> None:
         self._settings = settings
@@ -80,8 +85,8 @@ class Certificates:
         stamps = []
         for path in filter(None, (self._settings[name] for name in FILES)):
             with suppress(OSError, ValueError):
-                found = os.stat(path)
-                stamps.append((found.st_ino, found.st_size, found.st_ctime_ns))
+                status = os.stat(path)
+                stamps.append((status.st_ino, status.st_size, status.st_ctime_ns))
         return stamps
 
 
@@ -100,15 +105,15 @@ def _names(certificate: x509.Certificate) -> set[x509.GeneralName]:
 
 
 def _check_trust(settings: ListenerSettings, server: ssl.SSLContext, client: ssl.SSLContext) -> None:
-    """A handshake with itself: what this node refuses, the others would refuse too."""
+    """Run a handshake of this node with itself: the other nodes would reject the same certificates as this node."""
     checks, client.check_hostname = client.check_hostname, False
-    one, other = Engine(client, "localhost"), Engine(server, None)
+    sender, receiver = Engine(client, "localhost"), Engine(server, None)
     client.check_hostname = checks
     try:
         for _ in range(ROUNDS):
-            one.shake()
-            other.incoming.write(one.outgoing.read())
-            one, other = other, one
+            sender.shake()
+            receiver.incoming.write(sender.outgoing.read())
+            sender, receiver = receiver, sender
     except ssl.SSLError as error:
         why = reason(error).replace("the certificate of the other side", "this node's own certificate")
         raise settings.error(TRUST_STORE, f"nodes use listener {settings.listener}, but {why}") from None

@@ -1,8 +1,8 @@
-"""The TLS handshakes of a node that are in progress.
+"""This module runs the TLS handshakes of a node, on accepted connections and on those that the node opens.
 
-Knows: their sockets and their bounds.  Does not know: which certificates are trusted, what a connection is for.
-Invariant: each handshake ends once, within its time.  OpenSSL computes in a thread, and the hub does not touch a
-handshake meanwhile.
+The hub moves the bytes, and OpenSSL computes in a thread, so that handshakes do not hold up requests.
+
+Invariant: each handshake ends once, within its time.  The hub does not touch a handshake while the thread works on it.
 """
 
 import errno
@@ -27,25 +27,26 @@ if TYPE_CHECKING:
 RECEIVED_BYTES_MAX = 128 * 1024
 HANDSHAKE_RECORD = 0x16
 FAIR_MS = 1000
-"""A handshake has at least this long before it must make room for a newer one."""
+"""A handshake has at least this long before it can be ended in favour of a newer one."""
 
 HANDSHAKE_FAILED = "TLS handshake failed"
 CLOSED = "the other side closed the connection: it may not speak TLS, or refuse this side's certificate"
 
 
 class Greeted(NamedTuple):
-    """The result of a handshake.  `subject` is that of the client's certificate."""
+    """`Greeted` is the result of a successful handshake. `subject` is the subject of the client's certificate, if
+    any."""
 
     stream: TlsStream
     subject: str | None
 
 
 Ended = Callable[[Greeted | None, Instant], None]
-"""Takes the socket back at the end of a handshake; after a failure with None."""
+"""The callback that takes the socket back at the end of a handshake. After a failure its first argument is None."""
 
 
 class Handshake:
-    """One handshake.  `host` is the name that was dialled, None for a client."""
+    """A `Handshake` is the state of one handshake in progress."""
 
     def __init__(self, conn: "Connection", listener: str, host: str | None, ended: Ended, now: Instant) -> None:
         self.conn = conn.id
@@ -53,20 +54,24 @@ class Handshake:
         self.peer = conn.peer[0] if host is None else f"{host}:{conn.peer[1]}"
         self.listener = listener
         self.host = host
+        """The host name that this node connected to; None for an accepted connection."""
         self.ended = ended
         self.began = now
         self.engine: Engine | None = None
         """None until the client has sent something."""
         self.interest = 0
+        """The poller events that the socket is registered for; 0 while the thread computes."""
         self.received = 0
         self.unsent = b""
         self.complete = False
         self.refused = False
-        """Then the alert is sent, and the socket is read until the peer closes: a reset could overtake the alert."""
+        """Whether the handshake has failed. The alert is then sent, and the socket is read until the peer closes,
+        because a reset could overtake the alert."""
 
 
 class Handshakes:
-    """`ring()` wakes the hub, which then calls `collect`.  `by_fd` has the oldest first."""
+    """`Handshakes` holds all handshakes of a node that are in progress. `ring()` wakes the hub, which then calls
+    `collect`."""
 
     def __init__(
         self,
@@ -77,12 +82,13 @@ class Handshakes:
         listeners: Mapping[str, Certificates],
     ) -> None:
         self.listeners = listeners
-        """Those that use TLS."""
+        """The certificates of each listener that uses TLS."""
         self.poller = poller
         self.limits = limits
         self.ring = ring
         self.tell = tell
         self.by_fd: dict[int, Handshake] = {}
+        """The handshakes by descriptor, the oldest first."""
         self._accepted: dict[str, dict[Handshake, None]] = {}
         self._thread = ThreadPoolExecutor(1, "tls")
         self._computed: deque[tuple[Handshake, Future[bool]]] = deque()
@@ -100,113 +106,116 @@ class Handshakes:
 
     def begin(self, conn: "Connection", listener: str, host: str | None, ended: Ended, now: Instant) -> None:
         """Take over a connected socket."""
-        one = self.by_fd[conn.sock.fileno()] = Handshake(conn, listener, host, ended, now)
-        if one.host is None:
-            self._accepted[one.listener][one] = None
-            self._wait(one, system.READ)
+        handshake = self.by_fd[conn.sock.fileno()] = Handshake(conn, listener, host, ended, now)
+        if handshake.host is None:
+            self._accepted[handshake.listener][handshake] = None
+            self._wait(handshake, system.READ)
         else:
-            self._guarded(one, now, self._compute, b"")
+            self._guarded(handshake, now, self._compute, b"")
 
     def ready(self, fd: int, now: Instant) -> None:
         """A socket can be read or written."""
-        one = self.by_fd[fd]
-        if one.interest:
-            self._guarded(one, now, self._send if one.unsent else self._receive, now)
+        handshake = self.by_fd[fd]
+        if handshake.interest:
+            self._guarded(handshake, now, self._send if handshake.unsent else self._receive, now)
 
     def collect(self, now: Instant) -> None:
         """Continue with what the thread has computed."""
         while self._computed:
-            one, result = self._computed.popleft()
-            if self.by_fd.get(one.sock.fileno()) is not one:
+            handshake, result = self._computed.popleft()
+            if self.by_fd.get(handshake.sock.fileno()) is not handshake:
                 continue
-            assert one.engine is not None
+            assert handshake.engine is not None
             error = result.exception()
             if isinstance(error, OSError):
-                self._report(one, reason(error), now)
+                self._report(handshake, reason(error), now)
             else:
-                one.complete = result.result()
-            one.unsent = one.engine.outgoing.read()
-            self._guarded(one, now, self._send, now)
+                handshake.complete = result.result()
+            handshake.unsent = handshake.engine.outgoing.read()
+            self._guarded(handshake, now, self._send, now)
 
-    def _guarded(self, one: Handshake, now: Instant, act: Callable[[Handshake, Any], None], value: Any) -> None:
+    def _guarded(self, handshake: Handshake, now: Instant, act: Callable[[Handshake, Any], None], value: Any) -> None:
         try:
-            act(one, value)
+            act(handshake, value)
         except BlockingIOError:
-            self._wait(one, system.WRITE if one.unsent else system.READ)
+            self._wait(handshake, system.WRITE if handshake.unsent else system.READ)
         except ConnectionError:
-            self._fail(one, CLOSED, now)
+            self._fail(handshake, CLOSED, now)
         except OSError as error:
-            self._fail(one, reason(error), now)
+            self._fail(handshake, reason(error), now)
         except ValueError:
-            self._fail(one, "the host name or the certificate is malformed", now)
+            self._fail(handshake, "the host name or the certificate is malformed", now)
 
-    def _receive(self, one: Handshake, now: Instant) -> None:
-        data = one.sock.recv(RECEIVED_BYTES_MAX // 4)
-        one.received += len(data)
+    def _receive(self, handshake: Handshake, now: Instant) -> None:
+        data = handshake.sock.recv(RECEIVED_BYTES_MAX // 4)
+        handshake.received += len(data)
         if not data:
             raise ConnectionError
-        if one.received > RECEIVED_BYTES_MAX:
+        if handshake.received > RECEIVED_BYTES_MAX:
             raise OSError(errno.EPROTO, "the handshake is too long")
-        if one.engine is None and data[0] != HANDSHAKE_RECORD:
+        if handshake.engine is None and data[0] != HANDSHAKE_RECORD:
             # No alert: a client without TLS would take it for the size of a response, 352 MB (KAFKA-4090).
-            self._fail(one, "the client does not speak TLS: its security.protocol must be SSL or SASL_SSL", now)
-        elif not one.refused:
-            self._compute(one, data)
+            self._fail(handshake, "the client does not speak TLS: its security.protocol must be SSL or SASL_SSL", now)
+        elif not handshake.refused:
+            self._compute(handshake, data)
 
-    def _compute(self, one: Handshake, data: bytes) -> None:
+    def _compute(self, handshake: Handshake, data: bytes) -> None:
         def computed(result: Future[bool]) -> None:
-            self._computed.append((one, result))
+            self._computed.append((handshake, result))
             self.ring()
 
-        certificates = self.listeners[one.listener]
-        one.engine = one.engine or Engine(certificates.server if one.host is None else certificates.client, one.host)
-        one.engine.incoming.write(data)
-        self._wait(one, 0)
-        self._thread.submit(one.engine.shake).add_done_callback(computed)
+        certificates = self.listeners[handshake.listener]
+        handshake.engine = handshake.engine or Engine(
+            certificates.server if handshake.host is None else certificates.client, handshake.host
+        )
+        handshake.engine.incoming.write(data)
+        self._wait(handshake, 0)
+        self._thread.submit(handshake.engine.shake).add_done_callback(computed)
 
-    def _send(self, one: Handshake, now: Instant) -> None:
-        assert one.engine is not None
-        while one.unsent:
-            one.unsent = one.unsent[one.sock.send(one.unsent) :]
-        if one.complete:
-            certificate = one.engine.tls.getpeercert(binary_form=True) if one.host is None else None
+    def _send(self, handshake: Handshake, now: Instant) -> None:
+        assert handshake.engine is not None
+        while handshake.unsent:
+            handshake.unsent = handshake.unsent[handshake.sock.send(handshake.unsent) :]
+        if handshake.complete:
+            certificate = handshake.engine.tls.getpeercert(binary_form=True) if handshake.host is None else None
             subject = subject_of(certificate) if certificate else None
-            self._end(one, Greeted(TlsStream(one.sock, one.engine), subject), now)
+            self._end(handshake, Greeted(TlsStream(handshake.sock, handshake.engine), subject), now)
             return
-        if one.refused:
-            one.sock.shutdown(socket.SHUT_WR)
-        self._wait(one, system.READ)
+        if handshake.refused:
+            handshake.sock.shutdown(socket.SHUT_WR)
+        self._wait(handshake, system.READ)
 
-    def _wait(self, one: Handshake, interest: int) -> None:
-        if one.interest:
-            self.poller.unregister(one.sock.fileno())
+    def _wait(self, handshake: Handshake, interest: int) -> None:
+        if handshake.interest:
+            self.poller.unregister(handshake.sock.fileno())
         if interest:
-            self.poller.register(one.sock.fileno(), interest)
-        one.interest = interest
+            self.poller.register(handshake.sock.fileno(), interest)
+        handshake.interest = interest
 
-    def _report(self, one: Handshake, why: str, now: Instant) -> None:
-        """A client that has sent nothing is a health check or a port scan."""
-        if not one.refused and (one.received or one.host is not None):
-            text = HANDSHAKE_FAILED if one.host is None else "TLS handshake with another node failed"
-            self.tell(text, **self._failures.fields(now, peer=one.peer, listener=one.listener, why=why))
-        one.refused = True
+    def _report(self, handshake: Handshake, why: str, now: Instant) -> None:
+        """Mark the handshake as failed, and log that once. A client that has sent nothing is not logged: it is a health
+        check or a port scan."""
+        if not handshake.refused and (handshake.received or handshake.host is not None):
+            text = HANDSHAKE_FAILED if handshake.host is None else "TLS handshake with another node failed"
+            self.tell(text, **self._failures.fields(now, peer=handshake.peer, listener=handshake.listener, why=why))
+        handshake.refused = True
 
-    def _fail(self, one: Handshake, why: str, now: Instant) -> None:
-        self._report(one, why, now)
-        self._end(one, None, now)
+    def _fail(self, handshake: Handshake, why: str, now: Instant) -> None:
+        self._report(handshake, why, now)
+        self._end(handshake, None, now)
 
-    def _end(self, one: Handshake, greeted: Greeted | None, now: Instant) -> None:
-        self._wait(one, 0)
-        del self.by_fd[one.sock.fileno()]
-        if one.host is None:
-            del self._accepted[one.listener][one]
-        one.engine = None
-        one.ended(greeted, now)
+    def _end(self, handshake: Handshake, greeted: Greeted | None, now: Instant) -> None:
+        self._wait(handshake, 0)
+        del self.by_fd[handshake.sock.fileno()]
+        if handshake.host is None:
+            del self._accepted[handshake.listener][handshake]
+        handshake.engine = None
+        handshake.ended(greeted, now)
 
     def give_up(self, conn: ConnId, now: Instant) -> None:
         """End the handshake of a connection that the node no longer wants, if there is one."""
-        for one in [one for one in self.by_fd.values() if one.conn == conn]:
-            self._end(one, None, now)
+        for handshake in [candidate for candidate in self.by_fd.values() if candidate.conn == conn]:
+            self._end(handshake, None, now)
 
     @property
     def deadline(self) -> Instant:
@@ -221,5 +230,5 @@ class Handshakes:
     def close(self) -> None:
         """Close all sockets, without calling `ended`."""
         self._thread.shutdown(cancel_futures=True)
-        for one in self.by_fd.values():
-            one.sock.close()
+        for handshake in self.by_fd.values():
+            handshake.sock.close()

@@ -1,6 +1,5 @@
-"""A non-blocking socket with TLS, after its handshake.
+"""This module runs TLS over a non-blocking socket after the handshake, through OpenSSL's two memory buffers.
 
-Knows: OpenSSL's two memory buffers.  Does not know: frames, the poller.
 Invariant: plaintext counts as sent only when the socket has taken all its ciphertext.  Until then the caller offers the
 same bytes again, so its queue and its deadlines work as without TLS.
 """
@@ -15,7 +14,8 @@ from contextlib import suppress
 from odradek.core.types import Buffer
 
 PIECE_BYTES = 64 * 1024
-"""Encrypted and decrypted at once.  Larger pieces are slower, and OpenSSL's buffers never shrink."""
+"""The most bytes that are encrypted or decrypted at once. Larger pieces are slower, and OpenSSL's buffers never
+shrink."""
 
 OVERHEAD_BYTES = 512
 """More than the headers and tags of the records in one piece."""
@@ -43,8 +43,7 @@ class Engine:
 
 
 class TlsStream:
-    """It has the methods of a socket that the driver uses.  `unread`: received bytes wait inside OpenSSL, where no
-    poller sees them; `on_unread` is called when that changes."""
+    """A `TlsStream` is a TLS connection with those methods of a socket that the driver uses."""
 
     __slots__ = (
         "_incoming",
@@ -68,52 +67,54 @@ class TlsStream:
         self._owed = 0
         """The bytes of plaintext that `_unsent` is the rest of."""
         self.unread = engine.incoming.pending > 0
+        """Whether received bytes wait inside OpenSSL, where no poller sees them."""
         self.on_unread: Callable[[bool], None]
+        """The callback for each change of `unread`."""
 
     def recv_into(self, view: memoryview) -> int:
-        """As of a socket.  While bytes are `unread`, the socket is not read.
+        """Receive plaintext, like `socket.recv_into`. While bytes are `unread`, the socket is not read.
 
         It fills the view as far as it can, and reads little beyond it: the buffer of a large frame is sized by its
         first read, and growing it costs more than decrypting.
         """
-        room, got, was_unread = len(view), 0, self.unread
+        capacity, filled, was_unread = len(view), 0, self.unread
         if was_unread:
-            got = self._decrypt(view)
+            filled = self._decrypt(view)
         while not was_unread and not self.unread:
-            wanted = min(PIECE_BYTES, room - got + OVERHEAD_BYTES)
+            wanted = min(PIECE_BYTES, capacity - filled + OVERHEAD_BYTES)
             try:
-                came = self._incoming.write(self._sock.recv(wanted))
+                received = self._incoming.write(self._sock.recv(wanted))
             except BlockingIOError:
                 break
-            if not came:
-                return got
-            more = self._decrypt(view[got:] if got else view)
-            got += more
-            if came < wanted or 2 * more < came:  # Records that are mostly padding must not hold the hub.
+            if not received:
+                return filled
+            more = self._decrypt(view[filled:] if filled else view)
+            filled += more
+            if received < wanted or 2 * more < received:  # Records that are mostly padding must not hold the hub.
                 break
         if self.unread != was_unread:
             self.on_unread(self.unread)
         if self._outgoing.pending > ALERT_BYTES_MAX:
             raise OSError(errno.EPROTO, "asks for one renegotiation after the other")
-        if not got and not self.unread:
+        if not filled and not self.unread:
             raise BlockingIOError
-        return got
+        return filled
 
     def _decrypt(self, view: memoryview) -> int:
         """After a close_notify the stream stays `unread`, so that the next call reports the end."""
-        room, got = len(view), 0
+        capacity, filled = len(view), 0
         try:
-            got = more = self._read(room, view)
-            while more and got < room and self._incoming.pending:
-                more = self._read(room - got, view[got:])
-                got += more
-            self.unread = got == room or not more
+            filled = more = self._read(capacity, view)
+            while more and filled < capacity and self._incoming.pending:
+                more = self._read(capacity - filled, view[filled:])
+                filled += more
+            self.unread = filled == capacity or not more
         except ssl.SSLWantReadError:
             self.unread = False
-        return got
+        return filled
 
     def send(self, data: Buffer) -> int:
-        """As of a socket, for at most one piece."""
+        """Send at most `PIECE_BYTES` of plaintext, like `socket.send`."""
         if not self._owed:
             if not data:
                 return 0
@@ -127,16 +128,16 @@ class TlsStream:
         return owed
 
     def sendmsg(self, buffers: list[Buffer]) -> int:
-        """As `send`, for the first bytes of several buffers."""
+        """Send the first bytes of several buffers as one piece."""
         piece = bytearray()
-        for one in buffers:
+        for buffer in buffers:
             if self._owed or len(piece) == PIECE_BYTES:
                 break
-            piece += memoryview(one)[: PIECE_BYTES - len(piece)]
+            piece += memoryview(buffer)[: PIECE_BYTES - len(piece)]
         return self.send(piece)
 
     def send_file(self, fd: int, at: int, size: int) -> int:
-        """As `System.send_file`."""
+        """Read one piece of a file and send it. The arguments and the result are those of `System.send_file`."""
         try:
             data = b"" if self._owed else os.pread(fd, min(size, PIECE_BYTES), at)
         except OSError:
@@ -144,7 +145,7 @@ class TlsStream:
         return self.send(data)
 
     def end(self) -> None:
-        """Tell the peer that the connection ends, if the socket takes that at once."""
+        """Send a close_notify to the peer, if the socket takes it at once."""
         del self.on_unread  # It refers to the owner: OpenSSL's memory must not wait for the garbage collector.
         if not self._owed:
             with suppress(OSError):
