@@ -110,21 +110,30 @@ class Secured:
         self._config = config
         self._tell = tell
         self._certificates = _certificates(config)
-        bearers = [one.of(OAUTHBEARER) for one in accepting(config, "SASL") if OAUTHBEARER in mechanisms(one)]
-        self._keys = {one.listener: IssuerKeys(one) for one in bearers if one[KEYS_URL]}
-        own = [one for one in own_logins(config) if one.mechanism == OAUTHBEARER and one[TOKEN_URL]]
-        self._sources: list[tuple[str, Source]] = [*self._keys.items(), *((one.listener, OwnToken(one)) for one in own)]
+        bearers = [
+            settings.of(OAUTHBEARER) for settings in accepting(config, "SASL") if OAUTHBEARER in mechanisms(settings)
+        ]
+        self._keys = {accepted.listener: IssuerKeys(accepted) for accepted in bearers if accepted[KEYS_URL]}
+        own = [bearer for bearer in own_logins(config) if bearer.mechanism == OAUTHBEARER and bearer[TOKEN_URL]]
+        self._sources: list[tuple[str, Source]] = [
+            *self._keys.items(),
+            *((login.listener, OwnToken(login)) for login in own),
+        ]
         self._first = [source.load() for _, source in self._sources]
         for name in config.without_effect:
             if name.startswith(PREFIX) and row_of(name):
                 tell("no listener of this node uses a setting: check its name", level="warning", name=name)
-        for one in bearers:
-            if one[UNSIGNED]:
-                tell("unsigned tokens are accepted: any client can be any user", level="warning", listener=one.listener)
-            elif one[KEYS_URL].lower().startswith("http:"):
-                tell("the keys of tokens are downloaded without TLS: use https", level="warning", listener=one.listener)
-            for claim in unverified(one):
-                tell(UNVERIFIED_NOTES[claim], level="warning", listener=one.listener, set=EXPECTED + claim)
+        for entry in bearers:
+            if entry[UNSIGNED]:
+                tell(
+                    "unsigned tokens are accepted: any client can be any user", level="warning", listener=entry.listener
+                )
+            elif entry[KEYS_URL].lower().startswith("http:"):
+                tell(
+                    "the keys of tokens are downloaded without TLS: use https", level="warning", listener=entry.listener
+                )
+            for claim in unverified(entry):
+                tell(UNVERIFIED_NOTES[claim], level="warning", listener=entry.listener, set=EXPECTED + claim)
 
     def attach(self, hub: Hub) -> None:
         """Prepare a hub that does not run yet."""

@@ -546,13 +546,13 @@ def _replace(properties: dict[str, str], setting: str, address: str) -> None:
 def _limits(config: BrokerConfig) -> Limits:
     """The default bounds, adapted to the configuration and to the system's limit of open files."""
     base = Limits(large_append_bytes=LARGE_APPEND_BYTES)
-    file_limit = system.raise_file_limit()
-    spare = file_limit - FILES_RESERVED - (FILES_FOR_BUCKET if config.remote_storage_url else 0)
+    fd_max = system.raise_file_limit()
+    spare = fd_max - FILES_RESERVED - (FILES_FOR_BUCKET if config.remote_storage_url else 0)
     links = min(base.links_max, max(LINKS_MIN, spare // 8))
     files = min(base.open_files, spare if config.alone else spare - links)
     if files < FILES_MIN:
         raise CannotStart(
-            f"this process may open only {file_limit} files, but needs {file_limit - files + FILES_MIN}: raise the limit with "
+            f"this process may open only {fd_max} files, but needs {fd_max - files + FILES_MIN}: raise the limit with "
             "ulimit -n, LimitNOFILE= of a systemd unit or --ulimit nofile= of a container; 100000 is plenty"
         )
     wanted = config.max_connections if "max.connections" in config.properties else 0

@@ -103,7 +103,7 @@ class DirectoryStore:
         """In the order of names.  `folder` ends with a slash."""
         try:
             with os.scandir(self._path(folder)) as entries:
-                names = sorted(folder + one.name + "/" * one.is_dir() for one in entries if one.name[0] != ".")
+                names = sorted(folder + entry.name + "/" * entry.is_dir() for entry in entries if entry.name[0] != ".")
         except (FileNotFoundError, NotADirectoryError):
             return
         for name in names:
@@ -116,7 +116,7 @@ class DirectoryStore:
 
     def folders(self) -> list[str]:
         with self._failures(), os.scandir(self.root) as entries:
-            return sorted(one.name for one in entries if one.is_dir() and one.name[0] != ".")
+            return sorted(entry.name for entry in entries if entry.is_dir() and entry.name[0] != ".")
 
     def _make(self, folder: str) -> None:
         with suppress(FileExistsError):
