@@ -1,7 +1,6 @@
-"""A small blocking client: brokers, leaders and coordinators of a cluster, and retries.
+"""This package is a small blocking Kafka client. This module finds the brokers, leaders and coordinators of a cluster,
+and retries requests; the other modules produce, fetch and administer.
 
-Knows: metadata, routing, timeouts.  Does not know: what is produced, fetched or administered (see the other files
-of this package).
 Invariant: every retry ends after a bounded time, and every call by the deadline.  An item that succeeded is not sent
 again.
 """
@@ -27,7 +26,7 @@ PATIENCE_S = 30.0
 """For how long an operation is retried."""
 
 WHO_TIMEOUT_S = 10.0
-"""How long a broker may take to name a leader or coordinator: any other broker can answer too."""
+"""The timeout of Metadata and FindCoordinator requests. It is short, because any other broker can respond too."""
 
 T = TypeVar("T")
 K = TypeVar("K")
@@ -74,7 +73,7 @@ class Topic(NamedTuple):
 
 
 class Cluster(NamedTuple):
-    """An answer to a metadata request."""
+    """A `Cluster` has the brokers and topics of one Metadata response."""
 
     id: str | None
     controller: int
@@ -83,17 +82,17 @@ class Cluster(NamedTuple):
 
 
 class Client(AdminMethods):
-    """Connections to a cluster, opened when they are needed.
+    """A `Client` holds the connections to one cluster, and opens them when they are needed.
 
-    Methods raise `ClientError`; those about several items return `Results`, with an error for each that failed.
-    The first connection is tried only once, so that a user who gave a wrong address does
-    not wait.
+    Methods raise `ClientError`; those about several items return `Results`, with an error for each item that failed.
+    The first connection is tried only once, so that a user who gave a wrong address does not wait.
+
     `brokers` may also name controllers (KIP-919): they know the other controllers, and accept requests for the active
     one.  `security` has the properties of Kafka's clients for TLS and SASL, such as `security.protocol`.
 
-    `patience_s` is for how long one call is retried.  `deadline_s` bounds all calls together, from now on, with their
-    connecting, waiting and retrying; after it they raise `TimedOut`.  `with client.deadline.within(seconds):` does the
-    same for one block.
+    `patience_s` is how long one call is retried.  `deadline_s` bounds all calls together, from now on, with their
+    connecting, waiting and retrying; after it they raise `TimedOut`.  `with client.deadline.within(seconds):` sets such
+    a deadline for one block.
     """
 
     def __init__(
@@ -122,6 +121,7 @@ class Client(AdminMethods):
         self._topics: dict[str, Topic] = {}
         self._coordinators: dict[tuple[int, str], Address] = {}
         self._met = False
+        """Whether a connection to any broker has ever succeeded."""
 
     def __enter__(self) -> "Client":
         return self
@@ -140,10 +140,10 @@ class Client(AdminMethods):
     def twin(self, deadline_s: float, patience_s: float, address: Address | None = None) -> "Client":
         """A client with the same credentials and its own connections, for another thread.  With `address` it begins at
         that broker."""
-        found = Client(str(self._seeds[0]), client_id=self.client_id, patience_s=patience_s, deadline_s=deadline_s)
-        found.security, found._security = self.security, self._security
-        found._seeds = self._seeds if address is None else (address,)
-        return found
+        twin = Client(str(self._seeds[0]), client_id=self.client_id, patience_s=patience_s, deadline_s=deadline_s)
+        twin.security, twin._security = self.security, self._security
+        twin._seeds = self._seeds if address is None else (address,)
+        return twin
 
     @property
     def addresses(self) -> tuple[Address, ...]:
@@ -152,7 +152,7 @@ class Client(AdminMethods):
 
     @property
     def has_connected(self) -> bool:
-        """Whether any broker has ever answered."""
+        """Whether any broker has ever responded."""
         return self._met
 
     # -- connections
@@ -161,17 +161,17 @@ class Client(AdminMethods):
         """A connection to any broker that can be reached; open connections are preferred."""
         if usable := [link for link in self._links.values() if link.usable]:
             return min(usable, key=lambda link: link.throttled_s)
-        whys = []
+        reasons = []
         candidates = self.addresses
         for address in candidates:
             try:  # A broker that hangs must leave time for the next one.
                 with self.deadline.within(inf if address == candidates[-1] else self.deadline.left_s / 2):
                     return self._link(address)
             except Unreachable as error:
-                whys.append(str(error))
+                reasons.append(str(error))
                 if self.deadline.left_s <= 0:
-                    raise TimedOut("; ".join(dict.fromkeys(whys))) from None
-        text = "; ".join(dict.fromkeys(whys))
+                    raise TimedOut("; ".join(dict.fromkeys(reasons))) from None
+        text = "; ".join(dict.fromkeys(reasons))
         if self._met:
             raise Unreachable(text)
         raise Unreachable(text, retriable=False, advice="is a broker running there? Use -b to name another")
@@ -200,7 +200,7 @@ class Client(AdminMethods):
         return self.metadata(()).nodes
 
     def metadata(self, topics: Iterable[str] | None = None) -> Cluster:
-        """`cluster`, with retries."""
+        """Request the brokers and the named topics (None: all) as `cluster` does, with retries."""
         names = None if topics is None else tuple(topics)
         return self.retry(lambda: self.cluster(names))
 
@@ -221,16 +221,16 @@ class Client(AdminMethods):
         address = self._coordinators.get((kind, group))
         if address is None:
             link = self.any()
-            found: Coordinator | FindCoordinatorResponse | None
+            coordinator: Coordinator | FindCoordinatorResponse | None
             if link.version(FindCoordinatorRequest) >= 4:
                 request = FindCoordinatorRequest(coordinator_keys=(group,), key_type=kind)
-                found = next(iter(link.ask(request, timeout_s=WHO_TIMEOUT_S).coordinators), None)
+                coordinator = next(iter(link.ask(request, timeout_s=WHO_TIMEOUT_S).coordinators), None)
             else:
-                found = link.ask(FindCoordinatorRequest(key=group, key_type=kind), timeout_s=WHO_TIMEOUT_S)
-            if found is None:
+                coordinator = link.ask(FindCoordinatorRequest(key=group, key_type=kind), timeout_s=WHO_TIMEOUT_S)
+            if coordinator is None:
                 raise ServerError(ErrorCode.COORDINATOR_NOT_AVAILABLE, what)
-            check(found.error_code, what, found.error_message)
-            address = self._coordinators[kind, group] = Address(found.host, found.port)
+            check(coordinator.error_code, what, coordinator.error_message)
+            address = self._coordinators[kind, group] = Address(coordinator.host, coordinator.port)
         link = self._link(address)
         return self._link(address, self._coordinator_links) if separate and link.throttled_s else link
 
@@ -275,8 +275,9 @@ class Client(AdminMethods):
         retriable: Collection[ErrorCode] | None = None,
         applied: Callable[[K, ClientError], T | ClientError] | None = None,
     ) -> Results[K, T]:
-        """Call `attempt` with the items that have no result yet, until none is left or the time is over.  An error that
-        it raises is that of all its items; it is raised on only if no item ever had a result of its own.
+        """Call `attempt` with the items that have no result yet, until none is left or the time is over. An error that
+        `attempt` raises becomes the error of all its items; it is raised to the caller only if no item ever had a
+        result of its own.
 
         After an attempt whose outcome is uncertain, the next one may fail because the first succeeded ("it already
         exists").  `applied` gets the errors of such items, and returns the result that they stand for.
@@ -284,14 +285,14 @@ class Client(AdminMethods):
         results: Results[K, T] = Results()
         pending, backoff = list(dict.fromkeys(keys)), self.backoff()
         uncertain: set[K] = set()
-        answered, failure = False, None
+        had_response, failure = False, None
         while pending:
             try:
-                found, answered = attempt(pending), True
+                outcomes, had_response = attempt(pending), True
             except ClientError as error:
-                found, failure = dict.fromkeys(pending, error), error
+                outcomes, failure = dict.fromkeys(pending, error), error
             for key in pending:
-                result = found[key] if key in found else ClientError(f"the broker's response does not name {key}")
+                result = outcomes[key] if key in outcomes else ClientError(f"the broker's response does not name {key}")
                 if isinstance(result, ClientError):
                     if result.uncertain:
                         uncertain.add(key)
@@ -304,7 +305,7 @@ class Client(AdminMethods):
             if not pending or not backoff.pause():
                 break
             self.forget()
-        if failure is not None and not answered and not results.succeeded:
+        if failure is not None and not had_response and not results.succeeded:
             raise failure
         return results
 
@@ -332,25 +333,25 @@ class Client(AdminMethods):
         """`retry_each` with one `attempt` for each leader and its partitions."""
 
         def at_leaders(pending: list[TopicPartition]) -> dict[TopicPartition, T | ClientError]:
-            found: dict[TopicPartition, T | ClientError] = {}
+            outcomes: dict[TopicPartition, T | ClientError] = {}
             led: dict[int, list[TopicPartition]] = {}
             failed: dict[str, ClientError] = {}
-            for place in pending:
+            for partition in pending:
                 try:
-                    if place.topic not in failed:
-                        led.setdefault(self.leader(place), []).append(place)
+                    if partition.topic not in failed:
+                        led.setdefault(self.leader(partition), []).append(partition)
                     else:
-                        found[place] = failed[place.topic]
+                        outcomes[partition] = failed[partition.topic]
                 except ServerError as error:
-                    found[place] = error
-                    if place.topic not in self._topics:
-                        failed[place.topic] = error
-            for node, some in led.items():
+                    outcomes[partition] = error
+                    if partition.topic not in self._topics:
+                        failed[partition.topic] = error
+            for node, partitions in led.items():
                 try:
-                    found |= attempt(self.node(node), some)
+                    outcomes |= attempt(self.node(node), partitions)
                 except ClientError as error:
-                    found |= dict.fromkeys(some, error)
-            return found
+                    outcomes |= dict.fromkeys(partitions, error)
+            return outcomes
 
         return self.retry_each(places, at_leaders)
 
@@ -358,13 +359,13 @@ class Client(AdminMethods):
         """`retry_each` with one `attempt` for each of these brokers (None: of all live ones)."""
 
         def at_brokers(pending: list[int]) -> dict[int, T | ClientError]:
-            found: dict[int, T | ClientError] = {}
+            outcomes: dict[int, T | ClientError] = {}
             for node in pending:
                 try:
-                    found[node] = attempt(node, self.node(node))
+                    outcomes[node] = attempt(node, self.node(node))
                 except ClientError as error:
-                    found[node] = error
-            return found
+                    outcomes[node] = error
+            return outcomes
 
         return self.retry_each(sorted(self.nodes() if nodes is None else nodes), at_brokers)
 
@@ -389,39 +390,41 @@ class Client(AdminMethods):
         request = MetadataRequest(topics=wanted)
         if link.version(MetadataRequest) >= 4:
             request = MetadataRequest(topics=wanted, allow_auto_topic_creation=create)
-        answer = link.ask(request, timeout_s=WHO_TIMEOUT_S)
-        check(answer.error_code, "metadata")
-        nodes = {broker.node_id: Address(broker.host, broker.port) for broker in answer.brokers}
-        found = [_topic(topic) for topic in answer.topics]
+        response = link.ask(request, timeout_s=WHO_TIMEOUT_S)
+        check(response.error_code, "metadata")
+        nodes = {broker.node_id: Address(broker.host, broker.port) for broker in response.brokers}
+        described = [_topic(topic) for topic in response.topics]
         if nodes:
             self._nodes = nodes
-        self._controller = answer.controller_id
-        return Cluster(answer.cluster_id, answer.controller_id, nodes, {topic.name: topic for topic in found})
+        self._controller = response.controller_id
+        return Cluster(response.cluster_id, response.controller_id, nodes, {topic.name: topic for topic in described})
 
     def _controllers(self, link: Link) -> Cluster:
-        """The cluster as a controller describes it that is not a broker."""
+        """Describe the cluster through a controller that is not a broker, and so does not serve Metadata."""
         from odradek.core.wire.cluster import DescribeClusterRequest  # noqa: PLC0415 - start-up time
 
-        answer = link.ask(DescribeClusterRequest(endpoint_type=ENDPOINT_CONTROLLERS), timeout_s=WHO_TIMEOUT_S)
-        check(answer.error_code, "the controllers", answer.error_message)
-        self._nodes = {row.broker_id: Address(row.host, row.port) for row in answer.brokers}
-        self._controller = answer.controller_id
-        return Cluster(answer.cluster_id, answer.controller_id, self._nodes, {})
+        response = link.ask(DescribeClusterRequest(endpoint_type=ENDPOINT_CONTROLLERS), timeout_s=WHO_TIMEOUT_S)
+        check(response.error_code, "the controllers", response.error_message)
+        self._nodes = {
+            controller.broker_id: Address(controller.host, controller.port) for controller in response.brokers
+        }
+        self._controller = response.controller_id
+        return Cluster(response.cluster_id, response.controller_id, self._nodes, {})
 
     def find_topics(self, names: Iterable[str]) -> Results[str, Topic]:
         """The named topics.  It does not wait for one that does not exist."""
 
         def attempt(pending: list[str]) -> dict[str, Topic | ClientError]:
-            there = self.cluster(pending).topics
-            codes = {n: there[n].error if n in there else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for n in pending}
-            return {name: error_of(code, f"topic {name}") or there[name] for name, code in codes.items()}
+            topics = self.cluster(pending).topics
+            codes = {n: topics[n].error if n in topics else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for n in pending}
+            return {name: error_of(code, f"topic {name}") or topics[name] for name, code in codes.items()}
 
-        found = self.retry_each(names, attempt, retriable=(ErrorCode.LEADER_NOT_AVAILABLE,))
-        self._topics.update(found.succeeded)
-        return found
+        results = self.retry_each(names, attempt, retriable=(ErrorCode.LEADER_NOT_AVAILABLE,))
+        self._topics.update(results.succeeded)
+        return results
 
     def topics(self, names: Iterable[str]) -> dict[str, Topic]:
-        """As `find_topics`, but raises the first error."""
+        """The named topics. Unlike `find_topics`, it raises the first error."""
         return self.find_topics(names).checked()
 
     def topic(self, name: str, *, create: bool = False) -> Topic:
@@ -446,10 +449,10 @@ class Client(AdminMethods):
 
     def by_leader(self, places: Iterable[TopicPartition]) -> dict[int, list[TopicPartition]]:
         """The partitions, by the id of their leader."""
-        found: dict[int, list[TopicPartition]] = {}
-        for place in places:
-            found.setdefault(self.leader(place), []).append(place)
-        return found
+        leaders: dict[int, list[TopicPartition]] = {}
+        for partition in places:
+            leaders.setdefault(self.leader(partition), []).append(partition)
+        return leaders
 
     def id_of(self, topic: str) -> bytes:
         """The topic's id; sixteen zero bytes if the broker has no topic ids."""
@@ -462,11 +465,11 @@ def _is_retriable(result: object, codes: Collection[ErrorCode] | None) -> bool:
     return codes is None or result.code is None or result.code in codes
 
 
-def _topic(answer: MetadataResponseTopic) -> Topic:
+def _topic(metadata: MetadataResponseTopic) -> Topic:
     partitions = [
         Partition(p.partition_index, p.leader_id, tuple(p.replica_nodes), tuple(p.isr_nodes), p.error_code)
-        for p in answer.partitions
+        for p in metadata.partitions
     ]
     partitions.sort()
-    topic_id = answer.topic_id or NO_TOPIC_ID
-    return Topic(answer.name or "", topic_id, answer.is_internal, tuple(partitions), answer.error_code)
+    topic_id = metadata.topic_id or NO_TOPIC_ID
+    return Topic(metadata.name or "", topic_id, metadata.is_internal, tuple(partitions), metadata.error_code)

@@ -1,8 +1,7 @@
-"""Records as five lists, and how they are read from the unpacked bytes of a batch.
+"""This module keeps records as five parallel lists, and reads them from the decompressed bytes of a batch.
 
-Knows: the layout of a record, and what it takes in memory.  Does not know: codecs, partitions.
-Invariant: what Java's consumer reads is read, such as padded numbers.  The short way for small records gives the same
-result as `record_at`, to which it leaves all others.
+Invariant: everything that Java's consumer can read is read, such as padded varints.  The fast path for small records
+gives the same result as `record_at`, to which it leaves all other records.
 """
 
 from bisect import bisect_left

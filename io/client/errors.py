@@ -1,7 +1,6 @@
-"""The errors of the client, as exceptions whose text can be shown to the user.
+"""This module defines the client's exceptions. Their text can be shown to the user, and says what to do where that is
+known.
 
-Knows: Kafka's error codes, which of them can be retried, and what a user can do about the others.  Does not know:
-sockets, requests.
 Invariant: the text of a `ClientError` is one line.
 """
 
@@ -14,7 +13,7 @@ ADMIN_RETRIABLE = (ErrorCode.NOT_CONTROLLER, ErrorCode.THROTTLING_QUOTA_EXCEEDED
 UNCERTAIN = frozenset(
     {ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NETWORK_EXCEPTION, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND}
 )
-"""The errors with which a broker answers a request that may still take effect."""
+"""The error codes after which the request may still take effect."""
 
 ADVICE = {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "it does not exist: `odradek topic list` shows the topics",
@@ -44,12 +43,14 @@ ADVICE = {
 
 
 class ClientError(Exception):
-    """An operation failed; the text says why and what to do.  `retriable`: a retry may help.  `uncertain`: the broker
-    may have done what was requested.  `code` is the broker's error code, if it sent one."""
+    """An operation failed; the text says why and what to do."""
 
     retriable = False
+    """Whether a retry may help."""
     uncertain = False
+    """Whether the broker may have done what was requested."""
     code: ErrorCode | None = None
+    """The broker's error code, if it sent one."""
 
 
 class Unreachable(ClientError):
@@ -83,7 +84,7 @@ class Garbled(ClientError):
 
 
 class ServerError(ClientError):
-    """The broker answered with an error code."""
+    """The broker responded with an error code."""
 
     code: ErrorCode
 

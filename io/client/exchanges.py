@@ -1,4 +1,5 @@
-"""Which response each request gets, for type checkers: `Link.ask` has this type.  It is never imported at run time.
+"""This module maps each request class to its response class, for type checkers: `Link.ask` has the type `Ask`. It is
+never imported at run time.
 
 A request that the client begins to send needs a line here.
 """

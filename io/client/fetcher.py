@@ -1,6 +1,5 @@
-"""Reads partitions from given offsets on.
+"""This module reads partitions with Fetch requests from given offsets on, without a consumer group.
 
-Knows: Fetch, batches, aborted transactions.  Does not know: groups, output.
 Invariant: a position only moves forward.  Every record between two positions is returned, unless it is below the
 requested offset, a control record, or part of an aborted transaction.  One poll returns a bounded amount of records.
 """
@@ -63,12 +62,13 @@ class _Fetched(NamedTuple):
 
 
 class Fetcher:
-    """Positions in partitions, and the records after them.
+    """A `Fetcher` keeps a position in each of its partitions, and returns the records after these positions.
 
-    `committed`: skip aborted transactions, and stop before open ones.  `restart`: where to continue, EARLIEST or
-    LATEST, when a position is beyond the end of its log.  `raw` gets whole batches, unopened, and chunks then have no
-    records; the first batch may begin before the position.  `columns`: the records of chunks are `RecordColumns`, not
-    lists.  `throttled`: a quota delayed the last poll.
+    * `committed`: skip aborted transactions, and stop before open ones.
+    * `restart`: where to continue, EARLIEST or LATEST, when a position is beyond the end of its log.
+    * `raw`: a callback that gets whole, undecoded batches; chunks then have no records.  The first batch may begin
+      before the position.
+    * `columns`: the records of chunks are `RecordColumns`, not lists.
     """
 
     def __init__(
@@ -84,7 +84,9 @@ class Fetcher:
     ) -> None:
         self.positions = positions
         self.ends: dict[TopicPartition, int] = {}
+        """The last known high watermark of each partition; with `committed`, its last stable offset."""
         self.skipped: list[str] = []
+        """A message for each time that a position was out of range and was moved."""
         self._client = client
         self._committed = committed
         self._restart = restart
@@ -94,10 +96,14 @@ class Fetcher:
         self._backoff: Backoff | None = None
         self._backlog: deque[_Fetched] = deque()
         self.throttled = False
+        """Whether a quota delayed the last poll."""
 
     def at_end(self) -> bool:
         """Whether every partition was read to its last known end."""
-        return all(place in self.ends and at >= self.ends[place] for place, at in self.positions.items())
+        return all(
+            partition in self.ends and position >= self.ends[partition]
+            for partition, position in self.positions.items()
+        )
 
     def poll(self) -> list[Chunk]:
         """The next records, after a wait of at most `wait_ms`.  Raises `ClientError` when they cannot be fetched."""
@@ -117,12 +123,12 @@ class Fetcher:
     def _poll(self) -> list[Chunk]:
         chunks: list[Chunk] = []
         errors: list[ServerError] = []
-        for answer, names in self._answers():
-            check(answer.error_code, "fetch")
-            for topic in answer.responses:
-                for row in topic.partitions:
-                    place = TopicPartition(topic.topic or names[topic.topic_id], row.partition_index)
-                    chunks += self._taken(place, row, errors)
+        for response, names in self._answers():
+            check(response.error_code, "fetch")
+            for topic in response.responses:
+                for partition_data in topic.partitions:
+                    partition = TopicPartition(topic.topic or names[topic.topic_id], partition_data.partition_index)
+                    chunks += self._taken(partition, partition_data, errors)
         chunks += self._unpack()
         if errors and not chunks:
             raise errors[0]
@@ -131,21 +137,23 @@ class Fetcher:
     def _answers(self) -> list[tuple[FetchResponse, dict[bytes, str]]]:
         """Send the requests to all leaders, then receive all responses: their waits overlap.  A leader that throttles
         this client is left out."""
-        links = [(self._client.node(node), places) for node, places in self._client.by_leader(self.positions).items()]
-        ready = [(link, self._request(places)) for link, places in links if not link.throttled_s]
+        links = [
+            (self._client.node(node), partitions) for node, partitions in self._client.by_leader(self.positions).items()
+        ]
+        ready = [(link, self._request(partitions)) for link, partitions in links if not link.throttled_s]
         self.throttled = len(ready) < len(links)
         if not ready:
             wait_s = min(max(THROTTLE_CHECK_S, self._wait_ms / 1000), *(link.throttled_s for link, _ in links))
             sleep(self._client.deadline.bound(wait_s, "a quota allowed the next fetch"))
-        asked: list[tuple[Link, Ticket[FetchResponse], dict[bytes, str]]] = []
+        in_flight: list[tuple[Link, Ticket[FetchResponse], dict[bytes, str]]] = []
         try:
             for link, (request, names) in ready:
                 highest = BY_NAME if NO_TOPIC_ID in names else None
                 timeout_s = REQUEST_TIMEOUT_S + self._wait_ms / 1000
-                asked.append((link, link.send(request, highest=highest, timeout_s=timeout_s), names))
-            return [(link.receive(ticket), names) for link, ticket, names in asked]
+                in_flight.append((link, link.send(request, highest=highest, timeout_s=timeout_s), names))
+            return [(link.receive(ticket), names) for link, ticket, names in in_flight]
         except BaseException:
-            for link, _, _ in asked:
+            for link, _, _ in in_flight:
                 link.close()  # A response may still arrive on it.
             raise
 
@@ -153,39 +161,41 @@ class Fetcher:
         """The next records of those that were fetched.  The records before one that cannot be read are returned; the
         next poll fetches it again, and raises."""
         chunks: list[Chunk] = []
-        room = POLL_BYTES_MAX
-        while self._backlog and room > 0:
+        budget = POLL_BYTES_MAX
+        while self._backlog and budget > 0:
             fetched = self._backlog.popleft()
             if self.positions.get(fetched.place) != fetched.position:  # The caller has moved the position.
                 continue
-            found, after = RecordColumns(), fetched.after
+            records, after = RecordColumns(), fetched.after
             try:
                 for piece in fetched.pieces:
-                    found.extend(piece.records)
-                    room -= piece.weight
-                    if room <= 0:
-                        after = found.offsets[-1] + 1
+                    records.extend(piece.records)
+                    budget -= piece.weight
+                    if budget <= 0:
+                        after = records.offsets[-1] + 1
                         self._backlog.appendleft(fetched._replace(position=after))
                         break
             except ClientError:
-                if not found and not chunks:
+                if not records and not chunks:
                     raise
-                after, room = found[-1].offset + 1 if found else fetched.position, 0
+                after, budget = records[-1].offset + 1 if records else fetched.position, 0
             self.positions[fetched.place] = after
-            chunks.append(Chunk(fetched.place, found if self._columns else list(found), after))
+            chunks.append(Chunk(fetched.place, records if self._columns else list(records), after))
         return chunks
 
-    def _request(self, places: Iterable[TopicPartition]) -> tuple[FetchRequest, dict[bytes, str]]:
+    def _request(self, partitions: Iterable[TopicPartition]) -> tuple[FetchRequest, dict[bytes, str]]:
         topics: dict[str, list[FetchPartition]] = {}
-        for place in sorted(places):
-            row = FetchPartition(
-                partition=place.partition,
-                fetch_offset=self.positions[place],
+        for partition in sorted(partitions):
+            entry = FetchPartition(
+                partition=partition.partition,
+                fetch_offset=self.positions[partition],
                 partition_max_bytes=PARTITION_BYTES_MAX,
             )
-            topics.setdefault(place.topic, []).append(row)
+            topics.setdefault(partition.topic, []).append(entry)
         ids = {name: self._client.id_of(name) for name in topics}
-        wanted = [FetchTopic(topic=name, topic_id=ids[name], partitions=tuple(rows)) for name, rows in topics.items()]
+        wanted = [
+            FetchTopic(topic=name, topic_id=ids[name], partitions=tuple(entries)) for name, entries in topics.items()
+        ]
         request = FetchRequest(
             replica_id=-1,
             max_wait_ms=self._wait_ms,
@@ -196,44 +206,50 @@ class Fetcher:
         )
         return request, {ids[name]: name for name in topics}
 
-    def _taken(self, place: TopicPartition, row: PartitionData, errors: list[ServerError]) -> list[Chunk]:
+    def _taken(self, partition: TopicPartition, response: PartitionData, errors: list[ServerError]) -> list[Chunk]:
         """Put the batches of a partition into the backlog; with `raw`, pass them on and return their chunk."""
-        if row.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-            if not self._moved_into_range(place):
-                errors.append(ServerError(ErrorCode.OFFSET_NOT_AVAILABLE, f"fetch from {place}"))
+        if response.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+            if not self._moved_into_range(partition):
+                errors.append(ServerError(ErrorCode.OFFSET_NOT_AVAILABLE, f"fetch from {partition}"))
             return []
-        if row.error_code:
-            error = ServerError(row.error_code, f"fetch from {place}")
+        if response.error_code:
+            error = ServerError(response.error_code, f"fetch from {partition}")
             if not error.retriable:
                 raise error
             errors.append(error)
             return []
-        end = row.last_stable_offset if self._committed and row.last_stable_offset >= 0 else row.high_watermark
-        self.ends[place] = end
-        data = _data(row)
+        end = (
+            response.last_stable_offset
+            if self._committed and response.last_stable_offset >= 0
+            else response.high_watermark
+        )
+        self.ends[partition] = end
+        data = _data(response)
         if not len(data):
             return []
-        position = self.positions[place]
-        batches, after = _readable(place, data, position, row.aborted_transactions or () if self._committed else ())
+        position = self.positions[partition]
+        batches, after = _readable(
+            partition, data, position, response.aborted_transactions or () if self._committed else ()
+        )
         if self._raw is None:
-            found = (piece for batch in batches for piece in in_pieces(place, batch, position))
-            self._backlog.append(_Fetched(place, position, found, after))
+            pieces = (piece for batch in batches for piece in in_pieces(partition, batch, position))
+            self._backlog.append(_Fetched(partition, position, pieces, after))
             return []
-        self._raw(place, batches)
-        self.positions[place] = after
-        return [Chunk(place, [], after)]
+        self._raw(partition, batches)
+        self.positions[partition] = after
+        return [Chunk(partition, [], after)]
 
-    def _moved_into_range(self, place: TopicPartition) -> bool:
+    def _moved_into_range(self, partition: TopicPartition) -> bool:
         """Continue at the start of the log if the position was deleted, otherwise at `restart`.  False: the position is
         in range."""
-        at = self.positions[place]
-        first = offsets_at(self._client, {place: EARLIEST})[place]
-        last = offsets_at(self._client, {place: LATEST}, committed=self._committed)[place]
+        at = self.positions[partition]
+        first = offsets_at(self._client, {partition: EARLIEST})[partition]
+        last = offsets_at(self._client, {partition: LATEST}, committed=self._committed)[partition]
         if first <= at <= last:
             return False
-        self.positions[place] = first if at < first or self._restart == EARLIEST else last
+        self.positions[partition] = first if at < first or self._restart == EARLIEST else last
         self.skipped.append(
-            f"{place} has offsets {first} to {last}: {at} was requested, reading from {self.positions[place]}"
+            f"{partition} has offsets {first} to {last}: {at} was requested, reading from {self.positions[partition]}"
         )
         return True
 
@@ -261,35 +277,35 @@ def fetch_first_record(
 ) -> FirstRecord:
     """One small fetch from the leader, without retries, for the first record from `offset` on.  A record above
     `record_bytes_max` is `Omitted`."""
-    asked = FetchPartition(partition=place.partition, fetch_offset=offset, partition_max_bytes=GLIMPSE_BYTES)
-    topics = (FetchTopic(topic=place.topic, partitions=(asked,)),)
+    partition = FetchPartition(partition=place.partition, fetch_offset=offset, partition_max_bytes=GLIMPSE_BYTES)
+    topics = (FetchTopic(topic=place.topic, partitions=(partition,)),)
     request = FetchRequest(replica_id=-1, max_bytes=GLIMPSE_BYTES, isolation_level=int(read_committed), topics=topics)
-    answer = link.ask(request, highest=BY_NAME)
-    check(answer.error_code, "fetch")
-    row = next((row for topic in answer.responses for row in topic.partitions), None)
-    if row is None:  # The client is throttled.
+    response = link.ask(request, highest=BY_NAME)
+    check(response.error_code, "fetch")
+    result = next((entry for topic in response.responses for entry in topic.partitions), None)
+    if result is None:  # The client is throttled.
         return FirstRecord(None, offset, 0)
-    check(row.error_code, f"fetch from {place}")
-    data = _data(row)
-    batches, after = _readable(place, data, offset, row.aborted_transactions or ())
+    check(result.error_code, f"fetch from {place}")
+    data = _data(result)
+    batches, after = _readable(place, data, offset, result.aborted_transactions or ())
     each = (unpacked(place, batch, offset, record_bytes_max=record_bytes_max, omit=True) for batch in batches)
-    found = next((record for records in each for record in records), None)
-    open_transaction = row.last_stable_offset if 0 <= row.last_stable_offset < row.high_watermark else None
-    return FirstRecord(found, after if found is None else found.offset, len(data), open_transaction)
+    first = next((record for records in each for record in records), None)
+    open_transaction = result.last_stable_offset if 0 <= result.last_stable_offset < result.high_watermark else None
+    return FirstRecord(first, after if first is None else first.offset, len(data), open_transaction)
 
 
-def _data(row: PartitionData) -> memoryview:
-    assert not isinstance(row.records, tuple), "only a broker's own responses are in pieces"
-    return memoryview(row.records or b"")
+def _data(partition_data: PartitionData) -> memoryview:
+    assert not isinstance(partition_data.records, tuple), "only a broker's own responses are in pieces"
+    return memoryview(partition_data.records or b"")
 
 
 def _readable(
-    place: TopicPartition, data: memoryview, position: int, aborted: Iterable[AbortedTransaction]
+    partition: TopicPartition, data: memoryview, position: int, aborted: Iterable[AbortedTransaction]
 ) -> tuple[list[memoryview], int]:
     """The batches from `position` on that have records for consumers, and the offset after all whole batches."""
-    waiting = sorted([(row.first_offset, row.producer_id) for row in aborted])
+    waiting = sorted([(txn.first_offset, txn.producer_id) for txn in aborted])
     aborting: set[int] = set()
-    found = []
+    readable = []
     batches = scan(data)
     for batch in batches:
         header = batch.header
@@ -298,21 +314,23 @@ def _readable(
         while waiting and waiting[0][0] <= header.last_offset:
             aborting.add(waiting.pop(0)[1])
         if header.is_control:
-            if header.producer_id in aborting and _is_abort(place, data, batch):
+            if header.producer_id in aborting and _is_abort(partition, data, batch):
                 aborting.discard(header.producer_id)
         elif not (header.is_transactional and header.producer_id in aborting):
             if not check_crc(data, batch.at):
-                raise ClientError(f"the batch at offset {header.base_offset} of {place} is damaged: its CRC is wrong")
+                raise ClientError(
+                    f"the batch at offset {header.base_offset} of {partition} is damaged: its CRC is wrong"
+                )
             if header.count:
-                found.append(data[batch.at : batch.at + header.size])
+                readable.append(data[batch.at : batch.at + header.size])
         position = header.next_offset
     if batches.torn is not None and batches.end == 0:
-        raise ClientError(f"{place} at offset {position} cannot be read: {batches.torn}")
-    return found, position
+        raise ClientError(f"{partition} at offset {position} cannot be read: {batches.torn}")
+    return readable, position
 
 
-def _is_abort(place: TopicPartition, data: memoryview, batch: Batch) -> bool:
-    for record in unpacked(place, data[batch.at : batch.at + batch.header.size]):
+def _is_abort(partition: TopicPartition, data: memoryview, batch: Batch) -> bool:
+    for record in unpacked(partition, data[batch.at : batch.at + batch.header.size]):
         if record.key is not None and len(record.key) >= 4:
             return int.from_bytes(record.key[2:4], "big") == ABORT
     return False

@@ -1,9 +1,8 @@
-"""One connection to one broker: sends requests and receives their responses, in order.
+"""This module has the connection to one broker, which negotiates API versions, sends requests and receives their
+responses in order. It does not retry.
 
-Knows: sockets, frames, the API versions that both sides support.  Does not know: what requests mean, other brokers,
-retries.
-Invariant: after any failure the connection is closed.  A response is only returned for its own request.  No
-request is sent while the broker throttles the connection (KIP-219).
+Invariant: after any failure the connection is closed.  A response is only returned for its own request.  No request is
+sent while the broker throttles the connection (KIP-219).
 """
 
 from __future__ import annotations
@@ -45,7 +44,7 @@ IN_PLACE = range(64 << 10, 8 << 20)
 """Responses of these sizes are received straight into their buffer."""
 
 THROTTLES_AFTERWARDS = 2
-"""Brokers with this version of ApiVersions answer at once and throttle afterwards; older ones delay the response."""
+"""Brokers with this version of ApiVersions respond at once and throttle afterwards; older ones delay the response."""
 
 JOIN_GROUP, TXN_OFFSET_COMMIT = 11, 28
 
@@ -56,34 +55,36 @@ SOFTWARE = ("odradek-cli", VERSION)
 
 def addresses(text: str) -> tuple[Address, ...]:
     """The addresses of `host[:port],[v6]:port,…`.  Raises ValueError with a message for the user."""
-    found = [_address(part.strip()) for part in text.split(",") if part.strip()]
-    if not found:
+    parsed = [_address(part.strip()) for part in text.split(",") if part.strip()]
+    if not parsed:
         raise ValueError("no broker is named: use HOST:PORT")
-    return tuple(found)
+    return tuple(parsed)
 
 
 def _address(text: str) -> Address:
-    """Without a host it is this machine, as for Kafka's tools."""
-    found = parse_address(without_protocol(text), DEFAULT_PORT)
-    if found is None or not found.port:
+    """Parse one address. Without a host it means this machine, as for Kafka's tools."""
+    address = parse_address(without_protocol(text), DEFAULT_PORT)
+    if address is None or not address.port:
         raise ValueError(f"{text!r} is not the address of a broker: use HOST:PORT")
-    return Address(found.host or "localhost", found.port)
+    return Address(address.host or "localhost", address.port)
 
 
 R_co = TypeVar("R_co", covariant=True)
 
 
 class Ticket(NamedTuple, Generic[R_co]):
-    """A request that was sent, with everything needed to decode its response, which has the type given."""
+    """A `Ticket` stands for a request that was sent, and has what is needed to decode the response. The type parameter
+    is the type of the response."""
 
     key: int
     version: int
     correlation_id: int
     by: float
+    """The deadline for the response, in monotonic seconds."""
 
 
 def _typed(ask: Callable[..., object]) -> Ask:
-    """Tells a type checker which response each request gets."""
+    """Give `ask` the type that maps each request class to its response class, for type checkers."""
     return cast("Ask", ask)
 
 
@@ -94,7 +95,8 @@ def _key(api: type | int) -> int:
 
 
 class Link:
-    """A connection with known API versions.  Opening it raises `Unreachable`, `Garbled` or `NotAuthenticated`."""
+    """A `Link` is a connection to one broker whose API versions are known. Opening it raises `Unreachable`, `Garbled`
+    or `NotAuthenticated`."""
 
     def __init__(
         self, address: Address, client_id: str, security: ClientSecurity | None = None, deadline: Deadline | None = None
@@ -103,13 +105,14 @@ class Link:
         self._deadline = deadline or Deadline()
         self._throttled_until = 0.0
         self.ranges: dict[int, tuple[int, int]] = {}
+        """For each API key, the lowest and the highest version that the broker serves."""
         self._client_id = client_id
         self._last_id = 0
         self._open = True
         self._security = security
         self._log_in_at = float("inf")
         self._early: deque[memoryview] = deque()
-        """Responses that were read to reach that of a new login."""
+        """Responses to earlier requests that were read while waiting for the response to a re-authentication."""
         self._admitted = security is not None and security.logs_in
         """Whether the broker cannot be waiting for a login."""
         try:
@@ -146,7 +149,7 @@ class Link:
             raise
 
     def _ask_ahead(self, body: object) -> object:
-        """As `ask`, while earlier requests may wait for `receive`."""
+        """Send a request and wait for its response. Responses to earlier requests are kept for `receive`."""
         ticket, last = self.send(body), 0
         frame = self._frame(ticket)
         while last < (last := int.from_bytes(frame[:4])) < ticket.correlation_id:
@@ -165,7 +168,8 @@ class Link:
         return refusal or Unreachable(f"the connection to {self.address} closed: {reason(error)}{hint}", uncertain=sent)
 
     def _missing_login(self) -> NotAuthenticated | None:
-        """A listener with SASL closes a connection without a login, and gives no reason: ask for its mechanisms."""
+        """The error to raise if the broker requires a login. A SASL listener closes an unauthenticated connection
+        without a reason, so this requests its mechanisms on a second connection."""
         from odradek.core.wire.sasl import SaslHandshakeRequest  # noqa: PLC0415 - start-up time
 
         with (
@@ -173,10 +177,10 @@ class Link:
             closing(Link(self.address, self._client_id, self._security, self._deadline)) as other,
         ):
             other._admitted = True
-            answer = other.ask(SaslHandshakeRequest(), timeout_s=CONNECT_TIMEOUT_S)
-            if answer.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
+            response = other.ask(SaslHandshakeRequest(), timeout_s=CONNECT_TIMEOUT_S)
+            if response.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
                 return NotAuthenticated(
-                    f"{self.address} requires a login with {' or '.join(answer.mechanisms)[:200]!a}: set "
+                    f"{self.address} requires a login with {' or '.join(response.mechanisms)[:200]!a}: set "
                     "security.protocol, sasl.mechanism, sasl.username and sasl.password"
                 )
         return None
@@ -213,10 +217,10 @@ class Link:
         Raises `Unsupported`."""
         key = _key(request)
         api = APIS[key]
-        low, high = self.ranges.get(key, (0, -1))
-        best = api.agreed(low, high if highest is None else min(high, highest))
+        min_version, max_version = self.ranges.get(key, (0, -1))
+        best = api.agreed(min_version, max_version if highest is None else min(max_version, highest))
         if best is None:
-            why = f"serves versions {low} to {high} of it" if high >= 0 else "does not serve it"
+            why = f"serves versions {min_version} to {max_version} of it" if max_version >= 0 else "does not serve it"
             raise Unsupported(f"{api.name} cannot be used: the broker at {self.address} {why}")
         return best
 
@@ -248,7 +252,7 @@ class Link:
         if monotonic() >= self._log_in_at:
             self._log_in()
         key = _key(type(body))
-        if key == TXN_OFFSET_COMMIT and highest is None and any(one.name for one in entries(body, "topics")):
+        if key == TXN_OFFSET_COMMIT and highest is None and any(topic.name for topic in entries(body, "topics")):
             highest = 5  # Later versions carry no names of topics.
         return self._send(body, key, self.version(key, highest), timeout_s)
 
@@ -278,11 +282,11 @@ class Link:
     def _decoded(self, frame: memoryview, ticket: Ticket[R_co]) -> R_co:
         self._admitted |= ticket.key != API_VERSIONS
         try:
-            found, body = answer_of(ticket.key, ticket.version, frame)
+            correlation_id, body = answer_of(ticket.key, ticket.version, frame)
         except WireError as error:
             self.close()
             raise Garbled(f"{self.address} sent a response that cannot be decoded: {error}") from None
-        self._expect(found, ticket)
+        self._expect(correlation_id, ticket)
         throttle_ms = getattr(body, "throttle_time_ms", 0)
         if throttle_ms > 0 and self.ranges.get(API_VERSIONS, (0, THROTTLES_AFTERWARDS))[1] >= THROTTLES_AFTERWARDS:
             self._throttled_until = max(self._throttled_until, monotonic() + throttle_ms / 1000)
@@ -305,23 +309,23 @@ class Link:
     def _exactly(self, size: int, ticket: Ticket[object]) -> bytearray:
         """Exactly `size` bytes.  Above `IN_PLACE` the buffer grows with the received bytes, not with the announced
         size."""
-        in_place, have = size in IN_PLACE, 0
-        found, what = bytearray(size if in_place else 0), APIS[ticket.key].name
+        in_place, filled = size in IN_PLACE, 0
+        buffer, what = bytearray(size if in_place else 0), APIS[ticket.key].name
         silence_s = inf if ticket.key == JOIN_GROUP else self._deadline.wait_s_max  # A join waits for other members.
         try:
-            while have < size:
+            while filled < size:
                 left = ticket.by - monotonic()
                 if left <= 0:
                     raise TimeoutError
                 self._socket.settimeout(min(left, silence_s))
                 if in_place:
-                    got = self._socket.recv_into(memoryview(found)[have:])
+                    received = self._socket.recv_into(memoryview(buffer)[filled:])
                 else:
-                    found += self._socket.recv(min(size - have, 1 << 20))
-                    got = len(found) - have
-                if not got:
+                    buffer += self._socket.recv(min(size - filled, 1 << 20))
+                    received = len(buffer) - filled
+                if not received:
                     raise ConnectionError("the broker closed it")
-                have += got
+                filled += received
         except TimeoutError:
             self.close()
             self._deadline.ran_out = True
@@ -332,25 +336,25 @@ class Link:
         except BaseException:
             self.close()
             raise
-        return found
+        return buffer
 
     def _settle(self, version: int) -> None:
-        """Request the API versions.  A broker that does not support the version of this request answers in version 0
+        """Request the API versions. A broker that does not support the version of this request responds in version 0
         (KIP-511)."""
-        hello = ApiVersionsRequest(client_software_name=SOFTWARE[0], client_software_version=SOFTWARE[1])
-        ticket = self._send(hello, API_VERSIONS, version, CONNECT_TIMEOUT_S)
+        request = ApiVersionsRequest(client_software_name=SOFTWARE[0], client_software_version=SOFTWARE[1])
+        ticket = self._send(request, API_VERSIONS, version, CONNECT_TIMEOUT_S)
         frame = self._frame(ticket)
         refused = version > 0 and int.from_bytes(frame[4:6], "big", signed=True) == ErrorCode.UNSUPPORTED_VERSION
         try:
-            found, body = answer_of(API_VERSIONS, 0 if refused else version, frame)
+            correlation_id, body = answer_of(API_VERSIONS, 0 if refused else version, frame)
         except WireError as error:
             if refused:
                 self._settle(0)  # librdkafka's mock cluster sends an error in its own format
                 return
             raise Garbled(f"{self.address} does not speak Kafka's protocol: {error}") from None
-        self._expect(found, ticket)
+        self._expect(correlation_id, ticket)
         assert isinstance(body, ApiVersionsResponse)
-        ranges = {row.api_key: (row.min_version, row.max_version) for row in body.api_keys}
+        ranges = {api.api_key: (api.min_version, api.max_version) for api in body.api_keys}
         if refused:
             self._settle(min(version - 1, max(0, ranges.get(API_VERSIONS, (0, 0))[1])))
             return

@@ -1,6 +1,6 @@
-"""A member of a classic consumer group: joins, assigns partitions when it leads, sends heartbeats, commits, and leaves.
+"""This module is a member of a classic consumer group: it joins, assigns partitions by range when it is the leader,
+sends heartbeats, commits, and leaves.
 
-Knows: the group requests and the range strategy.  Does not know: records, output.
 Invariant: offsets are committed only in the generation in which their partitions were assigned.
 """
 
@@ -41,18 +41,19 @@ AGAIN = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION, ErrorCod
 
 
 class Role(NamedTuple):
-    """What a member joins as; a consumer by default.  `assign` makes all assignments from the members' metadata."""
+    """A `Role` is the group protocol with which a member joins; the default is that of a consumer."""
 
     protocol_type: str
     name: str
     metadata: bytes
     assign: Callable[[Mapping[str, bytes]], Mapping[str, bytes]]
+    """The assignor: from the metadata of each member, it makes the assignment of each member."""
     session_timeout_ms: int
     heartbeat_s: float
 
 
 class GroupMember:
-    """One membership.  `assigned` is valid from `join` until `beat` or `commit` returns False."""
+    """A `GroupMember` is one membership in a classic group."""
 
     def __init__(self, client: Client, group: str, topics: tuple[str, ...], role: Role | None = None) -> None:
         metadata = encode_versioned(ConsumerProtocolSubscription(topics=topics), PROTOCOL_VERSION)
@@ -60,6 +61,7 @@ class GroupMember:
         self.synced = (-1, "", b"")
         """The generation, the member's id and its encoded assignment, after `join`."""
         self.assigned: tuple[TopicPartition, ...] = ()
+        """The member's partitions. They are valid from `join` until `beat` or `commit` returns False."""
         self._client = client
         self._group = group
         self._id = ""
@@ -107,37 +109,39 @@ class GroupMember:
         members = {member.member_id: bytes(member.metadata) for member in joined.members}
         return self._sync(joined, self._role.assign(members) if leads else {})
 
-    def _sync(self, joined: JoinGroupResponse, shares: Mapping[str, bytes]) -> tuple[TopicPartition, ...]:
+    def _sync(self, joined: JoinGroupResponse, assignments: Mapping[str, bytes]) -> tuple[TopicPartition, ...]:
         request = SyncGroupRequest(
             group_id=self._group,
             generation_id=self._generation,
             member_id=self._id,
             protocol_type=self._role.protocol_type,
             protocol_name=joined.protocol_name,
-            assignments=tuple([SyncGroupRequestAssignment(member_id=m, assignment=a) for m, a in shares.items()]),
+            assignments=tuple([SyncGroupRequestAssignment(member_id=m, assignment=a) for m, a in assignments.items()]),
         )
         link = self._client.coordinator(self._group, separate=True)
-        answer = link.ask(request, timeout_s=REBALANCE_TIMEOUT_MS / 1000 + 30)
-        check(answer.error_code, f"join group {self._group}")
-        self.synced = (self._generation, self._id, bytes(answer.assignment or b""))
-        if not answer.assignment or self._role.protocol_type != PROTOCOL_TYPE:
+        response = link.ask(request, timeout_s=REBALANCE_TIMEOUT_MS / 1000 + 30)
+        check(response.error_code, f"join group {self._group}")
+        self.synced = (self._generation, self._id, bytes(response.assignment or b""))
+        if not response.assignment or self._role.protocol_type != PROTOCOL_TYPE:
             return ()
-        assignment, _ = decode_versioned(ConsumerProtocolAssignment, bytes(answer.assignment))
-        places = [
+        assignment, _ = decode_versioned(ConsumerProtocolAssignment, bytes(response.assignment))
+        partitions = [
             TopicPartition(topic.topic, index) for topic in assignment.assigned_partitions for index in topic.partitions
         ]
-        return tuple(sorted(places))
+        return tuple(sorted(partitions))
 
     def _share_out(self, members: Mapping[str, bytes]) -> dict[str, bytes]:
-        wishes: dict[str, tuple[str, ...]] = {}
+        subscriptions: dict[str, tuple[str, ...]] = {}
         for member, metadata in members.items():
             subscription, _ = decode_versioned(ConsumerProtocolSubscription, metadata)
-            wishes[member] = tuple(subscription.topics)
-        names = sorted({name for topics in wishes.values() for name in topics})
-        found = self._client.cluster(names).topics
-        counts = {name: len(found[name].partitions) for name in names if name in found and not found[name].error}
-        shares = shared_by_range(wishes, counts)
-        return {member: _encoded(places) for member, places in shares.items()}
+            subscriptions[member] = tuple(subscription.topics)
+        names = sorted({name for topics in subscriptions.values() for name in topics})
+        described = self._client.cluster(names).topics
+        counts = {
+            name: len(described[name].partitions) for name in names if name in described and not described[name].error
+        }
+        assignments = shared_by_range(subscriptions, counts)
+        return {member: _encoded(partitions) for member, partitions in assignments.items()}
 
     def beat(self) -> bool:
         """Send a heartbeat when it is due.  False: the assignment has ended; commit and join again."""
@@ -145,8 +149,8 @@ class GroupMember:
             return True
         request = HeartbeatRequest(group_id=self._group, generation_id=self._generation, member_id=self._id)
         try:
-            answer = self._client.coordinator(self._group, separate=True).ask(request)
-            check(answer.error_code, f"group {self._group}")
+            response = self._client.coordinator(self._group, separate=True).ask(request)
+            check(response.error_code, f"group {self._group}")
         except ServerError as error:
             if error.code in AGAIN:
                 return False
@@ -181,8 +185,8 @@ class GroupMember:
         try:
             link = self._client.coordinator(self._group, separate=True)
             if link.version(LeaveGroupRequest) >= 3:
-                who = (MemberIdentity(member_id=self._id, reason="the consumer is being closed"),)
-                link.ask(LeaveGroupRequest(group_id=self._group, members=who))
+                members = (MemberIdentity(member_id=self._id, reason="the consumer is being closed"),)
+                link.ask(LeaveGroupRequest(group_id=self._group, members=members))
             else:
                 link.ask(LeaveGroupRequest(group_id=self._group, member_id=self._id))
         except Unsupported:
@@ -197,20 +201,22 @@ def shared_by_range(
 ) -> dict[str, list[TopicPartition]]:
     """Kafka's range strategy: each member, in the order of ids, gets a contiguous range of each topic; the first ones
     get the remainder."""
-    shares: dict[str, list[TopicPartition]] = {member: [] for member in sorted(wishes)}
+    assignments: dict[str, list[TopicPartition]] = {member: [] for member in sorted(wishes)}
     for topic in sorted(counts):
-        takers = [member for member in shares if topic in wishes[member]]
-        if not takers:
+        subscribers = [member for member in assignments if topic in wishes[member]]
+        if not subscribers:
             continue
-        each, rest = divmod(counts[topic], len(takers))
+        each, rest = divmod(counts[topic], len(subscribers))
         at = 0
-        for index, member in enumerate(takers):
+        for index, member in enumerate(subscribers):
             size = each + (index < rest)
-            shares[member] += [TopicPartition(topic, number) for number in range(at, at + size)]
+            assignments[member] += [TopicPartition(topic, number) for number in range(at, at + size)]
             at += size
-    return shares
+    return assignments
 
 
-def _encoded(places: list[TopicPartition]) -> bytes:
-    topics = [ConsumerProtocolTopicPartition(topic=topic, partitions=indexes) for topic, indexes in by_topic(places)]
+def _encoded(partitions: list[TopicPartition]) -> bytes:
+    topics = [
+        ConsumerProtocolTopicPartition(topic=topic, partitions=indexes) for topic, indexes in by_topic(partitions)
+    ]
     return encode_versioned(ConsumerProtocolAssignment(assigned_partitions=tuple(topics)), PROTOCOL_VERSION)

@@ -1,6 +1,6 @@
-"""The admin calls as methods of `Client`: `client.create_topics(…)` is `admin.topics.create_topics(client, …)`.
+"""This module makes the admin functions methods of `Client`: `client.create_topics(…)` is
+`admin.topics.create_topics(client, …)`.
 
-Knows: which function each method is.  Does not know: what it does.
 Invariant: a module of `admin` is imported at the first use of one of its methods; a type checker sees the function
 itself.  A call about several items returns `Results`.
 """

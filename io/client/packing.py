@@ -1,6 +1,5 @@
-"""Makes a producer's batch of records in columns, with few steps of Python for each record.
+"""This module encodes a producer's batch from records in columns, with few steps of Python for each record.
 
-Knows: the layout of a record.  Does not know: partitions, sequences.
 Invariant: the bytes are those that `core.records.build` gives for the same records, numbered from 0.
 """
 
@@ -18,15 +17,15 @@ REMEMBERED = range(-1, 16384)
 
 
 class _Varints(dict[int, bytes]):
-    """The bytes of each number."""
+    """A cache of the varint encodings of the numbers in `REMEMBERED`. Other numbers are encoded each time."""
 
     def __missing__(self, value: int) -> bytes:
         out = bytearray()
         put_varint(out, value)
-        found = bytes(out)
+        encoded = bytes(out)
         if value in REMEMBERED:
-            self[value] = found
-        return found
+            self[value] = encoded
+        return encoded
 
 
 _varint = _Varints().__getitem__
@@ -48,8 +47,8 @@ def packed(records: RecordColumns, compression: int, identity: tuple[int, int], 
 
 
 def _blobs(column: list[bytes | None]) -> tuple[Iterable[bytes], ...]:
-    """The lengths, and the contents."""
-    present = [one for one in column if one is not None]
+    """The encoding of a column of keys or values, as one or two iterables that have an item for each record."""
+    present = [blob for blob in column if blob is not None]
     if not present:
         return (repeat(_varint(-1)),)
     return (map(_varint, map(len, present)), present) if len(present) == len(column) else (map(_blob, column),)

@@ -1,8 +1,8 @@
-"""Writes records in batches, with one batch in flight to each partition: this keeps the order and prevents duplicates.
+"""This module writes records in batches. Only one batch is in flight to each partition, which keeps the order and
+prevents duplicates.
 
-Knows: Produce, producer ids, Kafka's partitioner.  Does not know: where records come from.
-Invariant: the batches of a partition are written in the order in which they were made.  None is written twice,
-unless idempotence is switched off: it has a producer id and a sequence number, or it is not sent again.
+Invariant: the batches of a partition are written in the order in which they were made.  Unless idempotence is switched
+off, no batch is written twice: it has a producer id and a sequence number, or it is not sent again.
 """
 
 from bisect import bisect_right
@@ -62,21 +62,23 @@ class _Batch(NamedTuple):
 
 
 class _Lane:
-    """The records that wait to be written to one partition: closed batches, and the records of the next one.
-    `uncertain`: the first batch was sent, and may have been written.  `lost`: a new leader lacks earlier batches,
-    as acks 1 allows, and rejects the next sequence number."""
+    """A `_Lane` holds the records that wait to be written to one partition."""
 
     __slots__ = ("batches", "identity", "lost", "open", "open_bytes", "sequence", "uncertain")
 
     def __init__(self) -> None:
         self.batches: deque[_Batch] = deque()
+        """The closed batches, in the order in which they are sent."""
         self.open = RecordColumns()
+        """The records of the next batch."""
         self.open_bytes = 0
         self.sequence = 0
         self.uncertain = False
+        """Whether the first batch was sent, and may have been written."""
         self.lost = False
+        """Whether a new leader lacks earlier batches, as acks 1 allows, and rejects the next sequence number."""
         self.identity: tuple[int, int] | None = None
-        """Its own producer id and epoch, after `restart`."""
+        """The producer id and epoch for this partition alone, after `restart`."""
 
     def restart(self, identity: tuple[int, int]) -> None:
         """Number the waiting batches from 0, for a new producer id."""
@@ -95,12 +97,11 @@ class _Lane:
 
 
 class Producer:
-    """Collects records with `put`; they are written when there are enough, and at `flush`.
+    """A `Producer` collects records with `put`, and writes them when there are enough, and at `flush`.
 
     `told` is called for every delivery.  With `idempotent` a retry cannot duplicate a record: with acks 1 and "all" the
-    batches have a producer id (KIP-98), and with acks 0 a request that was sent is never repeated.  Without it,
-    `repeated` counts the records that were sent again although they may have been written.  `columns`: the records of
-    deliveries are `RecordColumns`, not lists.
+    batches have a producer id (KIP-98), and with acks 0 a request that was sent is never repeated.  With `columns`, the
+    records of deliveries are `RecordColumns`, not lists.
     """
 
     def __init__(
@@ -121,6 +122,7 @@ class Producer:
         self._idempotent = idempotent
         self._needs_identity = idempotent and acks != 0 and identity[0] == NO_PRODUCER
         self.repeated = 0
+        """Without `idempotent`, the number of records that were sent again although they may have been written."""
         self._told = told
         self._columns = columns
         self._lanes: dict[TopicPartition, _Lane] = {}
@@ -156,10 +158,10 @@ class Producer:
 
     def _lane(self, topic: str, partition: int | None, key: bytes | None, size: int) -> _Lane:
         """The lane of a record, with an open batch that is empty or has room for it."""
-        place = self._place(topic, partition, key)
-        lane = self._lanes.get(place)
+        target = self._place(topic, partition, key)
+        lane = self._lanes.get(target)
         if lane is None:
-            lane = self._lanes[place] = _Lane()
+            lane = self._lanes[target] = _Lane()
         if lane.open_bytes + size > BATCH_BYTES:
             lane.cut()
             self._sticky.pop(topic, None)
@@ -178,10 +180,10 @@ class Producer:
         self._sticky.clear()
         self._pending_bytes = 0
         backoff = self._client.backoff()
-        while waiting := [place for place, lane in self._lanes.items() if lane.batches]:
+        while waiting := [partition for partition, lane in self._lanes.items() if lane.batches]:
             if self._needs_identity:
                 self._identify()
-            for lane in (self._lanes[place] for place in waiting if self._lanes[place].lost):
+            for lane in (self._lanes[partition] for partition in waiting if self._lanes[partition].lost):
                 lane.restart(self._client.retry(self.new_identity))
             errors = self._round(waiting)
             if not errors:
@@ -191,7 +193,7 @@ class Producer:
                 self._client.forget()
 
     def _identify(self) -> None:
-        """With acks 1, records are also written where producer ids are not available."""
+        """Get a producer id. With acks 1, records are also written where producer ids are not available."""
         try:
             self._identity = self._client.retry(self.new_identity)
         except ClientError as error:
@@ -204,9 +206,9 @@ class Producer:
         from odradek.core.wire.producers import InitProducerIdRequest  # noqa: PLC0415 - start-up time
 
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=INT32_MAX)
-        answer = self._client.any().ask(request)
-        check(answer.error_code, "a producer id")
-        return answer.producer_id, answer.producer_epoch
+        response = self._client.any().ask(request)
+        check(response.error_code, "a producer id")
+        return response.producer_id, response.producer_epoch
 
     # -- which partition
 
@@ -231,112 +233,121 @@ class Producer:
             backoff = Backoff(min(5.0, self._client.patience_s), self._client.deadline)
             while True:
                 try:
-                    found = self._client.topic(topic, create=True)
-                    if len(found.partitions) >= at_least or not backoff.pause():
+                    metadata = self._client.topic(topic, create=True)
+                    if len(metadata.partitions) >= at_least or not backoff.pause():
                         break
                     self._client.forget()
                 except ClientError as error:
                     backoff.wait(error)
-            count = self._counts[topic] = len(found.partitions)
+            count = self._counts[topic] = len(metadata.partitions)
         return count
 
     # -- writing
 
     def _round(self, waiting: list[TopicPartition]) -> list[ClientError]:
-        """Send the first batch of each partition to its leader; returns the errors.  Every response is read before
-        an error is raised or a delivery is told, so a later `flush` does not send a written batch again."""
+        """Send the first batch of each partition to its leader, and return the errors. Every response is read before an
+        error is raised or a delivery is reported, so a later `flush` does not send a written batch again."""
         errors: list[ClientError] = []
         deliveries: list[Delivery] = []
-        asked: list[tuple[Link, Ticket[ProduceResponse], dict[bytes, str], list[TopicPartition]]] = []
+        in_flight: list[tuple[Link, Ticket[ProduceResponse], dict[bytes, str], list[TopicPartition]]] = []
         try:
             leaders = self._client.by_leader(waiting)
-            requests = {node: self._request(places) for node, places in leaders.items()}
+            requests = {node: self._request(led) for node, led in leaders.items()}
         except ClientError as error:
             return [error]
         try:
-            for node, places in leaders.items():
+            for node, partitions in leaders.items():
                 try:
-                    link, ticket = self._send(node, places, *requests[node])
+                    link, ticket = self._send(node, partitions, *requests[node])
                 except ClientError as error:
                     errors.append(error)
                     continue
                 if self._acks:
-                    asked.append((link, ticket, requests[node][1], places))
+                    in_flight.append((link, ticket, requests[node][1], partitions))
                 else:
-                    deliveries += [self._delivered(place, -1, -1) for place in places]
-            while asked:
-                link, ticket, names, places = asked[0]
+                    deliveries += [self._delivered(partition, -1, -1) for partition in partitions]
+            while in_flight:
+                link, ticket, names, partitions = in_flight[0]
                 try:
                     self._judge(link.receive(ticket), names, deliveries, errors)
                 except ClientError as error:
                     errors.append(error)
-                del asked[0]
+                del in_flight[0]
         finally:
-            for link, _, _, _ in asked:
+            for link, _, _, _ in in_flight:
                 link.close()  # After an interruption these responses are never read.
         for delivery in deliveries:
             self._told(delivery)
         return errors
 
     def _send(
-        self, node: int, places: list[TopicPartition], request: ProduceRequest, names: dict[bytes, str]
+        self, node: int, partitions: list[TopicPartition], request: ProduceRequest, names: dict[bytes, str]
     ) -> tuple[Link, Ticket[ProduceResponse]]:
-        doubtful = [place for place in places if self._lanes[place].uncertain and self._identity[0] == NO_PRODUCER]
-        counts = [len(self._lanes[place].batches[0].records) for place in doubtful]
-        if doubtful and self._idempotent:
+        in_doubt = [
+            candidate
+            for candidate in partitions
+            if self._lanes[candidate].uncertain and self._identity[0] == NO_PRODUCER
+        ]
+        counts = [len(self._lanes[doubted].batches[0].records) for doubted in in_doubt]
+        if in_doubt and self._idempotent:
             raise ClientError(
-                f"{counts[0]} records may or may not have been written to {doubtful[0]}: the broker gave no producer "
+                f"{counts[0]} records may or may not have been written to {in_doubt[0]}: the broker gave no producer "
                 "id, so sending them again could duplicate them"
             )
         link = self._client.node(node)
         highest = BY_NAME if NO_TOPIC_ID in names else None
         ticket = link.send(request, highest=highest, timeout_s=WRITE_TIMEOUT_MS / 1000 + 5)
         self.repeated += sum(counts)
-        for place in places:
-            self._lanes[place].uncertain = True
+        for partition in partitions:
+            self._lanes[partition].uncertain = True
         return link, ticket
 
-    def _request(self, places: list[TopicPartition]) -> tuple[ProduceRequest, dict[bytes, str]]:
+    def _request(self, partitions: list[TopicPartition]) -> tuple[ProduceRequest, dict[bytes, str]]:
         topics: dict[str, list[PartitionProduceData]] = {}
-        for place in places:
-            identity = self._lanes[place].identity or self._identity
-            batch = self._lanes[place].batches[0]
+        for partition in partitions:
+            identity = self._lanes[partition].identity or self._identity
+            batch = self._lanes[partition].batches[0]
             sequence = NO_SEQUENCE if identity[0] == NO_PRODUCER else batch.sequence
             data = packed(batch.records, self._compression, identity, sequence)
-            topics.setdefault(place.topic, []).append(PartitionProduceData(index=place.partition, records=data))
+            topics.setdefault(partition.topic, []).append(PartitionProduceData(index=partition.partition, records=data))
         ids = {name: self._client.id_of(name) for name in topics}
-        rows = [TopicProduceData(name=name, topic_id=ids[name], partition_data=tuple(r)) for name, r in topics.items()]
-        request = ProduceRequest(acks=self._acks, timeout_ms=WRITE_TIMEOUT_MS, topic_data=tuple(rows))
+        entries = [
+            TopicProduceData(name=name, topic_id=ids[name], partition_data=tuple(r)) for name, r in topics.items()
+        ]
+        request = ProduceRequest(acks=self._acks, timeout_ms=WRITE_TIMEOUT_MS, topic_data=tuple(entries))
         return request, {ids[name]: name for name in topics}
 
     def _judge(
-        self, answer: ProduceResponse, names: dict[bytes, str], deliveries: list[Delivery], errors: list[ClientError]
+        self, response: ProduceResponse, names: dict[bytes, str], deliveries: list[Delivery], errors: list[ClientError]
     ) -> None:
-        for topic in answer.responses:
-            for row in topic.partition_responses:
-                place = TopicPartition(topic.name or names[topic.topic_id], row.index)
-                if row.error_code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
-                    deliveries.append(self._delivered(place, row.base_offset, row.log_append_time_ms))
+        for topic in response.responses:
+            for result in topic.partition_responses:
+                partition = TopicPartition(topic.name or names[topic.topic_id], result.index)
+                if result.error_code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
+                    deliveries.append(self._delivered(partition, result.base_offset, result.log_append_time_ms))
                     continue
-                lane, error = self._lanes[place], ServerError(row.error_code, f"write to {place}", _details(row))
+                lane, error = (
+                    self._lanes[partition],
+                    ServerError(result.error_code, f"write to {partition}", _details(result)),
+                )
                 lane.uncertain = error.uncertain
                 if error.code in SPLITTABLE and len(lane.batches[0].records) > 1:
-                    self._split(place)
+                    self._split(partition)
                 elif error.code in SEQUENCE_LOST and self._acks == 1 and lane.batches[0].sequence > 0:
                     lane.lost = True
                 else:
                     errors.append(error)
 
-    def _delivered(self, place: TopicPartition, base_offset: int, append_time: int) -> Delivery:
-        lane = self._lanes[place]
+    def _delivered(self, partition: TopicPartition, base_offset: int, append_time: int) -> Delivery:
+        lane = self._lanes[partition]
         lane.uncertain = False
         records = lane.batches.popleft().records
         records.offsets = list(range(len(records)))
-        return Delivery(place, records if self._columns else list(records), base_offset, append_time)
+        return Delivery(partition, records if self._columns else list(records), base_offset, append_time)
 
-    def _split(self, place: TopicPartition) -> None:
+    def _split(self, partition: TopicPartition) -> None:
         """Replace a batch that was too large by two smaller ones."""
-        batches = self._lanes[place].batches
+        batches = self._lanes[partition].batches
         whole = batches.popleft()
         middle = len(whole.records) // 2
         batches.appendleft(_Batch(whole.records[middle:], (whole.sequence + middle) % SEQUENCES))
@@ -351,10 +362,10 @@ def encoded_size(record: Record) -> int:
     return size
 
 
-def _details(row: PartitionProduceResponse) -> str | None:
+def _details(response: PartitionProduceResponse) -> str | None:
     """The broker's message, with that of the first record that it names."""
-    parts = [row.error_message or ""]
-    parts += [record.batch_index_error_message or "" for record in row.record_errors[:1]]
+    parts = [response.error_message or ""]
+    parts += [record.batch_index_error_message or "" for record in response.record_errors[:1]]
     if len(parts) > 1 and parts[-1] in parts[0]:
         parts.pop()
     return "; ".join([part for part in parts if part]) or None
@@ -364,13 +375,13 @@ def murmur2(data: bytes) -> int:
     """Kafka's hash of a key, as an unsigned 32-bit number: a key goes to the same partition as with Java's producer."""
     scale = 0x5BD1E995
     size = len(data)
-    found = 0x9747B28C ^ size
+    digest = 0x9747B28C ^ size
     whole = size & ~3
     for word in unpack_from(f"<{size >> 2}I", data):
         k = word * scale & 0xFFFFFFFF
         k = (k ^ k >> 24) * scale & 0xFFFFFFFF
-        found = found * scale & 0xFFFFFFFF ^ k
+        digest = digest * scale & 0xFFFFFFFF ^ k
     if size > whole:
-        found = (found ^ int.from_bytes(data[whole:], "little")) * scale & 0xFFFFFFFF
-    found = (found ^ found >> 13) * scale & 0xFFFFFFFF
-    return found ^ found >> 15
+        digest = (digest ^ int.from_bytes(data[whole:], "little")) * scale & 0xFFFFFFFF
+    digest = (digest ^ digest >> 13) * scale & 0xFFFFFFFF
+    return digest ^ digest >> 15

@@ -1,6 +1,6 @@
-"""When to try again and when to stop: pauses between retries, one deadline for all calls, results of single items.
+"""This module has the client's means for retries: the pauses between them, one deadline for all calls, and the results
+of single items.
 
-Knows: time, and which errors are retriable.  Does not know: requests, connections.
 Invariant: no wait ends later than the deadline.
 """
 
@@ -20,16 +20,15 @@ V = TypeVar("V")
 
 
 class Deadline:
-    """The time by which all calls of a client end; `at` is monotonic.  The client shares it with its connections.
-
-    `wait_s_max` bounds for how long a broker may be silent, for a client that runs for as long as it makes progress.
-    `ran_out`: a wait or a series of retries has ended because its time was over.
-    """
+    """A `Deadline` is the time by which all calls of a client end. The client shares it with its connections."""
 
     def __init__(self, seconds: float = inf) -> None:
         self.at = monotonic() + seconds
+        """The deadline, in monotonic seconds."""
         self.wait_s_max = inf
+        """How long a broker may be silent. This bounds a client that runs for as long as it makes progress."""
         self.ran_out = False
+        """Whether a wait or a series of retries has ended because its time was over."""
 
     @property
     def left_s(self) -> float:
@@ -55,8 +54,8 @@ class Deadline:
 
 
 class Backoff:
-    """The time for retries.  It begins with the first failure, which may itself have taken long, if a broker accepts a
-    connection and does not answer."""
+    """A `Backoff` makes growing pauses between retries, for up to `seconds`. This time begins at the first failure,
+    because the first try may itself take long if a broker accepts a connection and does not respond."""
 
     def __init__(self, seconds: float, deadline: Deadline | None = None) -> None:
         self._seconds = seconds
@@ -82,18 +81,18 @@ class Backoff:
 
 
 class Results(dict[K, V | ClientError]):
-    """The one form of partial failure: for each item of a call, its value or its error.
+    """`Results` maps each item of a call to its value or its error. All calls report partial failure in this form.
 
-    A change has the value None.  A call raises only if it could do nothing at all.
+    A successful change has the value None.  A call raises only if it could do nothing at all.
     """
 
     @property
     def succeeded(self) -> dict[K, V]:
-        return {key: one for key, one in self.items() if not isinstance(one, ClientError)}
+        return {key: result for key, result in self.items() if not isinstance(result, ClientError)}
 
     @property
     def errors(self) -> dict[K, ClientError]:
-        return {key: one for key, one in self.items() if isinstance(one, ClientError)}
+        return {key: result for key, result in self.items() if isinstance(result, ClientError)}
 
     def checked(self) -> dict[K, V]:
         """All values.  Raises the first error, if there is one."""

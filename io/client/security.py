@@ -1,6 +1,5 @@
-"""The TLS and SASL of a client, from the properties that Kafka's clients take.
+"""This module sets up a client's TLS and SASL from properties, under the names that Java's client and librdkafka use.
 
-Knows: the names that Java and librdkafka use.  Does not know: where the properties come from, what a connection is for.
 Invariant: a password is sent without TLS only if `security.protocol` says so.
 """
 

@@ -1,8 +1,7 @@
-"""Reads topics as a queue, in a share group (KIP-932).
+"""This module reads topics as a queue, in a share group (KIP-932).
 
-Knows: which leader to ask next, and which acquired offsets have records.  Does not know: the requests, output.
-Invariant: a record is accepted only if the caller says so.  One poll acquires records at one leader, and no more than
-the caller wants: each delivery counts against the record's limit.
+Invariant: a record is accepted only if the caller acknowledges it so.  One poll acquires records at one leader, and no
+more than the caller wants, because each delivery counts against the record's delivery limit.
 """
 
 from collections.abc import Iterable, Iterator
@@ -21,10 +20,10 @@ from odradek.io.client.unpack import unpacked
 
 GAP, ACCEPT, RELEASE, REJECT = range(4)
 RECORDS_MAX = 500
-"""Of one poll, as in Java's consumer."""
+"""The most records of one poll, as in Java's consumer."""
 
 EMPTY_ROUNDS = 2
-"""The first fetch from a partition may only load its state."""
+"""How many empty fetches from each leader mean the end: the first fetch from a partition may only load its state."""
 
 
 class Delivery(Record):
@@ -34,19 +33,21 @@ class Delivery(Record):
 
 
 class ShareConsumer:
-    """A member that takes records with `poll`, and answers each with `acknowledge`.
+    """A `ShareConsumer` acquires records with `poll`; the caller gives the outcome of each with `acknowledge`.
 
-    Records without an answer are released by the next poll, or by `close`.  `failed` collects the acknowledgements
-    that the broker did not confirm, as (partition, number of records, error): these may be delivered again.
+    Records that are not acknowledged are released by the next poll, or by `close`.
     """
 
     def __init__(self, client: Client, group: str, topics: Iterable[str], *, wait_ms: int = 500) -> None:
         self.failed: list[tuple[TopicPartition, int, ClientError]] = []
+        """The acknowledgements that the broker did not confirm, as (partition, number of records, error). These records
+        may be delivered again."""
         self._client = client
         self._member = ShareMember(client, group, topics)
         self._wait_ms = wait_ms
         self._sessions: dict[int, ShareSession] = {}
         self._holder: ShareSession | None = None
+        """The session that holds the locks on the records of the last poll."""
         self._outcomes: dict[TopicPartition, dict[int, int]] = {}
         self._turn = 0
         self._empty_polls = 0
@@ -79,7 +80,7 @@ class ShareConsumer:
         as they are taken, until the next poll.  Raises `ClientError` when they cannot be fetched."""
         self.commit()
         try:
-            rows = self._fetch(min(most, RECORDS_MAX))
+            responses = self._fetch(min(most, RECORDS_MAX))
         except ClientError as error:
             self._empty_polls = 0
             self._backoff = self._backoff or self._client.backoff()
@@ -87,7 +88,9 @@ class ShareConsumer:
             self._client.forget()
             return iter(())
         self._backoff = None
-        return (one for place, row in rows.items() for one in self._deliveries(place, row))
+        return (
+            delivery for partition, response in responses.items() for delivery in self._deliveries(partition, response)
+        )
 
     def acknowledge(self, place: TopicPartition, offset: int, outcome: int = ACCEPT) -> None:
         """ACCEPT, RELEASE or REJECT a record of the last poll.  The next `commit`, `poll` or `close` sends it."""
@@ -98,9 +101,9 @@ class ShareConsumer:
     def commit(self, close: bool = False) -> None:
         """Send the acknowledgements of the last poll, and wait until the broker has stored them."""
         outcomes, holder, self._outcomes, self._holder = self._outcomes, self._holder, {}, None
-        for place, error in holder.acknowledge(outcomes, close).items() if holder else ():
-            if count := sum(kind in (ACCEPT, REJECT) for kind in outcomes[place].values()):
-                self.failed.append((place, count, error))
+        for partition, error in holder.acknowledge(outcomes, close).items() if holder else ():
+            if count := sum(kind in (ACCEPT, REJECT) for kind in outcomes[partition].values()):
+                self.failed.append((partition, count, error))
 
     def close(self) -> None:
         """Send the acknowledgements, end the sessions, and leave the group."""
@@ -128,49 +131,54 @@ class ShareConsumer:
             self._sessions[node] = ShareSession(self._client.node(node), self._member.group, self._member.id)
         # While one leader has records, no other one may let the member wait.
         wait_ms = self._wait_ms // len(led) if self._empty_polls >= len(led) - 1 else 0
-        places = {place: self._member.assigned[place] for place in led[node]}
-        return self._acquired(self._sessions[node], self._sessions[node].fetch(places, most, wait_ms))
+        topic_ids = {partition: self._member.assigned[partition] for partition in led[node]}
+        return self._acquired(self._sessions[node], self._sessions[node].fetch(topic_ids, most, wait_ms))
 
     def _acquired(
-        self, session: ShareSession, rows: dict[TopicPartition, ShareFetchResponsePartitionData]
+        self, session: ShareSession, responses: dict[TopicPartition, ShareFetchResponsePartitionData]
     ) -> dict[TopicPartition, ShareFetchResponsePartitionData]:
-        found = {place: row for place, row in rows.items() if row.acquired_records}
-        for place, row in found.items():
-            self._outcomes[place] = dict.fromkeys(_counts(row), RELEASE)
-        self._holder = session if found else None
-        self._empty_polls = 0 if found or session.link.throttled_s else self._empty_polls + 1
-        errors = [error_of(row.error_code, f"fetch from {place}", row.error_message) for place, row in rows.items()]
+        acquired = {key: entry for key, entry in responses.items() if entry.acquired_records}
+        for partition, response in acquired.items():
+            self._outcomes[partition] = dict.fromkeys(_counts(response), RELEASE)
+        self._holder = session if acquired else None
+        self._empty_polls = 0 if acquired or session.link.throttled_s else self._empty_polls + 1
+        errors = [
+            error_of(result.error_code, f"fetch from {source}", result.error_message)
+            for source, result in responses.items()
+        ]
         for error in filter(None, errors):
-            if not found:
+            if not acquired:
                 raise error
             self._client.forget()
-        return found
+        return acquired
 
     def _deliveries(
-        self, place: TopicPartition, row: ShareFetchResponsePartitionData
+        self, partition: TopicPartition, response: ShareFetchResponsePartitionData
     ) -> Iterator[tuple[TopicPartition, Delivery]]:
         """A batch may have records that were not acquired.  An acquired offset without a record is a gap."""
-        outcomes = self._outcomes[place]
-        counts = _counts(row)
-        assert not isinstance(row.records, tuple), "only a broker's own responses are in pieces"
-        data, first, last = memoryview(row.records or b""), min(counts), max(counts)
+        outcomes = self._outcomes[partition]
+        counts = _counts(response)
+        assert not isinstance(response.records, tuple), "only a broker's own responses are in pieces"
+        data, first, last = memoryview(response.records or b""), min(counts), max(counts)
         for batch in scan(data):
             header = batch.header
             if header.is_control or header.last_offset < first or header.base_offset > last:
                 continue
             if not check_crc(data, batch.at):
-                raise ClientError(f"the batch at offset {header.base_offset} of {place} is damaged: its CRC is wrong")
-            for record in unpacked(place, data[batch.at : batch.at + header.size], first):
+                raise ClientError(
+                    f"the batch at offset {header.base_offset} of {partition} is damaged: its CRC is wrong"
+                )
+            for record in unpacked(partition, data[batch.at : batch.at + header.size], first):
                 if record.offset > last:
                     break
                 if record.offset in counts:
                     delivery = Delivery(*record)
                     delivery.deliveries = counts.pop(record.offset)
-                    yield place, delivery
+                    yield partition, delivery
         outcomes.update(dict.fromkeys(counts, GAP))
 
 
-def _counts(row: ShareFetchResponsePartitionData) -> dict[int, int]:
+def _counts(response: ShareFetchResponsePartitionData) -> dict[int, int]:
     """The delivery count of each acquired offset."""
-    spans = row.acquired_records
-    return {offset: one.delivery_count for one in spans for offset in range(one.first_offset, one.last_offset + 1)}
+    spans = response.acquired_records
+    return {offset: span.delivery_count for span in spans for offset in range(span.first_offset, span.last_offset + 1)}

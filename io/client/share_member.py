@@ -1,7 +1,6 @@
-"""A member of a share group (KIP-932): its heartbeats and its partitions.
+"""This module is a member of a share group (KIP-932): it sends ShareGroupHeartbeat and tracks its assignment.
 
-Knows: ShareGroupHeartbeat, and what the other members have.  Does not know: records, share sessions.
-Invariant: the member keeps its id, also when it joins again: its locks belong to that id.
+Invariant: the member keeps its id, also when it joins again, because its record locks belong to that id.
 """
 
 from base64 import urlsafe_b64encode
@@ -26,14 +25,15 @@ UNASSIGNED_S = 60
 
 
 class ShareMember:
-    """`assigned` is valid after `beat`.  `settled`: more partitions are not to be expected soon."""
+    """A `ShareMember` is one membership in a share group."""
 
     def __init__(self, client: Client, group: str, topics: Iterable[str]) -> None:
         self.id = urlsafe_b64encode(urandom(16)).decode().rstrip("=")
         self.group = group
         self.assigned: dict[TopicPartition, bytes] = {}
-        """Each partition with the id of its topic."""
+        """Each assigned partition with the id of its topic. It is valid after `beat`."""
         self.settled = False
+        """Whether no further partitions are to be expected soon."""
         self._client = client
         self._topics = tuple(topics)
         self._epoch = JOIN
@@ -50,18 +50,18 @@ class ShareMember:
         request = ShareGroupHeartbeatRequest(
             group_id=self.group, member_id=self.id, member_epoch=self._epoch, subscribed_topic_names=self._topics
         )
-        answer = self._client.coordinator(self.group, separate=True).ask(request)
-        if answer.error_code in AGAIN and self._epoch > JOIN:
+        response = self._client.coordinator(self.group, separate=True).ask(request)
+        if response.error_code in AGAIN and self._epoch > JOIN:
             self._epoch, self._pause_s, self.assigned, self.settled = JOIN, EARLY_S, {}, False
             return
-        check(answer.error_code, f"share group {self.group}", answer.error_message)
+        check(response.error_code, f"share group {self.group}", response.error_message)
 
-        self._epoch = answer.member_epoch
-        if answer.assignment is not None:
-            self._given = {one.topic_id: one.partitions for one in answer.assignment.topic_partitions}
+        self._epoch = response.member_epoch
+        if response.assignment is not None:
+            self._given = {topic.topic_id: topic.partitions for topic in response.assignment.topic_partitions}
         self._name_partitions()
-        interval_s = answer.heartbeat_interval_ms / 1000
-        self.settled = {at.topic for at in self.assigned} == set(self._topics)
+        interval_s = response.heartbeat_interval_ms / 1000
+        self.settled = {partition.topic for partition in self.assigned} == set(self._topics)
         if not self._awaits_partition():
             self.settled |= self._pause_s >= interval_s
         self._pause_s = interval_s if self.settled else min(2 * self._pause_s, interval_s)
@@ -79,24 +79,26 @@ class ShareMember:
         """Whether each partition of its topics has a member: one whose share coordinator is down gets none.  Raises
         `ClientError` if that lasts.  True if this user may not see the other members."""
         client, topics = self._client, self._client.cluster(self._topics).topics
-        left = {TopicPartition(name, one.number) for name in self._topics for one in topics[name].partitions}
-        left -= self.assigned.keys()
+        unassigned = {
+            TopicPartition(name, partition.number) for name in self._topics for partition in topics[name].partitions
+        }
+        unassigned -= self.assigned.keys()
         try:
-            members = client.describe_group(self.group).members if left else ()
+            members = client.describe_group(self.group).members if unassigned else ()
         except ClientError as error:
             if not is_denied(error):
                 raise
             return True
-        left.difference_update(*(member.assigned or () for member in members))
-        if not left:
+        unassigned.difference_update(*(member.assigned or () for member in members))
+        if not unassigned:
             self._lacking_since = None
             return True
-        self._lacking_since = self._wait(self._lacking_since, f"has assigned {min(left)} to no member")
+        self._lacking_since = self._wait(self._lacking_since, f"has assigned {min(unassigned)} to no member")
         self._beat_at = 0.0
         return False
 
     def _wait(self, since: float | None, what: str) -> float:
-        """Returns when the wait has begun."""
+        """Return when the wait began. Raises `ClientError` if it has lasted longer than `UNASSIGNED_S`."""
         if since is not None and monotonic() - since > UNASSIGNED_S:
             why = "the log of its coordinator says why; the topic __share_group_state may be missing or offline"
             raise ClientError(f"share group {self.group} {what} for {UNASSIGNED_S} s: {why}")
@@ -106,7 +108,7 @@ class ShareMember:
         if self._given.keys() - set(self.assigned.values()):
             names = {topic.id: name for name, topic in self._client.cluster(self._topics).topics.items()}
         else:
-            names = {topic_id: place.topic for place, topic_id in self.assigned.items()}
+            names = {topic_id: partition.topic for partition, topic_id in self.assigned.items()}
         self.assigned = {
             TopicPartition(names[topic_id], number): topic_id
             for topic_id, numbers in self._given.items()
@@ -115,7 +117,7 @@ class ShareMember:
         }
 
     def leave(self) -> None:
-        """Errors of the cluster are ignored: the member's session then expires."""
+        """Leave the group. Errors of the cluster are ignored: the member's session then expires."""
         if self._epoch > JOIN:
             request = ShareGroupHeartbeatRequest(group_id=self.group, member_id=self.id, member_epoch=LEAVE)
             self._epoch, self.assigned = JOIN, {}

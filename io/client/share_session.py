@@ -1,6 +1,5 @@
-"""The share session of one member at one leader: it acquires records, and acknowledges them.
+"""This module keeps the share session of one member at one leader, with ShareFetch and ShareAcknowledge requests.
 
-Knows: ShareFetch, ShareAcknowledge, and the epochs of a session.  Does not know: leaders, the contents of batches.
 Invariant: a session ends with its connection, and after an error of a whole request; the broker then releases its
 records.  No acknowledgement is sent twice.
 """
@@ -27,7 +26,8 @@ T = TypeVar("T")
 
 
 class ShareSession:
-    """After `is_open` has become False, the object is of no use."""
+    """A `ShareSession` acquires and acknowledges records over one connection. It cannot be used again after `is_open`
+    has become False."""
 
     def __init__(self, link: Link, group: str, member: str) -> None:
         self.link = link
@@ -44,7 +44,7 @@ class ShareSession:
         self, places: Mapping[TopicPartition, bytes], most: int, wait_ms: int
     ) -> dict[TopicPartition, wire.ShareFetchResponsePartitionData]:
         """Acquire up to `most` records; a broker before Kafka 4.2 rounds that up to whole batches."""
-        keys = {(topic_id, place.partition): place for place, topic_id in places.items()}
+        keys = {(topic_id, partition.partition): partition for partition, topic_id in places.items()}
         added = _by_topic((key, wire.FetchPartition(partition_index=key[1])) for key in keys if key not in self._keys)
         removed = _by_topic((key, key[1]) for key in self._keys if key not in keys)
         request = wire.ShareFetchRequest(
@@ -57,46 +57,52 @@ class ShareSession:
             max_records=most,
             batch_size=most,
             share_acquire_mode=RECORD_LIMIT if self.link.version(wire.ShareFetchRequest) >= 2 else 0,
-            topics=tuple(wire.FetchTopic(topic_id=one, partitions=rows) for one, rows in added),
-            forgotten_topics_data=tuple(wire.ForgottenTopic(topic_id=one, partitions=rows) for one, rows in removed),
+            topics=tuple(wire.FetchTopic(topic_id=topic_id, partitions=rows) for topic_id, rows in added),
+            forgotten_topics_data=tuple(
+                wire.ForgottenTopic(topic_id=topic_id, partitions=rows) for topic_id, rows in removed
+            ),
         )
         with self._exchange():
-            answer = self.link.ask(request, timeout_s=REQUEST_TIMEOUT_S + wait_ms / 1000)
-            check(answer.error_code, f"share group {self._group}", answer.error_message)
+            response = self.link.ask(request, timeout_s=REQUEST_TIMEOUT_S + wait_ms / 1000)
+            check(response.error_code, f"share group {self._group}", response.error_message)
         self._keys = keys
-        rows = {(topic.topic_id, row.partition_index): row for topic in answer.responses for row in topic.partitions}
-        return {keys[key]: row for key, row in rows.items() if key in keys}
+        rows = {
+            (topic.topic_id, data.partition_index): data for topic in response.responses for data in topic.partitions
+        }
+        return {keys[key]: data for key, data in rows.items() if key in keys}
 
     def acknowledge(
         self, outcomes: Mapping[TopicPartition, Mapping[int, int]], close: bool = False
     ) -> dict[TopicPartition, ClientError]:
         """Send the type of acknowledgement for each offset; returns the partitions that failed."""
-        keys = {key: place for key, place in self._keys.items() if outcomes.get(place)}
-        rows = _by_topic(
-            (key, wire.AcknowledgePartition(partition_index=key[1], acknowledgement_batches=runs(outcomes[place])))
-            for key, place in keys.items()
+        keys = {key: partition for key, partition in self._keys.items() if outcomes.get(partition)}
+        topics = _by_topic(
+            (key, wire.AcknowledgePartition(partition_index=key[1], acknowledgement_batches=runs(outcomes[partition])))
+            for key, partition in keys.items()
         )
         request = wire.ShareAcknowledgeRequest(
             group_id=self._group,
             member_id=self._member,
             share_session_epoch=CLOSE if close else self._epoch,
-            topics=tuple(wire.AcknowledgeTopic(topic_id=one, partitions=some) for one, some in rows),
+            topics=tuple(wire.AcknowledgeTopic(topic_id=topic_id, partitions=entries) for topic_id, entries in topics),
         )
         try:
             if not self.is_open:
                 raise Unreachable(f"the connection to {self.link.address} closed")
             with self._exchange(close):
-                answer = self.link.ask(request)
-                check(answer.error_code, f"share group {self._group}", answer.error_message)
+                response = self.link.ask(request)
+                check(response.error_code, f"share group {self._group}", response.error_message)
         except ClientError as error:
             return dict.fromkeys(keys.values(), error)
-        found = {(topic.topic_id, row.partition_index): row for topic in answer.responses for row in topic.partitions}
-        errors = {
-            place: error_of(found[key].error_code, str(place), found[key].error_message)
-            for key, place in keys.items()
-            if key in found
+        results = {
+            (topic.topic_id, data.partition_index): data for topic in response.responses for data in topic.partitions
         }
-        return {place: error for place, error in errors.items() if error is not None}
+        errors = {
+            partition: error_of(results[key].error_code, str(partition), results[key].error_message)
+            for key, partition in keys.items()
+            if key in results
+        }
+        return {partition: error for partition, error in errors.items() if error is not None}
 
     @contextmanager
     def _exchange(self, close: bool = False) -> Iterator[None]:
@@ -110,18 +116,18 @@ class ShareSession:
 
 def runs(outcomes: Mapping[int, int]) -> tuple[wire.ShareAcknowledgeRequestAcknowledgementBatch, ...]:
     """One batch for each run of consecutive offsets with the same type."""
-    found: list[list[int]] = []
+    ranges: list[list[int]] = []
     for offset, kind in sorted(outcomes.items()):
-        if found and found[-1][1:] == [offset - 1, kind]:
-            found[-1][1] = offset
+        if ranges and ranges[-1][1:] == [offset - 1, kind]:
+            ranges[-1][1] = offset
         else:
-            found.append([offset, offset, kind])
+            ranges.append([offset, offset, kind])
     batch = wire.ShareAcknowledgeRequestAcknowledgementBatch
-    return tuple(batch(first_offset=first, last_offset=last, acknowledge_types=(kind,)) for first, last, kind in found)
+    return tuple(batch(first_offset=first, last_offset=last, acknowledge_types=(kind,)) for first, last, kind in ranges)
 
 
-def _by_topic(rows: Iterable[tuple[Key, T]]) -> list[tuple[bytes, tuple[T, ...]]]:
-    found: dict[bytes, list[T]] = {}
-    for (topic_id, _), row in rows:
-        found.setdefault(topic_id, []).append(row)
-    return [(topic_id, tuple(some)) for topic_id, some in found.items()]
+def _by_topic(entries: Iterable[tuple[Key, T]]) -> list[tuple[bytes, tuple[T, ...]]]:
+    topics: dict[bytes, list[T]] = {}
+    for (topic_id, _), entry in entries:
+        topics.setdefault(topic_id, []).append(entry)
+    return [(topic_id, tuple(grouped)) for topic_id, grouped in topics.items()]

@@ -1,8 +1,7 @@
-"""The records of a fetched batch, unpacked piece by piece.
+"""This module decompresses and decodes the records of a fetched batch, piece by piece.
 
-Knows: the codecs as streams.  Does not know: which batches a consumer may see.
-Invariant: the memory in use depends on the largest record that is returned, not on what the batch unpacks to.  The
-rules with which a broker protects itself do not apply: what Java's consumer reads is read.
+Invariant: the memory in use depends on the largest record that is returned, not on the decompressed size of the batch.
+The limits with which a broker protects itself do not apply: everything that Java's consumer can read is read.
 """
 
 from collections.abc import Iterator

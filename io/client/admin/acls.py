@@ -1,7 +1,4 @@
-"""ACLs: list, create, delete.
-
-Knows: the three requests, and the rights of a producer and a consumer.  Does not know: how anything is printed.
-"""
+"""This module lists, creates and deletes ACLs, and defines the rights that a producer and a consumer need."""
 
 from collections.abc import Iterable, Sequence
 
@@ -40,17 +37,17 @@ ROLES: dict[str, dict[int, tuple[Operation, ...]]] = {
 
 def list_acls(client: Client, wanted: AclFilter = ALL) -> list[Acl]:
     """The entries that a filter finds, in order.  Raises SECURITY_DISABLED if the cluster has no authorizer."""
-    answer = client.retry(lambda: client.any().ask(DescribeAclsRequest(**as_fields(wanted, FILTER))))
-    check(answer.error_code, "ACLs", answer.error_message)
+    response = client.retry(lambda: client.any().ask(DescribeAclsRequest(**as_fields(wanted, FILTER))))
+    check(response.error_code, "ACLs", response.error_message)
     return sorted(
-        Acl(*of_fields(resource, ENTRY[:3]), *of_fields(one, ENTRY[3:]))
-        for resource in answer.resources
-        for one in resource.acls
+        Acl(*of_fields(resource, ENTRY[:3]), *of_fields(entry, ENTRY[3:]))
+        for resource in response.resources
+        for entry in resource.acls
     )
 
 
 def create_acls(client: Client, acls: Sequence[Acl]) -> None:
-    """Create entries; those that exist stay.  Raises the first refusal; the other entries are created."""
+    """Create entries; those that exist stay. Raises the error of the first rejected entry; the others are created."""
     request = CreateAclsRequest(creations=tuple(AclCreation(**as_fields(acl, CREATION)) for acl in acls))
 
     def act() -> None:
@@ -63,8 +60,10 @@ def create_acls(client: Client, acls: Sequence[Acl]) -> None:
 def delete_acls(client: Client, filters: Iterable[AclFilter]) -> list[Acl]:
     """Delete the entries that any of the filters finds; returns them."""
     filters = tuple(filters)
-    request = DeleteAclsRequest(filters=tuple(DeleteAclsFilter(**as_fields(one, FILTER)) for one in filters))
-    before = {acl for one in filters for acl in list_acls(client, one)}
+    request = DeleteAclsRequest(
+        filters=tuple(DeleteAclsFilter(**as_fields(acl_filter, FILTER)) for acl_filter in filters)
+    )
+    before = {acl for wanted in filters for acl in list_acls(client, wanted)}
     deleted: set[Acl] = set()
 
     def act() -> None:
@@ -74,11 +73,13 @@ def delete_acls(client: Client, filters: Iterable[AclFilter]) -> list[Acl]:
             deleted.update(before if error.uncertain else ())  # The retry will not find them.
             raise
         for result in results:
-            deleted.update(Acl(*of_fields(one, ENTRY)) for one in result.matching_acls if not one.error_code)
+            deleted.update(
+                Acl(*of_fields(matched, ENTRY)) for matched in result.matching_acls if not matched.error_code
+            )
         for result in results:
             check(result.error_code, "ACLs", result.error_message)
-            for one in result.matching_acls:
-                check(one.error_code, "ACLs", one.error_message)
+            for entry in result.matching_acls:
+                check(entry.error_code, "ACLs", entry.error_message)
 
     client.retry(act, retriable=ADMIN_RETRIABLE)
     return sorted(deleted)

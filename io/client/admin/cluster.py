@@ -1,6 +1,6 @@
-"""Describes a cluster: its nodes, its quorum, its features; and changes its members.
+"""This module describes the nodes, the quorum and the features of a cluster, and changes its members and feature
+levels.
 
-Knows: the requests for this.  Does not know: how anything is printed.
 Invariant: what a broker does not report is None or empty, never a guess.
 """
 
@@ -88,8 +88,10 @@ class Described(NamedTuple):
 
 def brokers(client: Client) -> list[Node]:
     """The live brokers with their racks, by id.  Unlike `describe_cluster` it needs no permission and no quorum."""
-    answer = client.retry(lambda: client.any().ask(MetadataRequest(topics=())))
-    return sorted(Node(row.node_id, Address(row.host, row.port), row.rack, False) for row in answer.brokers)
+    response = client.retry(lambda: client.any().ask(MetadataRequest(topics=())))
+    return sorted(
+        Node(broker.node_id, Address(broker.host, broker.port), broker.rack, False) for broker in response.brokers
+    )
 
 
 def describe_cluster(client: Client, *, with_quorum: bool = True) -> Described:
@@ -98,7 +100,7 @@ def describe_cluster(client: Client, *, with_quorum: bool = True) -> Described:
 
 
 def describe_as_allowed(client: Client) -> tuple[Described, list[ClientError]]:
-    """As `describe_cluster`; without the right to describe the quorum, the rest and that error."""
+    """Describe the cluster. Without the right to describe the quorum, return the rest together with that error."""
     try:
         return describe_cluster(client), []
     except ServerError as error:
@@ -115,17 +117,22 @@ def _described(client: Client, link: Link, with_quorum: bool) -> Described:
         )
     if link.has(DescribeClusterRequest):
         fenced_too = link.version(DescribeClusterRequest) >= FENCED_TOO
-        answer = link.ask(DescribeClusterRequest(include_fenced_brokers=fenced_too))
-        check(answer.error_code, "the cluster", answer.error_message)
+        response = link.ask(DescribeClusterRequest(include_fenced_brokers=fenced_too))
+        check(response.error_code, "the cluster", response.error_message)
         nodes = [
-            Node(row.broker_id, Address(row.host, row.port), row.rack, row.is_fenced if fenced_too else None)
-            for row in answer.brokers
+            Node(
+                broker.broker_id,
+                Address(broker.host, broker.port),
+                broker.rack,
+                broker.is_fenced if fenced_too else None,
+            )
+            for broker in response.brokers
         ]
-        cluster_id, controller = answer.cluster_id, answer.controller_id
+        cluster_id, controller = response.cluster_id, response.controller_id
     else:
-        found = client.cluster(())
-        cluster_id, controller = found.id or "", found.controller
-        nodes = [Node(number, address, None, None) for number, address in found.nodes.items()]
+        metadata = client.cluster(())
+        cluster_id, controller = metadata.id or "", metadata.controller
+        nodes = [Node(number, address, None, None) for number, address in metadata.nodes.items()]
     return Described(
         cluster_id, controller, tuple(sorted(nodes)), quorum_at(link) if with_quorum else None, _features(link)
     )
@@ -137,23 +144,23 @@ def quorum_at(link: Link) -> Quorum | None:
         return None
     partitions = (DescribeQuorumRequestPartitionData(partition_index=0),)
     topics = (DescribeQuorumRequestTopicData(topic_name=METADATA_TOPIC, partitions=partitions),)
-    answer = link.ask(DescribeQuorumRequest(topics=topics))
-    check(answer.error_code, "the quorum", answer.error_message)
-    rows = [row for topic in answer.topics for row in topic.partitions]
-    if not rows:
+    response = link.ask(DescribeQuorumRequest(topics=topics))
+    check(response.error_code, "the quorum", response.error_message)
+    entries = [partition for topic in response.topics for partition in topic.partitions]
+    if not entries:
         raise ServerError(ErrorCode.UNKNOWN_SERVER_ERROR, "the quorum", "the response does not contain it")
-    row = rows[0]
-    check(row.error_code, "the quorum", row.error_message)
+    entry = entries[0]
+    check(entry.error_code, "the quorum", entry.error_message)
     endpoints = {
-        node.node_id: tuple(f"{one.name}://{Address(one.host, one.port)}" for one in node.listeners)
-        for node in answer.nodes
+        node.node_id: tuple(f"{listener.name}://{Address(listener.host, listener.port)}" for listener in node.listeners)
+        for node in response.nodes
     }
     return Quorum(
-        row.leader_id,
-        row.leader_epoch,
-        row.high_watermark,
-        tuple(_replica(one, endpoints) for one in row.current_voters),
-        tuple(_replica(one, endpoints) for one in row.observers),
+        entry.leader_id,
+        entry.leader_epoch,
+        entry.high_watermark,
+        tuple(_replica(state, endpoints) for state in entry.current_voters),
+        tuple(_replica(observer, endpoints) for observer in entry.observers),
     )
 
 
@@ -174,14 +181,14 @@ def _features(link: Link) -> tuple[Feature, ...]:
 
 def features_at(link: Link) -> tuple[tuple[Feature, ...], int]:
     """The features as one node knows them, and the epoch of their levels (-1: unknown).  Nothing is retried."""
-    answer = link.ask(ApiVersionsRequest(client_software_name=SOFTWARE[0], client_software_version=SOFTWARE[1]))
-    check(answer.error_code, "the features")
-    levels = {row.name: row.max_version_level for row in answer.finalized_features}
-    rows = [
-        Feature(row.name, row.min_version, row.max_version, levels.get(row.name, 0))
-        for row in answer.supported_features
+    response = link.ask(ApiVersionsRequest(client_software_name=SOFTWARE[0], client_software_version=SOFTWARE[1]))
+    check(response.error_code, "the features")
+    levels = {feature.name: feature.max_version_level for feature in response.finalized_features}
+    features = [
+        Feature(feature.name, feature.min_version, feature.max_version, levels.get(feature.name, 0))
+        for feature in response.supported_features
     ]
-    return tuple(sorted(rows)), answer.finalized_features_epoch
+    return tuple(sorted(features)), response.finalized_features_epoch
 
 
 # Members of the cluster -----------------------------------------------------------------------------------------------
@@ -189,9 +196,12 @@ def features_at(link: Link) -> tuple[tuple[Feature, ...], int]:
 
 def add_voter(client: Client, key: ReplicaKey, endpoints: Endpoints) -> None:
     """Make a controller a voter (KIP-853).  Raises `ServerError`."""
-    rows = tuple(AddRaftVoterRequestListener(name=one.name, host=one.host, port=one.port) for one in endpoints)
+    listeners = tuple(
+        AddRaftVoterRequestListener(name=endpoint.name, host=endpoint.host, port=endpoint.port)
+        for endpoint in endpoints
+    )
     request = AddRaftVoterRequest(
-        timeout_ms=TIMEOUT_MS, voter_id=key.id, voter_directory_id=key.directory, listeners=rows
+        timeout_ms=TIMEOUT_MS, voter_id=key.id, voter_directory_id=key.directory, listeners=listeners
     )
     _change(client, request, f"controller {key.id}", ErrorCode.DUPLICATE_VOTER)
 
@@ -220,9 +230,11 @@ def raise_features(client: Client, levels: Mapping[str, int], *, dry_run: bool =
 
 
 def update_features(client: Client, levels: Mapping[str, int], how: int, *, dry_run: bool = False) -> None:
-    """As `raise_features`; `how` is `UPGRADE` or one of the two downgrades."""
-    rows = tuple(FeatureUpdateKey(feature=name, max_version_level=to, upgrade_type=how) for name, to in levels.items())
-    request = UpdateFeaturesRequest(timeout_ms=TIMEOUT_MS, feature_updates=rows, validate_only=dry_run)
+    """Change feature levels, all or none. `how` is `UPGRADE` or one of the two downgrades. Raises `ServerError`."""
+    updates = tuple(
+        FeatureUpdateKey(feature=name, max_version_level=to, upgrade_type=how) for name, to in levels.items()
+    )
+    request = UpdateFeaturesRequest(timeout_ms=TIMEOUT_MS, feature_updates=updates, validate_only=dry_run)
     _change(client, request, ", ".join(levels))
 
 
@@ -237,7 +249,7 @@ def _change(
     *done: ErrorCode,
 ) -> None:
     def act() -> None:
-        answer = client.controller().ask(request, timeout_s=WAIT_S)
-        check(answer.error_code, what, answer.error_message)
+        response = client.controller().ask(request, timeout_s=WAIT_S)
+        check(response.error_code, what, response.error_message)
 
     client.apply(act, done, retriable=(ErrorCode.NOT_CONTROLLER, ErrorCode.NOT_LEADER_OR_FOLLOWER))

@@ -1,6 +1,6 @@
-"""Settings of any resource (topic, broker, logger), with their sources.
+"""This module reads and changes the settings of any resource (topic, broker, logger), with DescribeConfigs and
+IncrementalAlterConfigs.
 
-Knows: DescribeConfigs, IncrementalAlterConfigs, and which broker must get them.  Does not know: what a setting means.
 Invariant: a request about one broker goes to that broker, as Apache Kafka requires.
 """
 
@@ -40,15 +40,17 @@ _OWN_SOURCE = {TOPIC: 1, BROKER: 2, BROKER_LOGGER: 6, CLIENT_METRICS: 7, GROUP: 
 
 
 class ConfigEntry(NamedTuple):
-    """`own`: it was set on this very resource.  `synonyms` are (source, name, value), the one in force first."""
+    """A `ConfigEntry` is one setting of a resource, with the source of its value."""
 
     name: str
     value: str | None
     source: str
     own: bool
+    """Whether the value was set on this very resource."""
     sensitive: bool
     read_only: bool
     synonyms: tuple[tuple[str, str, str | None], ...]
+    """Each candidate value as (source, name, value); the one in force comes first."""
 
     @property
     def default(self) -> bool:
@@ -62,13 +64,13 @@ def read_configs(
     step = 100 if kind == TOPIC else 1
 
     def attempt(pending: list[str]) -> Results[str, list[ConfigEntry]]:
-        found: Results[str, list[ConfigEntry]] = Results()
-        for some in (pending[at : at + step] for at in range(0, len(pending), step)):
+        results: Results[str, list[ConfigEntry]] = Results()
+        for batch in (pending[at : at + step] for at in range(0, len(pending), step)):
             try:
-                found |= _described(client, kind, some, synonyms, keys)
+                results |= _described(client, kind, batch, synonyms, keys)
             except ClientError as error:
-                found |= dict.fromkeys(some, error)
-        return found
+                results |= dict.fromkeys(batch, error)
+        return results
 
     return client.retry_each(names, attempt, retriable=ADMIN_RETRIABLE)
 
@@ -83,25 +85,29 @@ def describe_configs(
 def _described(
     client: Client, kind: int, names: list[str], synonyms: bool, keys: tuple[str, ...] | None
 ) -> Results[str, list[ConfigEntry]]:
-    asked = [DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys) for name in names]
+    resources = [
+        DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys) for name in names
+    ]
     link = _broker(client, kind, names[0]) or client.any()
-    found: Results[str, list[ConfigEntry]] = Results()
-    for result in link.ask(DescribeConfigsRequest(resources=tuple(asked), include_synonyms=synonyms)).results:
+    results: Results[str, list[ConfigEntry]] = Results()
+    for result in link.ask(DescribeConfigsRequest(resources=tuple(resources), include_synonyms=synonyms)).results:
         error = error_of(result.error_code, _subject(kind, result.resource_name), result.error_message)
         own = 3 if (kind, result.resource_name) == (BROKER, ALL_BROKERS) else _OWN_SOURCE.get(kind)
-        found[result.resource_name] = error or sorted(
+        results[result.resource_name] = error or sorted(
             ConfigEntry(
-                row.name,
-                row.value,
-                SOURCES.get(row.config_source, "UNKNOWN"),
-                row.config_source == own,
-                row.is_sensitive,
-                row.read_only,
-                tuple((SOURCES.get(one.source, "UNKNOWN"), one.name, one.value) for one in row.synonyms),
+                config.name,
+                config.value,
+                SOURCES.get(config.config_source, "UNKNOWN"),
+                config.config_source == own,
+                config.is_sensitive,
+                config.read_only,
+                tuple(
+                    (SOURCES.get(synonym.source, "UNKNOWN"), synonym.name, synonym.value) for synonym in config.synonyms
+                ),
             )
-            for row in result.configs
+            for config in result.configs
         )
-    return found
+    return results
 
 
 def config_resources(client: Client, kind: int) -> list[str]:
@@ -112,9 +118,9 @@ def config_resources(client: Client, kind: int) -> list[str]:
         typed = link.version(ListConfigResourcesRequest) >= 1
         if not typed and kind != CLIENT_METRICS:
             raise Unsupported(f"the broker at {link.address} lists only the settings of client metrics")
-        answer = link.ask(ListConfigResourcesRequest(resource_types=(kind,) if typed else ()))
-        check(answer.error_code, "the resources with settings")
-        return sorted(row.resource_name for row in answer.config_resources)
+        response = link.ask(ListConfigResourcesRequest(resource_types=(kind,) if typed else ()))
+        check(response.error_code, "the resources with settings")
+        return sorted(resource.resource_name for resource in response.config_resources)
 
     return client.retry(act, retriable=ADMIN_RETRIABLE)
 
@@ -124,8 +130,8 @@ def change_configs(client: Client, kind: int, name: str, values: Mapping[str, st
 
     def act() -> None:
         link = _broker(client, kind, name) or client.controller()
-        for row in link.ask(change_request(kind, name, values)).responses:
-            check(row.error_code, _subject(kind, name), row.error_message)
+        for result in link.ask(change_request(kind, name, values)).responses:
+            check(result.error_code, _subject(kind, name), result.error_message)
 
     client.retry(act, retriable=ADMIN_RETRIABLE)
 
@@ -134,13 +140,15 @@ def change_request(
     kind: int, name: str, values: Mapping[str, str | None], dry: bool = False
 ) -> IncrementalAlterConfigsRequest:
     """The request of `change_configs`.  `dry`: only check it."""
-    rows = tuple(
+    configs = tuple(
         IncrementalAlterConfigsRequestAlterableConfig(
             name=key, config_operation=DELETE if value is None else SET, value=value
         )
         for key, value in values.items()
     )
-    resource = IncrementalAlterConfigsRequestAlterConfigsResource(resource_type=kind, resource_name=name, configs=rows)
+    resource = IncrementalAlterConfigsRequestAlterConfigsResource(
+        resource_type=kind, resource_name=name, configs=configs
+    )
     return IncrementalAlterConfigsRequest(resources=(resource,), validate_only=dry)
 
 

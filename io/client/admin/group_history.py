@@ -1,7 +1,9 @@
-"""The history of a group, from its coordinator: what happened, and how long each partition stood still.
+"""This module reads the history of a group from its coordinator: the events, and how long each partition was not read.
 
-Knows: how Odradek is asked for it, and the words for each event.  Does not know: how it is laid out.
-Invariant: another broker gets an ordinary DescribeGroups.  Texts of clients are passed on unchanged: escape them.
+The request is a DescribeGroups with a special client id, which Odradek recognises.
+
+Invariant: for another broker it is an ordinary DescribeGroups.  Texts of clients are passed on unchanged, so the caller
+must escape them.
 """
 
 import json
@@ -35,18 +37,24 @@ class HistoryEvent(NamedTuple):
     @property
     def text(self) -> str:
         """The details in words."""
-        said = [f"{name.replace('_', ' ')}: {it}" for name, it in self.details.items() if it not in (None, "")]
-        return "; ".join(filter(None, [ADVICE.get(self.event), *said]))
+        details = [
+            f"{name.replace('_', ' ')}: {value}" for name, value in self.details.items() if value not in (None, "")
+        ]
+        return "; ".join(filter(None, [ADVICE.get(self.event), *details]))
 
 
 class PartitionStandstills(NamedTuple):
-    """`still_ms`: for how long the partition has stood still now; None if it is being read.  The next four are of
-    standstills that have ended.  `cause` and `previous_owner` are of the latest one, ended or not."""
+    """`PartitionStandstills` describes the periods in which the group did not read one partition.
+
+    `standstills`, `last_ms`, `longest_ms` and `total_ms` cover the standstills that have ended.  `cause` and
+    `previous_owner` belong to the latest standstill, ended or not.
+    """
 
     topic: str
     partition: int
     owner: str | None
     still_ms: int | None
+    """How long the current standstill has lasted; None if the partition is being read."""
     standstills: int
     last_ms: int
     longest_ms: int
@@ -61,52 +69,59 @@ class PartitionStandstills(NamedTuple):
 
 
 class Explanation(NamedTuple):
-    """Events are oldest first; `dropped` counts earlier ones.  `partial`: the group has more partitions than these.
-    `type` is None for a group that no longer exists."""
+    """An `Explanation` is the state and the history of one group."""
 
     group: str
     type: str | None
+    """The type of the group; None if it no longer exists."""
     state: str
     members: int
     coordinator: str
     now: int
     dropped: int
+    """The number of earlier events that are not in `events`."""
     partial: bool
+    """Whether the group has more partitions than `partitions` lists."""
     events: list[HistoryEvent]
+    """The events, the oldest first."""
     partitions: list[PartitionStandstills]
     hidden_partitions: int = 0
     """How many partitions are left out because the user may not describe their topics."""
 
 
 def explain_group(client: Client, name: str) -> Explanation:
-    """Needs DESCRIBE on the group.  Raises `ServerError` if there is neither a group nor a history of this name, and
-    `Unsupported` if the coordinator is Apache Kafka or an older Odradek."""
+    """Read the history of a group, which needs DESCRIBE on it. Raises `ServerError` if there is neither a group nor a
+    history of this name, and `Unsupported` if the coordinator is Apache Kafka or an older Odradek."""
 
     def ask() -> tuple[DescribedGroup, str]:
         link = client.coordinator(name)
         with link.named(HISTORY_QUERY):
-            rows = link.ask(DescribeGroupsRequest(groups=(name,))).groups
-        if len(rows) != 1:
-            raise ClientError(f"{link.address} described {len(rows)} groups in place of one")
-        if rows[0].error_code != ErrorCode.GROUP_ID_NOT_FOUND:
-            check(rows[0].error_code, f"group {name}")
-        return rows[0], str(link.address)
+            groups = link.ask(DescribeGroupsRequest(groups=(name,))).groups
+        if len(groups) != 1:
+            raise ClientError(f"{link.address} described {len(groups)} groups in place of one")
+        if groups[0].error_code != ErrorCode.GROUP_ID_NOT_FOUND:
+            check(groups[0].error_code, f"group {name}")
+        return groups[0], str(link.address)
 
-    row, address = client.retry(ask)
-    if row.error_code:
+    described, address = client.retry(ask)
+    if described.error_code:
         describe_group(client, name)  # Another broker also answers so for a group that is not classic.
-    if row.protocol_type != HISTORY_QUERY:
+    if described.protocol_type != HISTORY_QUERY:
         raise Unsupported(f"the broker at {address} keeps no history of groups: it is not Odradek, or an older release")
     try:
-        return _read(row, address)
+        return _read(described, address)
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         raise ClientError(f"{address} sent a history of group {name} that cannot be read: {error}") from None
 
 
-def _read(row: DescribedGroup, address: str) -> Explanation:
-    said = json.loads(bytes(row.members[0].member_metadata))
-    events = [HistoryEvent(at, text, fields.pop("member", None), fields) for at, text, fields, *_ in said["events"]]
-    partitions = sorted([PartitionStandstills(*one[: len(PartitionStandstills._fields)]) for one in said["partitions"]])
-    head = row.group_id, said["type"], row.group_state, said["members"], address
-    hidden_partitions = int(said.get("hidden_partitions", 0))
-    return Explanation(*head, said["now"], said["dropped"], said["partial"], events, partitions, hidden_partitions)
+def _read(group: DescribedGroup, address: str) -> Explanation:
+    history = json.loads(bytes(group.members[0].member_metadata))
+    events = [HistoryEvent(at, text, fields.pop("member", None), fields) for at, text, fields, *_ in history["events"]]
+    partitions = sorted(
+        [PartitionStandstills(*values[: len(PartitionStandstills._fields)]) for values in history["partitions"]]
+    )
+    head = group.group_id, history["type"], group.group_state, history["members"], address
+    hidden_partitions = int(history.get("hidden_partitions", 0))
+    return Explanation(
+        *head, history["now"], history["dropped"], history["partial"], events, partitions, hidden_partitions
+    )

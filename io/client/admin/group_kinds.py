@@ -1,8 +1,8 @@
-"""Describes the groups of one coordinator, each by the API of its type: classic, consumer, share or streams.
+"""This module describes the groups of one coordinator, each through the API of its type: classic, consumer, share or
+streams.
 
-Knows: these four APIs.  Does not know: which broker coordinates a group, retries, offsets.
-Invariant: a group that cannot be described has its own error, and costs no other group.  The declarations of a newer
-API are imported only if a group needs them.
+Invariant: a group that cannot be described has its own error, and does not affect the other groups.  The declarations
+of a newer API are imported only if a group needs them.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -22,24 +22,24 @@ CLASSIC, CONSUMER, SHARE, STREAMS = "classic", "consumer", "share", "streams"
 DEAD = "Dead"
 
 GROUPS_AT_ONCE = 100
-"""Groups in one request: a broker answers other clients between two."""
+"""The most groups in one request, so that the broker can serve other clients between two requests."""
 
 
 class Member(NamedTuple):
-    """A member and its partitions.  `assigned` is None when the assignment is not in the consumer protocol.
-
-    Members of consumer groups (KIP-848) and share groups have an `epoch`.  Only the former have the last two;
-    `upgraded` is False for a classic client.
-    """
+    """A `Member` is a member of a group of any type, with its partitions."""
 
     id: str
     instance: str | None
     client_id: str
     host: str
     assigned: tuple[TopicPartition, ...] | None
+    """The member's partitions; None when the assignment is not in the consumer protocol."""
     epoch: int | None = None
+    """The member epoch, in consumer groups (KIP-848) and share groups."""
     target: tuple[TopicPartition, ...] | None = None
+    """The target assignment, in consumer groups only."""
     upgraded: bool | None = None
+    """In consumer groups only: False for a client that uses the classic protocol."""
 
 
 class Group(NamedTuple):
@@ -62,7 +62,7 @@ class _Row(Protocol):
 
 
 _Descriptions = Iterator[tuple[_Row, str, Iterable[Member]]]
-"""For each group: its row of the response, its strategy, its members."""
+"""For each group: its entry in the response, its assignment strategy, and its members."""
 
 
 def describe_at(link: Link, types: Mapping[str, str]) -> Results[str, Group]:
@@ -71,33 +71,33 @@ def describe_at(link: Link, types: Mapping[str, str]) -> Results[str, Group]:
     by_type: dict[str, list[str]] = {}
     for name, kind in types.items():
         by_type.setdefault(kind.lower() or CLASSIC, []).append(name)
-    found: Results[str, Group] = Results()
+    groups: Results[str, Group] = Results()
     for kind, all_names in by_type.items():
         for names in portions(all_names):
             try:
                 if kind not in _DESCRIBERS:
                     raise Unsupported("this client does not know the type")
-                for row, strategy, members in _DESCRIBERS[kind](link, names):
+                for entry, strategy, members in _DESCRIBERS[kind](link, names):
                     ordered = tuple(sorted(members, key=lambda member: member.id))
-                    epochs = getattr(row, "group_epoch", None), getattr(row, "assignment_epoch", None)
-                    group = Group(row.group_id, row.group_state, strategy, str(link.address), ordered, *epochs)
-                    found[row.group_id] = _error(row, kind) or group
+                    epochs = getattr(entry, "group_epoch", None), getattr(entry, "assignment_epoch", None)
+                    group = Group(entry.group_id, entry.group_state, strategy, str(link.address), ordered, *epochs)
+                    groups[entry.group_id] = _error(entry, kind) or group
             except Unsupported as error:
-                found |= {name: _undescribed(name, kind, error) for name in names}
-    return found
+                groups |= {name: _undescribed(name, kind, error) for name in names}
+    return groups
 
 
 def portions(names: Sequence[str]) -> list[tuple[str, ...]]:
-    """The groups of each request."""
+    """Split group names into one tuple for each request."""
     return [tuple(names[at : at + GROUPS_AT_ONCE]) for at in range(0, len(names), GROUPS_AT_ONCE)]
 
 
-def _error(row: _Row, kind: str) -> ClientError | None:
-    if row.error_code == ErrorCode.UNSUPPORTED_VERSION:
-        return _undescribed(row.group_id, kind, "the broker has switched this type off")
-    if not row.error_code and row.group_state == DEAD:
-        return ServerError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {row.group_id}")
-    return error_of(row.error_code, f"group {row.group_id}", row.error_message)
+def _error(group: _Row, kind: str) -> ClientError | None:
+    if group.error_code == ErrorCode.UNSUPPORTED_VERSION:
+        return _undescribed(group.group_id, kind, "the broker has switched this type off")
+    if not group.error_code and group.group_state == DEAD:
+        return ServerError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {group.group_id}")
+    return error_of(group.error_code, f"group {group.group_id}", group.error_message)
 
 
 def _undescribed(name: str, kind: str, why: object) -> Unsupported:
@@ -105,12 +105,12 @@ def _undescribed(name: str, kind: str, why: object) -> Unsupported:
 
 
 def _classic(link: Link, names: tuple[str, ...]) -> _Descriptions:
-    for row in link.ask(DescribeGroupsRequest(groups=names)).groups:
+    for group in link.ask(DescribeGroupsRequest(groups=names)).groups:
         members = [
             Member(m.member_id, m.group_instance_id, m.client_id, m.client_host, _assigned(m.member_assignment))
-            for m in row.members
+            for m in group.members
         ]
-        yield row, row.protocol_data, members
+        yield group, group.protocol_data, members
 
 
 def _assigned(data: bytes) -> tuple[TopicPartition, ...] | None:
@@ -124,46 +124,47 @@ def _assigned(data: bytes) -> tuple[TopicPartition, ...] | None:
 
 
 def _consumer(link: Link, names: tuple[str, ...]) -> _Descriptions:
-    """KIP-848."""
+    """Describe consumer groups (KIP-848)."""
     from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest  # noqa: PLC0415
 
-    for row in link.ask(ConsumerGroupDescribeRequest(group_ids=names)).groups:
+    for group in link.ask(ConsumerGroupDescribeRequest(group_ids=names)).groups:
         members = []
-        for m in row.members:
+        for m in group.members:
             assigned = _partitions((topic.topic_name, topic.partitions) for topic in m.assignment.topic_partitions)
             target = _partitions((topic.topic_name, topic.partitions) for topic in m.target_assignment.topic_partitions)
             progress = m.member_epoch, target, None if m.member_type < 0 else bool(m.member_type)
             members.append(Member(m.member_id, m.instance_id, m.client_id, m.client_host, assigned, *progress))
-        yield row, row.assignor_name, members
+        yield group, group.assignor_name, members
 
 
 def _share(link: Link, names: tuple[str, ...]) -> _Descriptions:
-    """KIP-932.  Several members may have the same partition."""
+    """Describe share groups (KIP-932), in which several members may have the same partition."""
     from odradek.core.wire.share import ShareGroupDescribeRequest  # noqa: PLC0415
 
-    for row in link.ask(ShareGroupDescribeRequest(group_ids=names)).groups:
+    for group in link.ask(ShareGroupDescribeRequest(group_ids=names)).groups:
         members = []
-        for m in row.members:
+        for m in group.members:
             assigned = _partitions((topic.topic_name, topic.partitions) for topic in m.assignment.topic_partitions)
             members.append(Member(m.member_id, None, m.client_id, m.client_host, assigned, m.member_epoch))
-        yield row, row.assignor_name, members
+        yield group, group.assignor_name, members
 
 
 def _streams(link: Link, names: tuple[str, ...]) -> _Descriptions:
-    """KIP-1071.  An active task reads one partition of each source topic of its subtopology."""
+    """Describe streams groups (KIP-1071). An active task reads one partition of each source topic of its
+    subtopology."""
     from odradek.core.wire.streams import StreamsGroupDescribeRequest  # noqa: PLC0415
 
-    for row in link.ask(StreamsGroupDescribeRequest(group_ids=names)).groups:
+    for group in link.ask(StreamsGroupDescribeRequest(group_ids=names)).groups:
         sources = {
-            one.subtopology_id: (*one.source_topics, *(topic.name for topic in one.repartition_source_topics))
-            for one in (row.topology.subtopologies if row.topology else None) or ()
+            sub.subtopology_id: (*sub.source_topics, *(topic.name for topic in sub.repartition_source_topics))
+            for sub in (group.topology.subtopologies if group.topology else None) or ()
         }
         members = []
-        for m in row.members:
+        for m in group.members:
             tasks = m.assignment.active_tasks
             assigned = _partitions((t, task.partitions) for task in tasks for t in sources.get(task.subtopology_id, ()))
             members.append(Member(m.member_id, m.instance_id, m.client_id, m.client_host, assigned))
-        yield row, "", members
+        yield group, "", members
 
 
 def _partitions(topics: Iterable[tuple[str, Iterable[int]]]) -> tuple[TopicPartition, ...]:

@@ -1,7 +1,6 @@
-"""Consumer groups as an outside client sees them: list, describe, committed offsets, delete.
+"""This module lists, describes and deletes groups, and reads and changes their committed offsets, without being a
+member. `member` has the membership, and `group_kinds` the description of each type of group.
 
-Knows: the group requests that a client may send without being a member.  Does not know: how to be a member
-(`member`), how each type of group is described (`group_kinds`).
 Invariant: an unknown group is an error or empty, never a guess.
 """
 
@@ -41,13 +40,13 @@ topics."""
 EMPTY = "Empty"
 
 LISTS_TYPES = 5
-"""The first version of ListGroups that tells the type of a group."""
+"""The first version of ListGroups that reports the type of a group."""
 
 T = TypeVar("T")
 Row = TypeVar("Row", bound=tuple[str, *tuple[object, ...]])
 
 INVISIBLE = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.GROUP_AUTHORIZATION_FAILED)
-"""A listed group with such an error was deleted meanwhile, or is not for this client."""
+"""A listed group with such an error was deleted meanwhile, or this client may not describe it."""
 
 
 class Committed(NamedTuple):
@@ -97,16 +96,19 @@ def list_groups(client: Client) -> list[Listed]:
 
 
 def merged(lists: Iterable[Iterable[Row]]) -> list[Row]:
-    """The rows of several coordinators, by name.  While a coordinator moves, two brokers may list the same name."""
-    found = {row[0]: row for rows in lists for row in rows}
-    return [found[name] for name in sorted(found)]
+    """Merge the lists of several coordinators by name. While a coordinator moves, two brokers may list the same
+    name."""
+    by_name = {entry[0]: entry for entries in lists for entry in entries}
+    return [by_name[name] for name in sorted(by_name)]
 
 
 def listed_at(link: Link, what: str = "") -> list[Listed]:
     """The groups that one broker coordinates.  Nothing is retried."""
-    answer = link.ask(ListGroupsRequest())
-    check(answer.error_code, what or f"groups at {link.address}")
-    return [Listed(row.group_id, row.group_state, row.group_type, row.protocol_type) for row in answer.groups]
+    response = link.ask(ListGroupsRequest())
+    check(response.error_code, what or f"groups at {link.address}")
+    return [
+        Listed(group.group_id, group.group_state, group.group_type, group.protocol_type) for group in response.groups
+    ]
 
 
 # The groups of one broker ---------------------------------------------------------------------------------------------
@@ -115,30 +117,30 @@ def listed_at(link: Link, what: str = "") -> list[Listed]:
 def states_at(link: Link, only: Collection[str] | None = None) -> Results[str, GroupState]:
     """The groups that one broker coordinates, or `only` these among them, with their offsets.  Groups that were
     deleted meanwhile are left out.  Nothing is retried."""
-    listed = {one.name: one for one in listed_at(link) if only is None or one.name in only}
-    described = describe_at(link, {name: one.type for name, one in listed.items()})
+    listed = {entry.name: entry for entry in listed_at(link) if only is None or entry.name in only}
+    described = describe_at(link, {name: entry.type for name, entry in listed.items()})
     for kind in (CLASSIC, CONSUMER):  # A group that is not found may have changed its type since it was listed.
         missing = [name for name, error in described.errors.items() if error.code == ErrorCode.GROUP_ID_NOT_FOUND]
         for name, group in describe_at(link, dict.fromkeys(missing, kind)).succeeded.items():
             described[name], listed[name] = group, listed[name]._replace(type=kind)
     readable = [
-        listed[name] for name, one in described.items() if name in listed and isinstance(one, Group | Unsupported)
+        listed[name] for name, entry in described.items() if name in listed and isinstance(entry, Group | Unsupported)
     ]
-    found: Results[str, GroupState] = Results(described.errors)
+    states: Results[str, GroupState] = Results(described.errors)
     for name, positions in _positions_at(link, readable).items():
         if isinstance(positions, ClientError):
-            found[name] = positions
+            states[name] = positions
         else:
             group, caveat = _or_listed(described[name], listed[name], link)
-            found[name] = GroupState(group, listed[name].type.lower() or CLASSIC, positions, caveat)
-    for name, error in found.errors.items():
+            states[name] = GroupState(group, listed[name].type.lower() or CLASSIC, positions, caveat)
+    for name, error in states.errors.items():
         if error.code == ErrorCode.GROUP_ID_NOT_FOUND:
-            del found[name]
-    return found
+            del states[name]
+    return states
 
 
 def _or_listed(described: Group | ClientError, listed: Listed, link: Link) -> tuple[Group, str]:
-    """Of a type of group that cannot be described, the list still tells the state."""
+    """The group and its caveat. If its type cannot be described, the state is taken from the ListGroups response."""
     if isinstance(described, Unsupported):
         return Group(listed.name, listed.state, "", str(link.address), ()), str(described)
     if isinstance(described, ClientError):
@@ -147,16 +149,18 @@ def _or_listed(described: Group | ClientError, listed: Listed, link: Link) -> tu
 
 
 def _positions_at(link: Link, groups: Sequence[Listed]) -> Results[str, dict[TopicPartition, Position]]:
-    found = _share_positions_at(link, [one.name for one in groups if one.type.lower() == SHARE])
-    committed = committed_at(link, [one.name for one in groups if one.type.lower() != SHARE])
-    for name, some in committed.items():
-        found[name] = some if isinstance(some, ClientError) else {at: Position(one.offset) for at, one in some.items()}
-    return found
+    positions = _share_positions_at(link, [item.name for item in groups if item.type.lower() == SHARE])
+    committed = committed_at(link, [item.name for item in groups if item.type.lower() != SHARE])
+    for name, offsets in committed.items():
+        positions[name] = (
+            offsets if isinstance(offsets, ClientError) else {at: Position(item.offset) for at, item in offsets.items()}
+        )
+    return positions
 
 
 def groups_at(link: Link, only: Collection[str] | None = None) -> dict[str, Group]:
     """The groups of `states_at`.  Those that this client may not describe are left out; other errors are raised."""
-    return {name: one.group for name, one in _visible(states_at(link, only)).items()}
+    return {name: state.group for name, state in _visible(states_at(link, only)).items()}
 
 
 def commits_at(link: Link, groups: Sequence[str]) -> dict[str, dict[TopicPartition, Committed]]:
@@ -173,32 +177,36 @@ def _visible(results: Results[str, T]) -> dict[str, T]:
 
 def committed_at(link: Link, groups: Sequence[str]) -> Results[str, dict[TopicPartition, Committed]]:
     """The committed offsets of groups that one broker coordinates.  Nothing is retried."""
-    found: Results[str, dict[TopicPartition, Committed]] = Results()
+    results: Results[str, dict[TopicPartition, Committed]] = Results()
     for names in portions(groups):
-        answers: Mapping[str, OffsetFetchResponse | OffsetFetchResponseGroup]
+        responses: Mapping[str, OffsetFetchResponse | OffsetFetchResponseGroup]
         if link.version(OffsetFetchRequest, BY_NAME) >= 8:
-            asked = tuple(OffsetFetchRequestGroup(group_id=name, topics=None) for name in names)
-            answers = {row.group_id: row for row in link.ask(OffsetFetchRequest(groups=asked), highest=BY_NAME).groups}
+            wanted = tuple(OffsetFetchRequestGroup(group_id=name, topics=None) for name in names)
+            responses = {
+                row.group_id: row for row in link.ask(OffsetFetchRequest(groups=wanted), highest=BY_NAME).groups
+            }
         else:
-            answers = {name: link.ask(OffsetFetchRequest(group_id=name, topics=None)) for name in names}
-        for name, row in answers.items():
+            responses = {name: link.ask(OffsetFetchRequest(group_id=name, topics=None)) for name in names}
+        for name, row in responses.items():
             try:
-                found[name] = _commits(name, row)
+                results[name] = _commits(name, row)
             except ServerError as error:
-                found[name] = error
-    return found
+                results[name] = error
+    return results
 
 
 def _share_positions_at(link: Link, groups: Sequence[str]) -> Results[str, dict[TopicPartition, Position]]:
-    found: Results[str, dict[TopicPartition, Position]] = Results()
+    positions: Results[str, dict[TopicPartition, Position]] = Results()
     if groups:
         from odradek.io.client.admin.share_groups import share_offsets_at  # noqa: PLC0415 - start-up time
 
         offsets = share_offsets_at(link, groups)
-        found |= offsets.errors
+        positions |= offsets.errors
         for name, some in offsets.succeeded.items():
-            found[name] = {at: Position(one.start, one.lag) for at, one in some.items() if one.start is not None}
-    return found
+            positions[name] = {
+                at: Position(share.start, share.lag) for at, share in some.items() if share.start is not None
+            }
+    return positions
 
 
 # One group ------------------------------------------------------------------------------------------------------------
@@ -246,57 +254,57 @@ def committed_offsets(
 ) -> dict[TopicPartition, int]:
     """The committed offsets of the named partitions (None: of all that have one).  Partitions without one are left
     out."""
-    rows = None if places is None else by_topic(places)
-    found = client.retry(lambda: _commits(group, _fetch_offsets(client, group, rows)))
-    return {place: one.offset for place, one in found.items()}
+    topics = None if places is None else by_topic(places)
+    commits = client.retry(lambda: _commits(group, _fetch_offsets(client, group, topics)))
+    return {partition: committed.offset for partition, committed in commits.items()}
 
 
 def committed_epochs(client: Client, group: str) -> dict[TopicPartition, int]:
     """The leader epochs that were committed with the offsets.  Partitions without one are left out."""
     return {
-        TopicPartition(topic.name, row.partition_index): row.committed_leader_epoch
+        TopicPartition(topic.name, entry.partition_index): entry.committed_leader_epoch
         for topic in client.retry(lambda: _fetch_offsets(client, group, None)).topics
-        for row in topic.partitions
-        if row.committed_leader_epoch >= 0
+        for entry in topic.partitions
+        if entry.committed_leader_epoch >= 0
     }
 
 
 def _fetch_offsets(
-    client: Client, group: str, rows: list[tuple[str, tuple[int, ...]]] | None
+    client: Client, group: str, topics: list[tuple[str, tuple[int, ...]]] | None
 ) -> OffsetFetchResponse | OffsetFetchResponseGroup:
     link = client.coordinator(group)
-    answer: OffsetFetchResponse | OffsetFetchResponseGroup
+    response: OffsetFetchResponse | OffsetFetchResponseGroup
     if link.version(OffsetFetchRequest, BY_NAME) >= 8:
-        newer = None if rows is None else [OffsetFetchRequestTopics(name=t, partition_indexes=p) for t, p in rows]
-        asked = OffsetFetchRequestGroup(group_id=group, topics=None if newer is None else tuple(newer))
-        answer = link.ask(OffsetFetchRequest(groups=(asked,)), highest=BY_NAME).groups[0]
+        newer = None if topics is None else [OffsetFetchRequestTopics(name=t, partition_indexes=p) for t, p in topics]
+        wanted = OffsetFetchRequestGroup(group_id=group, topics=None if newer is None else tuple(newer))
+        response = link.ask(OffsetFetchRequest(groups=(wanted,)), highest=BY_NAME).groups[0]
     else:
-        older = None if rows is None else [OffsetFetchRequestTopic(name=t, partition_indexes=p) for t, p in rows]
-        asked_old = OffsetFetchRequest(group_id=group, topics=None if older is None else tuple(older))
-        answer = link.ask(asked_old, highest=BY_NAME)
-    check(answer.error_code, f"group {group}")
-    return answer
+        older = None if topics is None else [OffsetFetchRequestTopic(name=t, partition_indexes=p) for t, p in topics]
+        old_request = OffsetFetchRequest(group_id=group, topics=None if older is None else tuple(older))
+        response = link.ask(old_request, highest=BY_NAME)
+    check(response.error_code, f"group {group}")
+    return response
 
 
-def _commits(group: str, answer: OffsetFetchResponse | OffsetFetchResponseGroup) -> dict[TopicPartition, Committed]:
-    check(answer.error_code, f"group {group}")
-    found = {}
-    for topic in answer.topics:
-        for row in topic.partitions:
-            place = TopicPartition(topic.name, row.partition_index)
-            if row.error_code:
-                raise ServerError(row.error_code, f"group {group}, {place}")
-            if row.committed_offset >= 0:
-                found[place] = Committed(row.committed_offset, row.metadata or "")
-    return found
+def _commits(group: str, response: OffsetFetchResponse | OffsetFetchResponseGroup) -> dict[TopicPartition, Committed]:
+    check(response.error_code, f"group {group}")
+    commits = {}
+    for topic in response.topics:
+        for entry in topic.partitions:
+            partition = TopicPartition(topic.name, entry.partition_index)
+            if entry.error_code:
+                raise ServerError(entry.error_code, f"group {group}, {partition}")
+            if entry.committed_offset >= 0:
+                commits[partition] = Committed(entry.committed_offset, entry.metadata or "")
+    return commits
 
 
 def by_topic(places: Iterable[TopicPartition]) -> list[tuple[str, tuple[int, ...]]]:
     """(topic, its partitions in order), sorted by topic."""
-    found: dict[str, list[int]] = {}
-    for place in sorted(places):
-        found.setdefault(place.topic, []).append(place.partition)
-    return [(topic, tuple(indexes)) for topic, indexes in found.items()]
+    topics: dict[str, list[int]] = {}
+    for partition in sorted(places):
+        topics.setdefault(partition.topic, []).append(partition.partition)
+    return [(topic, tuple(indexes)) for topic, indexes in topics.items()]
 
 
 def commit_request(
@@ -309,11 +317,11 @@ def commit_request(
 ) -> OffsetCommitRequest:
     """The commit of a member, or of a client that is not one: the latter is accepted while the group has no members."""
     topics: dict[str, list[OffsetCommitRequestPartition]] = {}
-    for place, offset in sorted(offsets.items()):
-        row = OffsetCommitRequestPartition(
-            partition_index=place.partition, committed_offset=offset, committed_metadata=(metadata or {}).get(place, "")
+    for at, offset in sorted(offsets.items()):
+        entry = OffsetCommitRequestPartition(
+            partition_index=at.partition, committed_offset=offset, committed_metadata=(metadata or {}).get(at, "")
         )
-        topics.setdefault(place.topic, []).append(row)
+        topics.setdefault(at.topic, []).append(entry)
     return OffsetCommitRequest(
         group_id=group,
         generation_id_or_member_epoch=generation,
@@ -337,10 +345,10 @@ def commit(
     request = commit_request(group, offsets, generation=generation, member=member, metadata=metadata)
 
     def act() -> None:
-        answer = client.coordinator(group, separate=bool(member)).ask(request, highest=BY_NAME)
-        for topic in answer.topics:
-            for row in topic.partitions:
-                check(row.error_code, f"group {group}, {TopicPartition(topic.name, row.partition_index)}")
+        response = client.coordinator(group, separate=bool(member)).ask(request, highest=BY_NAME)
+        for topic in response.topics:
+            for result in topic.partitions:
+                check(result.error_code, f"group {group}, {TopicPartition(topic.name, result.partition_index)}")
 
     client.retry(act)
 
@@ -355,33 +363,33 @@ def delete_offsets(client: Client, group: str, places: Iterable[TopicPartition])
     )
 
     def act() -> Results[TopicPartition, None]:
-        answer = client.coordinator(group).ask(OffsetDeleteRequest(group_id=group, topics=topics))
-        check(answer.error_code, f"group {group}")
+        response = client.coordinator(group).ask(OffsetDeleteRequest(group_id=group, topics=topics))
+        check(response.error_code, f"group {group}")
         codes = {
-            TopicPartition(one.name, row.partition_index): row.error_code
-            for one in answer.topics
-            for row in one.partitions
+            TopicPartition(topic.name, result.partition_index): result.error_code
+            for topic in response.topics
+            for result in topic.partitions
         }
-        return Results({place: error_of(code, str(place)) for place, code in codes.items()})
+        return Results({partition: error_of(code, str(partition)) for partition, code in codes.items()})
 
     return client.retry(act)
 
 
 def delete_groups(client: Client, names: Iterable[str]) -> Results[str, None]:
     """Delete groups that have no members."""
-    found: Results[str, None] = Results()
+    results: Results[str, None] = Results()
     for name in names:
         try:
             client.apply(partial(_delete_group, client, name), (ErrorCode.GROUP_ID_NOT_FOUND,))
-            found[name] = None
+            results[name] = None
         except ClientError as error:
-            if not found and error.code is None:
+            if not results and error.code is None:
                 raise
-            found[name] = error
-    return found
+            results[name] = error
+    return results
 
 
 def _delete_group(client: Client, name: str) -> None:
-    answer = client.coordinator(name).ask(DeleteGroupsRequest(groups_names=(name,)))
-    for row in answer.results:
-        check(row.error_code, f"group {name}")
+    response = client.coordinator(name).ask(DeleteGroupsRequest(groups_names=(name,)))
+    for result in response.results:
+        check(result.error_code, f"group {name}")

@@ -1,6 +1,5 @@
-"""The lag of a group: what its logs have after its committed offsets.
+"""This module defines and reads the lag of a group: how far the ends of its logs are beyond its committed offsets.
 
-Knows: the one definition of lag.  Does not know: earlier readings, verdicts, output.
 Invariant: `lag_of` is pure.  A lag is never negative, and None if the offset or the end is not known.
 """
 
@@ -29,7 +28,8 @@ class OffsetLag(NamedTuple):
 
 
 class ConsumerLag(NamedTuple):
-    """`partitions` are those that are assigned or have a committed offset, in order."""
+    """A `ConsumerLag` is the lag of one group in each partition that is assigned or has a committed offset, in
+    order."""
 
     group: Group
     partitions: dict[TopicPartition, OffsetLag]
@@ -37,7 +37,7 @@ class ConsumerLag(NamedTuple):
     @property
     def total(self) -> int:
         """The sum of the lags that are known."""
-        return sum(one.lag or 0 for one in self.partitions.values())
+        return sum(entry.lag or 0 for entry in self.partitions.values())
 
     @property
     def idle(self) -> list[Member]:
@@ -47,9 +47,9 @@ class ConsumerLag(NamedTuple):
 
 def lag_of(group: Group, committed: Mapping[TopicPartition, int], ends: Mapping[TopicPartition, int]) -> ConsumerLag:
     """The lag of a group with these committed offsets, in logs with these ends."""
-    owners = {place: member for member in group.members for place in member.assigned or ()}
-    places = sorted({*owners, *committed})
-    return ConsumerLag(group, {at: OffsetLag(committed.get(at), ends.get(at), owners.get(at)) for at in places})
+    owners = {partition: member for member in group.members for partition in member.assigned or ()}
+    partitions = sorted({*owners, *committed})
+    return ConsumerLag(group, {at: OffsetLag(committed.get(at), ends.get(at), owners.get(at)) for at in partitions})
 
 
 def offsets_in(
@@ -58,22 +58,24 @@ def offsets_in(
     """The offsets from which lag is counted.  A share group finishes records in any order, and its start offset is
     stored late: it gets the offset that leaves as many records as are unfinished."""
     return {
-        at: one.offset if one.unfinished is None or at not in ends else max(one.offset, ends[at] - one.unfinished)
-        for at, one in positions.items()
+        at: position.offset
+        if position.unfinished is None or at not in ends
+        else max(position.offset, ends[at] - position.unfinished)
+        for at, position in positions.items()
     }
 
 
 def group_lags(client: Client, names: Iterable[str], stable: bool = False) -> Results[str, ConsumerLag]:
     """The lag of each group now.  Offsets are read before the ends of the logs."""
-    found: Results[str, ConsumerLag] = Results()
+    lags: Results[str, ConsumerLag] = Results()
     for name in names:
         try:
             group, _, positions, _ = group_state(client, name)
             ends = log_ends(client, group, positions, stable).succeeded
-            found[name] = lag_of(group, offsets_in(positions, ends), ends)
+            lags[name] = lag_of(group, offsets_in(positions, ends), ends)
         except ClientError as error:
-            found[name] = error
-    return found
+            lags[name] = error
+    return lags
 
 
 def log_ends(
@@ -81,16 +83,16 @@ def log_ends(
 ) -> Results[TopicPartition, int]:
     """The ends of the logs that a group reads; partitions of deleted topics are left out.  It does not wait for a
     partition without a leader.  With `stable`, a log ends at its first open transaction."""
-    places = sorted({*committed, *(place for member in group.members for place in member.assigned or ())})
-    names = dict.fromkeys(place.topic for place in places)
-    topics = client.retry(lambda: client.cluster(names)).topics if places else {}
+    partitions = sorted({*committed, *(place for member in group.members for place in member.assigned or ())})
+    names = dict.fromkeys(place.topic for place in partitions)
+    topics = client.retry(lambda: client.cluster(names)).topics if partitions else {}
     leaders = {
-        TopicPartition(name, one.number): one.leader for name, topic in topics.items() for one in topic.partitions
+        TopicPartition(name, info.number): info.leader for name, topic in topics.items() for info in topic.partitions
     }
-    found = list_offsets(client, {at: LATEST for at in places if leaders.get(at, -1) >= 0}, committed=stable)
-    for place in places:
+    ends = list_offsets(client, {at: LATEST for at in partitions if leaders.get(at, -1) >= 0}, committed=stable)
+    for place in partitions:
         if leaders.get(place, 0) < 0:
-            found[place] = ServerError(ErrorCode.LEADER_NOT_AVAILABLE, str(place))
+            ends[place] = ServerError(ErrorCode.LEADER_NOT_AVAILABLE, str(place))
         elif place.topic in topics and topics[place.topic].error == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-            found[place] = ServerError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, f"topic {place.topic}")
-    return found
+            ends[place] = ServerError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, f"topic {place.topic}")
+    return ends

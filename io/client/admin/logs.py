@@ -1,6 +1,5 @@
-"""Logs on the disks of brokers: their sizes, and deleting their oldest records.
+"""This module reads the sizes of logs (DescribeLogDirs), and deletes their oldest records (DeleteRecords).
 
-Knows: DescribeLogDirs, DeleteRecords.  Does not know: how anything is printed.
 Invariant: a size that a broker does not report is missing or -1, never 0.
 """
 
@@ -47,30 +46,30 @@ def log_dirs(client: Client, nodes: Iterable[int] | None = None) -> dict[int, li
 
 
 def _dirs_of(node: int, link: Link) -> list[LogDir]:
-    answer = link.ask(DescribeLogDirsRequest(topics=None))
-    check(answer.error_code, f"the directories of broker {node}")
-    found = []
-    for one in answer.results:
+    response = link.ask(DescribeLogDirsRequest(topics=None))
+    check(response.error_code, f"the directories of broker {node}")
+    directories = []
+    for result in response.results:
         logs = {
-            TopicPartition(topic.name, row.partition_index): StoredLog(
-                row.partition_size, row.offset_lag, row.is_future_key
+            TopicPartition(topic.name, entry.partition_index): StoredLog(
+                entry.partition_size, entry.offset_lag, entry.is_future_key
             )
-            for topic in one.topics
-            for row in topic.partitions
+            for topic in result.topics
+            for entry in topic.partitions
         }
-        found.append(LogDir(one.log_dir, one.error_code, one.total_bytes, one.usable_bytes, logs))
-    return found
+        directories.append(LogDir(result.log_dir, result.error_code, result.total_bytes, result.usable_bytes, logs))
+    return directories
 
 
 def replica_sizes(dirs: Mapping[int, Iterable[LogDir]]) -> dict[TopicPartition, dict[int, int]]:
     """For each partition, its bytes on each broker."""
-    found: dict[TopicPartition, dict[int, int]] = {}
+    sizes: dict[TopicPartition, dict[int, int]] = {}
     for node, directories in dirs.items():
         for directory in directories:
-            for place, log in directory.logs.items():
+            for partition, log in directory.logs.items():
                 if not log.future:
-                    found.setdefault(place, {})[node] = log.size
-    return found
+                    sizes.setdefault(partition, {})[node] = log.size
+    return sizes
 
 
 def delete_records(client: Client, before: Mapping[TopicPartition, int]) -> Results[TopicPartition, int]:
@@ -87,9 +86,11 @@ def delete_records(client: Client, before: Mapping[TopicPartition, int]) -> Resu
             DeleteRecordsTopic(name=name, partitions=tuple(row_of(name, index) for index in indexes))
             for name, indexes in by_topic(places)
         )
-        answer = link.ask(DeleteRecordsRequest(topics=topics, timeout_ms=TIMEOUT_MS), timeout_s=WAIT_S)
+        response = link.ask(DeleteRecordsRequest(topics=topics, timeout_ms=TIMEOUT_MS), timeout_s=WAIT_S)
         rows = {
-            TopicPartition(topic.name, row.partition_index): row for topic in answer.topics for row in topic.partitions
+            TopicPartition(topic.name, row.partition_index): row
+            for topic in response.topics
+            for row in topic.partitions
         }
         return {at: error_of(row.error_code, f"partition {at}") or row.low_watermark for at, row in rows.items()}
 

@@ -1,6 +1,6 @@
-"""Mirrored topics: attaching, appending, resetting, promoting and describing.  `core.wire.mirrors` has the contract.
+"""This module attaches, appends to, resets, promotes and describes mirrored topics. `core.wire.mirrors` has the
+contract.
 
-Knows: the three APIs, and where each is sent.  Does not know: the source of a copy.
 Invariant: every request may be repeated without harm, so each is simply retried.
 """
 
@@ -38,15 +38,17 @@ WITH_POSITION = (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.OFFSET_OUT_OF
 
 
 class MirroredTopic(NamedTuple):
-    """A topic that is or was mirrored.  `state` is one of `core.wire.mirrors`.  `partitions` has an item for each
-    partition, if they were asked for: None if no leader answered for it.  `now_ms` is the clock of a broker."""
+    """A `MirroredTopic` describes a topic that is or was mirrored."""
 
     state: int
+    """One of the states in `core.wire.mirrors`."""
     generation: int
     source_cluster_id: str
     source_topic_id: bytes
     partitions: list[MirrorStatus | None]
+    """The status of each partition, if these were requested; None where no leader responded."""
     now_ms: int
+    """The time by the clock of a broker."""
 
 
 def has_mirrors(client: Client) -> bool:
@@ -64,12 +66,14 @@ def alter_mirrors(client: Client, changes: Iterable[MirrorChange]) -> Results[st
     wanted = {change.name: change for change in changes}
 
     def attempt(names: list[str]) -> dict[str, MirrorChangeResult | ClientError]:
-        found: dict[str, MirrorChangeResult | ClientError] = {}
+        results: dict[str, MirrorChangeResult | ClientError] = {}
         for at in range(0, len(names), CHANGES_PER_REQUEST):
             request = AlterMirrorsRequest(topics=tuple(wanted[name] for name in names[at : at + CHANGES_PER_REQUEST]))
-            for row in client.controller().ask(request, timeout_s=WAIT_S).topics:
-                found[row.name] = error_of(row.error_code, f"topic {row.name}", row.error_message) or row
-        return found
+            for result in client.controller().ask(request, timeout_s=WAIT_S).topics:
+                results[result.name] = (
+                    error_of(result.error_code, f"topic {result.name}", result.error_message) or result
+                )
+        return results
 
     return client.retry_each(wanted, attempt, retriable=(*ADMIN_RETRIABLE, ErrorCode.REQUEST_TIMED_OUT))
 
@@ -112,24 +116,24 @@ def append_mirrors(
 def describe_mirrors(
     client: Client, names: Iterable[str] | None = None, *, partitions: bool = True
 ) -> dict[str, MirroredTopic]:
-    """The topics that are or were mirrored, of these or of all.  With `partitions` every live broker is asked, and one
-    that does not answer is left out.  Where brokers differ, the earliest state counts."""
+    """The topics that are or were mirrored, among `names` or among all. With `partitions` every live broker is queried,
+    and one that does not respond is left out. Where brokers differ, the earliest state counts."""
     wanted = None if names is None else tuple(names)
     if partitions:
-        answers = client.each_broker(lambda node, link: _described(link, wanted, True))
-        pages = [one for some in (answers.succeeded or answers.checked()).values() for one in some]
+        responses = client.each_broker(lambda node, link: _described(link, wanted, True))
+        pages = [page for some in (responses.succeeded or responses.checked()).values() for page in some]
     else:
         pages = client.retry(lambda: _described(client.any(), wanted, False))
-    found: dict[str, MirroredTopic] = {}
-    for now_ms, told in pages:
-        topic = MirroredTopic(told.state, told.generation, told.source_cluster_id, told.source_topic_id, [], now_ms)
-        known = found.get(told.name, topic)
-        found[told.name] = known._replace(state=min(known.state, told.state))
+    topics: dict[str, MirroredTopic] = {}
+    for now_ms, entry in pages:
+        topic = MirroredTopic(entry.state, entry.generation, entry.source_cluster_id, entry.source_topic_id, [], now_ms)
+        known = topics.get(entry.name, topic)
+        topics[entry.name] = known._replace(state=min(known.state, entry.state))
         if partitions:
-            known.partitions.extend([None] * (told.num_partitions - len(known.partitions)))
-        for row in told.partitions:
-            known.partitions[row.partition_index] = row
-    return dict(sorted(found.items()))
+            known.partitions.extend([None] * (entry.num_partitions - len(known.partitions)))
+        for status in entry.partitions:
+            known.partitions[status.partition_index] = status
+    return dict(sorted(topics.items()))
 
 
 def refused_topics(client: Client) -> dict[str, str]:
@@ -141,15 +145,15 @@ def refused_topics(client: Client) -> dict[str, str]:
 
 def _described(link: Link, names: tuple[str, ...] | None, partitions: bool) -> list[tuple[int, DescribedMirror]]:
     request = DescribeMirrorsRequest(topics=names, with_partitions=partitions)
-    found: list[tuple[int, DescribedMirror]] = []
+    topics: list[tuple[int, DescribedMirror]] = []
     while True:
-        answer = link.ask(request)
-        if answer.error_code != ErrorCode.UNSUPPORTED_VERSION:  # Below the feature level nothing is mirrored.
-            check(answer.error_code, "mirrored topics")
-        found += [(answer.now_ms, topic) for topic in answer.topics]
-        if answer.next_topic is None:
-            return found
-        request.first_topic, request.first_partition = answer.next_topic, answer.next_partition
+        response = link.ask(request)
+        if response.error_code != ErrorCode.UNSUPPORTED_VERSION:  # Below the feature level nothing is mirrored.
+            check(response.error_code, "mirrored topics")
+        topics += [(response.now_ms, topic) for topic in response.topics]
+        if response.next_topic is None:
+            return topics
+        request.first_topic, request.first_partition = response.next_topic, response.next_partition
 
 
 def promote_mirrors(client: Client, generations: Mapping[str, int | None]) -> Results[str, None]:
@@ -158,19 +162,19 @@ def promote_mirrors(client: Client, generations: Mapping[str, int | None]) -> Re
         MirrorChange(name=name, operation=PROMOTE, generation=ANY if generation is None else generation)
         for name, generation in generations.items()
     ]
-    begun = alter_mirrors(client, changes)
-    return Results({**begun.errors, **await_promotion(client, begun.succeeded)})
+    started = alter_mirrors(client, changes)
+    return Results({**started.errors, **await_promotion(client, started.succeeded)})
 
 
 def await_promotion(client: Client, names: Iterable[str]) -> Results[str, None]:
     """Wait until promotions that have begun are complete.  After a timeout the cluster still goes on with them."""
 
     def attempt(pending: list[str]) -> dict[str, ClientError | None]:
-        there = describe_mirrors(client, pending, partitions=False)
+        topics = describe_mirrors(client, pending, partitions=False)
         late = "its promotion has begun, and ends when each partition has a leader and enough replicas in sync"
         return {
             name: None
-            if name in there and there[name].state == PROMOTED
+            if name in topics and topics[name].state == PROMOTED
             else ServerError(ErrorCode.REQUEST_TIMED_OUT, f"topic {name}", late)
             for name in pending
         }

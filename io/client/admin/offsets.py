@@ -1,6 +1,5 @@
-"""Start and end offsets of logs, and the offset of a time.
+"""This module reads the start and end offsets of logs, and the offset of a timestamp, with ListOffsets.
 
-Knows: ListOffsets.  Does not know: committed offsets, records.
 Invariant: the result has every requested partition.
 """
 
@@ -43,23 +42,23 @@ def offsets_on(
 ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, int]]:
     """As `offsets_at`, with one request to one broker: the offsets, and the error codes of the other partitions."""
     topics: dict[str, list[ListOffsetsPartition]] = {}
-    for place, timestamp in wanted.items():
-        asked = ListOffsetsPartition(partition_index=place.partition, timestamp=timestamp)
-        topics.setdefault(place.topic, []).append(asked)
+    for partition, timestamp in wanted.items():
+        query = ListOffsetsPartition(partition_index=partition.partition, timestamp=timestamp)
+        topics.setdefault(partition.topic, []).append(query)
     isolated = committed and link.version(ListOffsetsRequest) >= 2
     request = ListOffsetsRequest(
         replica_id=-1,
         isolation_level=1 if isolated else 0,
-        topics=tuple([ListOffsetsTopic(name=name, partitions=tuple(rows)) for name, rows in topics.items()]),
+        topics=tuple([ListOffsetsTopic(name=name, partitions=tuple(queries)) for name, queries in topics.items()]),
         timeout_ms=30_000,
     )
-    answer = link.ask(request)
-    found, errors = {}, {}
-    for topic in answer.topics:
-        for row in topic.partitions:
-            place = TopicPartition(topic.name, row.partition_index)
-            if row.error_code:
-                errors[place] = row.error_code
+    response = link.ask(request)
+    offsets, errors = {}, {}
+    for topic in response.topics:
+        for result in topic.partitions:
+            partition = TopicPartition(topic.name, result.partition_index)
+            if result.error_code:
+                errors[partition] = result.error_code
             else:
-                found[place] = row.old_style_offsets[0] if row.old_style_offsets else row.offset
-    return found, errors
+                offsets[partition] = result.old_style_offsets[0] if result.old_style_offsets else result.offset
+    return offsets, errors

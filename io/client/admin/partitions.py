@@ -1,6 +1,5 @@
-"""Replicas of partitions: reassign them, list reassignments, elect leaders.
+"""This module reassigns the replicas of partitions, lists reassignments, and elects leaders.
 
-Knows: the admin requests about replicas.  Does not know: how anything is printed.
 Invariant: each requested partition has a result; None means success.
 """
 
@@ -63,11 +62,11 @@ def reassign(
         request = AlterPartitionReassignmentsRequest(
             topics=topics, timeout_ms=TIMEOUT_MS, allow_replication_factor_change=not same_factor
         )
-        answer = client.controller().ask(request, timeout_s=WAIT_S)
-        check(answer.error_code, "the reassignment", answer.error_message)
+        response = client.controller().ask(request, timeout_s=WAIT_S)
+        check(response.error_code, "the reassignment", response.error_message)
         rows = {
             TopicPartition(topic.name, row.partition_index): row
-            for topic in answer.responses
+            for topic in response.responses
             for row in topic.partitions
         }
         return {at: error_of(row.error_code, f"partition {at}", row.error_message) for at, row in rows.items()}
@@ -87,16 +86,16 @@ def reassignments(client: Client, through: Link | None = None) -> dict[TopicPart
     request = ListPartitionReassignmentsRequest(topics=None, timeout_ms=TIMEOUT_MS)
 
     def act() -> dict[TopicPartition, Move]:
-        answer = (through or client.controller()).ask(request, timeout_s=WAIT_S)
-        check(answer.error_code, "reassignments", answer.error_message)
-        found = {
-            TopicPartition(topic.name, row.partition_index): Move(
-                row.replicas, row.adding_replicas, row.removing_replicas
+        response = (through or client.controller()).ask(request, timeout_s=WAIT_S)
+        check(response.error_code, "reassignments", response.error_message)
+        moves = {
+            TopicPartition(topic.name, entry.partition_index): Move(
+                entry.replicas, entry.adding_replicas, entry.removing_replicas
             )
-            for topic in answer.topics
-            for row in topic.partitions
+            for topic in response.topics
+            for entry in topic.partitions
         }
-        return {place: found[place] for place in sorted(found)}
+        return {partition: moves[partition] for partition in sorted(moves)}
 
     return client.retry(act, retriable=ADMIN_RETRIABLE)
 
@@ -112,9 +111,9 @@ def elect(client: Client, places: Iterable[TopicPartition] | None, kind: int = P
         if pending is not None:
             named = tuple(TopicPartitions(topic=name, partitions=indexes) for name, indexes in by_topic(pending))
         request = ElectLeadersRequest(election_type=kind, topic_partitions=named, timeout_ms=TIMEOUT_MS)
-        answer = client.controller().ask(request, timeout_s=WAIT_S)
-        check(answer.error_code, "the election")
-        results = answer.replica_election_results
+        response = client.controller().ask(request, timeout_s=WAIT_S)
+        check(response.error_code, "the election")
+        results = response.replica_election_results
         rows = {
             TopicPartition(topic.topic, row.partition_id): row for topic in results for row in topic.partition_result
         }

@@ -1,7 +1,4 @@
-"""Quotas of users, client ids and addresses: list, set, remove.
-
-Knows: the two requests.  Does not know: how anything is printed.
-"""
+"""This module lists, sets and removes the quotas of users, client ids and addresses."""
 
 from collections.abc import Mapping
 
@@ -15,9 +12,11 @@ def list_quotas(client: Client, having: Entity = ()) -> dict[Entity, dict[str, f
     """The quotas of all entities that have these parts."""
     parts = (wire.ComponentData(entity_type=kind, match_type=int(name is None), match=name) for kind, name in having)
     request = wire.DescribeClientQuotasRequest(components=tuple(parts))
-    answer = client.retry(lambda: client.any().ask(request))
-    check(answer.error_code, "quotas", answer.error_message)
-    return {entity_of(one.entity): {it.key: it.value for it in one.values} for one in answer.entries or ()}
+    response = client.retry(lambda: client.any().ask(request))
+    check(response.error_code, "quotas", response.error_message)
+    return {
+        entity_of(entry.entity): {quota.key: quota.value for quota in entry.values} for entry in response.entries or ()
+    }
 
 
 def alter_quotas(client: Client, entity: Entity, values: Mapping[str, float | None], *, dry: bool = False) -> None:

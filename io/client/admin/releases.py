@@ -1,7 +1,6 @@
-"""Which release of Odradek each node of a cluster runs.
+"""This module finds out from ApiVersions which release of Odradek each node of a cluster runs.
 
-Knows: how each release can be recognised in ApiVersions.  Does not know: output.
-Invariant: a node that does not answer costs at most `ANSWER_S`, and only its own row.
+Invariant: a node that does not respond costs at most `ANSWER_S`, and affects only its own result.
 """
 
 from collections.abc import Iterator
@@ -22,7 +21,7 @@ OTHER = "not Odradek"
 
 
 class NodeRelease(NamedTuple):
-    """`release` is a version, `OTHER`, or None if the node did not answer."""
+    """A `NodeRelease` names the release of one node: a version, `OTHER`, or None if the node did not respond."""
 
     node: int
     address: Address
@@ -30,18 +29,18 @@ class NodeRelease(NamedTuple):
 
 
 def releases(client: Client, cluster: Described) -> list[NodeRelease]:
-    """Ask each broker, and each controller that is no broker, by id."""
-    found = []
+    """Query each broker, and each controller that is not a broker, in the order of ids."""
+    results = []
     for node, address in sorted(dict(_addresses(cluster)).items()):
         release = None
         with suppress(ClientError), client.deadline.within(ANSWER_S):
             release = release_at(client.at(address))
-        found.append(NodeRelease(node, address, release))
-    return found
+        results.append(NodeRelease(node, address, release))
+    return results
 
 
 def _addresses(cluster: Described) -> Iterator[tuple[int, Address]]:
-    """The last address of a node is the best one."""
+    """Yield (node id, address). If a node occurs twice, its last address is the best one."""
     for member in () if cluster.quorum is None else (*cluster.quorum.voters, *cluster.quorum.observers):
         if member.endpoints and (address := parse_address(without_protocol(member.endpoints[0]))):
             yield member.id, address
@@ -50,10 +49,10 @@ def _addresses(cluster: Described) -> Iterator[tuple[int, Address]]:
 
 
 def release_at(link: Link) -> str:
-    """Releases before 0.3.0 do not name themselves: 0.2.0 is known by its feature level, and 0.1.0 by supporting a
-    single `metadata.version`."""
-    answer = link.ask(ApiVersionsRequest(client_software_name=RELEASE_QUERY, client_software_version=VERSION))
-    features = {row.name: (row.min_version, row.max_version) for row in answer.supported_features}
+    """The release of one node. Releases before 0.3.0 do not name themselves: 0.2.0 is known by its feature level, and
+    0.1.0 by supporting a single `metadata.version`."""
+    response = link.ask(ApiVersionsRequest(client_software_name=RELEASE_QUERY, client_software_version=VERSION))
+    features = {feature.name: (feature.min_version, feature.max_version) for feature in response.supported_features}
     for name in features:
         if name.startswith(f"{RELEASE_QUERY}="):
             return name.partition("=")[2]

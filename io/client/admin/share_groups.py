@@ -1,6 +1,5 @@
-"""The offsets of share groups (KIP-932): read, set and delete.
+"""This module reads, sets and deletes the offsets of share groups (KIP-932).
 
-Knows: these three requests.  Does not know: members (`group_kinds`), records (`share_consumer`).
 Invariant: a number that the broker does not know is None, never -1.
 """
 
@@ -16,33 +15,38 @@ from odradek.io.client.retries import Results
 
 
 class ShareOffset(NamedTuple):
-    """All records before `start` are finished; `lag` is the number of later ones that are not.  A partition from which
-    no member has fetched has no start yet."""
+    """A `ShareOffset` is the progress of a share group in one partition."""
 
     start: int | None
+    """All records before this offset are finished. It is None until a member has fetched from the partition."""
     lag: int | None
+    """The number of records from `start` on that are not finished."""
     leader_epoch: int | None
 
 
 def share_offsets_at(link: Link, groups: Sequence[str]) -> Results[str, dict[TopicPartition, ShareOffset]]:
     """The offsets of share groups that one broker coordinates.  Nothing is retried."""
-    found: Results[str, dict[TopicPartition, ShareOffset]] = Results()
+    results: Results[str, dict[TopicPartition, ShareOffset]] = Results()
     for names in portions(groups):
-        asked = tuple(wire.DescribeShareGroupOffsetsRequestGroup(group_id=name) for name in names)
+        wanted = tuple(wire.DescribeShareGroupOffsetsRequestGroup(group_id=name) for name in names)
         try:
-            rows = link.ask(wire.DescribeShareGroupOffsetsRequest(groups=asked)).groups
+            described = link.ask(wire.DescribeShareGroupOffsetsRequest(groups=wanted)).groups
         except Unsupported as error:
-            found |= {name: Unsupported(f"share group {name}: {error}") for name in names}
+            results |= {name: Unsupported(f"share group {name}: {error}") for name in names}
             continue
-        for row in rows:
-            parts = {TopicPartition(t.topic_name, one.partition_index): one for t in row.topics for one in t.partitions}
-            code = row.error_code or next((one.error_code for one in parts.values() if one.error_code), 0)
-            offsets = {
-                at: ShareOffset(*(None if n < 0 else n for n in (one.start_offset, one.lag, one.leader_epoch)))
-                for at, one in sorted(parts.items())
+        for group in described:
+            parts = {
+                TopicPartition(t.topic_name, entry.partition_index): entry
+                for t in group.topics
+                for entry in t.partitions
             }
-            found[row.group_id] = error_of(code, f"group {row.group_id}", row.error_message) or offsets
-    return found
+            code = group.error_code or next((entry.error_code for entry in parts.values() if entry.error_code), 0)
+            offsets = {
+                at: ShareOffset(*(None if n < 0 else n for n in (entry.start_offset, entry.lag, entry.leader_epoch)))
+                for at, entry in sorted(parts.items())
+            }
+            results[group.group_id] = error_of(code, f"group {group.group_id}", group.error_message) or offsets
+    return results
 
 
 def share_offsets(client: Client, group: str) -> dict[TopicPartition, ShareOffset]:
@@ -55,16 +59,20 @@ def set_share_offsets(client: Client, group: str, offsets: Mapping[TopicPartitio
     later records it has finished, and their delivery counts.  Raises the first error."""
     topics: dict[str, list[wire.AlterShareGroupOffsetsRequestPartition]] = {}
     for place, offset in sorted(offsets.items()):
-        row = wire.AlterShareGroupOffsetsRequestPartition(partition_index=place.partition, start_offset=offset)
-        topics.setdefault(place.topic, []).append(row)
+        entry = wire.AlterShareGroupOffsetsRequestPartition(partition_index=place.partition, start_offset=offset)
+        topics.setdefault(place.topic, []).append(entry)
     rows = [wire.AlterShareGroupOffsetsRequestTopic(topic_name=t, partitions=tuple(some)) for t, some in topics.items()]
 
     def act() -> None:
-        answer = client.coordinator(group).ask(wire.AlterShareGroupOffsetsRequest(group_id=group, topics=tuple(rows)))
-        check(answer.error_code, f"group {group}", answer.error_message)
-        for topic in answer.responses:
-            for one in topic.partitions:
-                check(one.error_code, f"group {group}, {topic.topic_name}-{one.partition_index}", one.error_message)
+        response = client.coordinator(group).ask(wire.AlterShareGroupOffsetsRequest(group_id=group, topics=tuple(rows)))
+        check(response.error_code, f"group {group}", response.error_message)
+        for topic in response.responses:
+            for result in topic.partitions:
+                check(
+                    result.error_code,
+                    f"group {group}, {topic.topic_name}-{result.partition_index}",
+                    result.error_message,
+                )
 
     if rows:
         client.retry(act)
@@ -72,15 +80,15 @@ def set_share_offsets(client: Client, group: str, offsets: Mapping[TopicPartitio
 
 def delete_share_offsets(client: Client, group: str, topics: Iterable[str]) -> Results[str, None]:
     """Delete all that a share group without members knows of these topics; returns the result of each."""
-    rows = tuple(wire.DeleteShareGroupOffsetsRequestTopic(topic_name=name) for name in dict.fromkeys(topics))
+    entries = tuple(wire.DeleteShareGroupOffsetsRequestTopic(topic_name=name) for name in dict.fromkeys(topics))
 
     def act() -> Results[str, None]:
-        answer = client.coordinator(group).ask(wire.DeleteShareGroupOffsetsRequest(group_id=group, topics=rows))
-        check(answer.error_code, f"group {group}", answer.error_message)
+        response = client.coordinator(group).ask(wire.DeleteShareGroupOffsetsRequest(group_id=group, topics=entries))
+        check(response.error_code, f"group {group}", response.error_message)
         return Results(
             {
-                one.topic_name: error_of(one.error_code, f"topic {one.topic_name}", one.error_message)
-                for one in answer.responses
+                result.topic_name: error_of(result.error_code, f"topic {result.topic_name}", result.error_message)
+                for result in response.responses
             }
         )
 

@@ -1,6 +1,5 @@
-"""A streams group (KIP-1071) with its topology and its tasks.
+"""This module describes a streams group (KIP-1071), and finds its input and internal topics in its topology.
 
-Knows: StreamsGroupDescribe, and how Kafka Streams names its own topics.  Does not know: other types of groups.
 Invariant: a topic that the application reads as a source is never called internal.
 """
 
@@ -13,12 +12,12 @@ INTERNAL_ENDINGS = ("-changelog", "-repartition", "-topic")
 
 
 def describe_streams_group(client: Client, name: str) -> DescribedGroup:
-    """Raises `ServerError`; GROUP_ID_NOT_FOUND also for a group of another type."""
+    """The group with its topology and tasks. Raises `ServerError`; a group of another type gives GROUP_ID_NOT_FOUND."""
 
     def act() -> DescribedGroup:
-        row = client.coordinator(name).ask(StreamsGroupDescribeRequest(group_ids=(name,))).groups[0]
-        check(row.error_code, f"group {name}", row.error_message)
-        return row
+        group = client.coordinator(name).ask(StreamsGroupDescribeRequest(group_ids=(name,))).groups[0]
+        check(group.error_code, f"group {name}", group.error_message)
+        return group
 
     return client.retry(act)
 

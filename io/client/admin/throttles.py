@@ -1,6 +1,5 @@
-"""Throttles of reassignments: sets and removes the settings that limit how fast replicas are copied (KIP-73).
+"""This module sets and removes the throttles that limit how fast a reassignment copies replicas (KIP-73).
 
-Knows: which settings these are, and which brokers need them.  Does not know: when a reassignment ends.
 Invariant: `unthrottle` for the same topics and nodes removes everything that `throttle` sets.
 """
 
@@ -26,17 +25,17 @@ def throttle(client: Client, targets: Mapping[TopicPartition, Sequence[int]], ra
     topics = client.topics(dict.fromkeys(place.topic for place in targets))
     moves = reassignments(client)
     senders: dict[str, list[str]] = {name: [] for name in topics}
-    takers: dict[str, list[str]] = {name: [] for name in topics}
+    receivers: dict[str, list[str]] = {name: [] for name in topics}
     nodes: dict[int, None] = {}
     for place in sorted(targets):
         adding = moves.get(place, Move((), (), ())).adding
-        replicas = [one.replicas for one in topics[place.topic].partitions if one.number == place.partition]
-        present = [node for found in replicas for node in found if node not in adding]
+        replicas = [info.replicas for info in topics[place.topic].partitions if info.number == place.partition]
+        present = [node for ids in replicas for node in ids if node not in adding]
         senders[place.topic] += [f"{place.partition}:{node}" for node in present]
-        takers[place.topic] += [f"{place.partition}:{node}" for node in targets[place] if node not in present]
+        receivers[place.topic] += [f"{place.partition}:{node}" for node in targets[place] if node not in present]
         nodes |= dict.fromkeys((*present, *targets[place]))
     for name in topics:
-        alter_configs(client, name, {SENDERS: ",".join(senders[name]), TAKERS: ",".join(takers[name])}, ())
+        alter_configs(client, name, {SENDERS: ",".join(senders[name]), TAKERS: ",".join(receivers[name])}, ())
     for node in nodes:
         _alter_broker(client, node, dict.fromkeys(RATES, str(rate)))
     return tuple(nodes)
@@ -47,8 +46,8 @@ def throttled(client: Client) -> tuple[list[str], list[int]]:
     cluster = client.retry(lambda: client.cluster(None))
 
     def having(kind: int, names: Iterable[str], keys: Sequence[str]) -> list[str]:
-        found = describe_configs(client, kind, names)
-        return [name for name, entries in found.items() if any(one.own and one.name in keys for one in entries)]
+        configs = describe_configs(client, kind, names)
+        return [name for name, entries in configs.items() if any(entry.own and entry.name in keys for entry in entries)]
 
     nodes = having(BROKER, map(str, cluster.nodes), RATES)
     return having(TOPIC, cluster.topics, (SENDERS, TAKERS)), [int(node) for node in nodes]
@@ -70,11 +69,11 @@ def _alter_broker(client: Client, node: int, values: Mapping[str, str | None]) -
     """
 
     def act() -> None:
-        there = node in client.cluster(()).nodes
-        link = client.node(node) if there else client.any()
-        answer = link.ask(change_request(BROKER, str(node), values))
-        for row in answer.responses:
-            if there or row.error_code not in REFUSED_FOR_ANOTHER:
-                check(row.error_code, f"broker {node}", row.error_message)
+        is_live = node in client.cluster(()).nodes
+        link = client.node(node) if is_live else client.any()
+        response = link.ask(change_request(BROKER, str(node), values))
+        for result in response.responses:
+            if is_live or result.error_code not in REFUSED_FOR_ANOTHER:
+                check(result.error_code, f"broker {node}", result.error_message)
 
     client.retry(act, retriable=ADMIN_RETRIABLE)

@@ -1,7 +1,4 @@
-"""What tiered topics have in the bucket.
-
-Knows: DescribeTiers.  Does not know: how anything is printed.
-"""
+"""This module reads which records of tiered topics are in the bucket, with DescribeTiers."""
 
 from typing import NamedTuple
 
@@ -20,18 +17,18 @@ class RemotePart(NamedTuple):
 
 
 def remote_logs(client: Client) -> dict[TopicPartition, RemotePart]:
-    """Those of all tiered partitions; none for a broker without this API.  Raises `ClientError`."""
+    """The remote part of each tiered partition; empty for a broker without this API. Raises `ClientError`."""
 
     def attempt() -> dict[TopicPartition, RemotePart]:
         link = client.any()
         if not link.has(DescribeTiersRequest):
             return {}
-        answer = link.ask(DescribeTiersRequest())
-        check(answer.error_code, "tiered topics")
+        response = link.ask(DescribeTiersRequest())
+        check(response.error_code, "tiered topics")
         return {
-            TopicPartition(topic.name, row.partition_index): RemotePart(row.start, row.end, row.size, row.segments)
-            for topic in answer.topics
-            for row in topic.partitions
+            TopicPartition(topic.name, tier.partition_index): RemotePart(tier.start, tier.end, tier.size, tier.segments)
+            for topic in response.topics
+            for tier in topic.partitions
         }
 
     return client.retry(attempt)

@@ -1,6 +1,5 @@
-"""Delegation tokens: create, list, renew, expire.
+"""This module creates, lists, renews and expires delegation tokens.
 
-Knows: the admin requests about tokens.  Does not know: how anything is printed.
 Invariant: the secret of a token is not part of its `repr`.
 """
 
@@ -40,35 +39,38 @@ class Token:
 
 def create_token(client: Client, owner: str = "", renewers: Iterable[str] = (), lifetime_ms: int = -1) -> Token:
     """A new token of a user, by default of the one that is logged in."""
-    named = tuple(w.CreatableRenewers(principal_type="User", principal_name=one) for one in renewers)
+    named = tuple(w.CreatableRenewers(principal_type="User", principal_name=name) for name in renewers)
     request = w.CreateDelegationTokenRequest(renewers=named, max_lifetime_ms=lifetime_ms)
     if owner:
         request.owner_principal_type, request.owner_principal_name = "User", owner
 
     def act() -> w.CreateDelegationTokenResponse:
         try:
-            answer = client.any().ask(request)
-            check(answer.error_code, "a new token")
+            response = client.any().ask(request)
+            check(response.error_code, "a new token")
         except ClientError as error:
             if error.uncertain:  # A retry would create a second token.
                 raise ClientError(f"{error}; `odradek token list` shows whether the token was created") from None
             raise
-        return answer
+        return response
 
-    made = client.retry(act)
-    return _token(made, named, made.expiry_timestamp_ms, made.max_timestamp_ms, made.issue_timestamp_ms)
+    created = client.retry(act)
+    return _token(created, named, created.expiry_timestamp_ms, created.max_timestamp_ms, created.issue_timestamp_ms)
 
 
 def tokens(client: Client) -> list[Token]:
     """All tokens that the client may see."""
 
     def act() -> tuple[w.DescribedDelegationToken, ...]:
-        answer = client.any().ask(w.DescribeDelegationTokenRequest(owners=None))
-        check(answer.error_code, "tokens")
-        return answer.tokens
+        response = client.any().ask(w.DescribeDelegationTokenRequest(owners=None))
+        check(response.error_code, "tokens")
+        return response.tokens
 
-    found = client.retry(act)
-    return [_token(one, one.renewers, one.expiry_timestamp, one.max_timestamp, one.issue_timestamp) for one in found]
+    described = client.retry(act)
+    return [
+        _token(token, token.renewers, token.expiry_timestamp, token.max_timestamp, token.issue_timestamp)
+        for token in described
+    ]
 
 
 def renew_token(client: Client, token_id: str, period_ms: int = -1) -> int:
@@ -84,32 +86,32 @@ def expire_token(client: Client, token_id: str, after_ms: int = -1) -> int:
 
 
 def _hmac(client: Client, token_id: str) -> bytes:
-    for one in tokens(client):
-        if one.id == token_id:
-            return one.hmac
+    for token in tokens(client):
+        if token.id == token_id:
+            return token.hmac
     raise ClientError("no token has this id, or it has expired: `odradek token list` shows the tokens")
 
 
 def _token(
-    one: w.CreateDelegationTokenResponse | w.DescribedDelegationToken,
+    token: w.CreateDelegationTokenResponse | w.DescribedDelegationToken,
     renewers: Iterable[w.CreatableRenewers | w.DescribedDelegationTokenRenewer],
     expires: int,
     ends: int,
     issued: int,
 ) -> Token:
-    owner = f"{one.principal_type}:{one.principal_name}"
-    others = [f"{it.principal_type}:{it.principal_name}" for it in renewers]
-    requester = f"User:{one.token_requester_principal_name or one.principal_name}"
-    return Token(one.token_id, owner, tuple(others), expires, ends, bytes(one.hmac), issued, requester)
+    owner = f"{token.principal_type}:{token.principal_name}"
+    others = [f"{renewer.principal_type}:{renewer.principal_name}" for renewer in renewers]
+    requester = f"User:{token.token_requester_principal_name or token.principal_name}"
+    return Token(token.token_id, owner, tuple(others), expires, ends, bytes(token.hmac), issued, requester)
 
 
 def _new_expiry(
     client: Client, request: w.RenewDelegationTokenRequest | w.ExpireDelegationTokenRequest, token_id: str
 ) -> int:
     def attempt(pending: list[str]) -> dict[str, int]:
-        answer = client.any().ask(request)
-        check(answer.error_code, f"token {token_id}")
-        return {token_id: answer.expiry_timestamp_ms}
+        response = client.any().ask(request)
+        check(response.error_code, f"token {token_id}")
+        return {token_id: response.expiry_timestamp_ms}
 
     def applied(token_id: str, error: ClientError) -> int | ClientError:
         expiring = isinstance(request, w.ExpireDelegationTokenRequest)

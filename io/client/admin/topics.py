@@ -1,6 +1,5 @@
-"""Topics and their settings: create, describe, alter, delete.
+"""This module creates, describes, alters and deletes topics, and reads and changes their settings.
 
-Knows: the admin requests about topics.  Does not know: how anything is printed.
 Invariant: each requested topic has a result; None means success.
 """
 
@@ -107,11 +106,11 @@ def delete_topics(client: Client, names: Iterable[str]) -> Outcomes:
         ids = {name: before[name].id for name in pending if name in tried and name in before and any(before[name].id)}
         topics = [DeleteTopicState(topic_id=ids[n]) if n in ids else DeleteTopicState(name=n) for n in pending]
         tried.update(pending)
-        rows = link.ask(DeleteTopicsRequest(topics=tuple(topics), timeout_ms=TIMEOUT_MS), timeout_s=WAIT_S).responses
+        results = link.ask(DeleteTopicsRequest(topics=tuple(topics), timeout_ms=TIMEOUT_MS), timeout_s=WAIT_S).responses
         named = {topic_id: name for name, topic_id in ids.items()}
-        for row in rows:
-            row.name = row.name or named.get(row.topic_id)
-        return _judged(rows)
+        for result in results:
+            result.name = result.name or named.get(result.topic_id)
+        return _judged(results)
 
     def applied(name: str, error: ClientError) -> ClientError | None:
         gone = error.code in (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
@@ -140,7 +139,8 @@ def grow_topic(client: Client, name: str, count: int, assignment: Sequence[Seque
 
 
 def _partition_counts(client: Client, names: Iterable[str]) -> dict[str, int]:
-    """0 for a topic that does not exist.  The state before a change tells whether an uncertain attempt made it."""
+    """The number of partitions of each topic; 0 if it does not exist. The count before a change shows whether an
+    uncertain attempt made that change."""
     return {name: len(topic.partitions) for name, topic in client.metadata(names).topics.items()}
 
 
@@ -152,8 +152,8 @@ def alter_configs(
     def act() -> None:
         link = client.controller()
         if link.has(IncrementalAlterConfigsRequest):
-            row = link.ask(change_request(TOPIC, name, {**changes, **dict.fromkeys(removals)}, dry)).responses[0]
-            check(row.error_code, f"topic {name}", row.error_message)
+            result = link.ask(change_request(TOPIC, name, {**changes, **dict.fromkeys(removals)}, dry)).responses[0]
+            check(result.error_code, f"topic {name}", result.error_message)
         else:
             old = link.ask(_replacement(client, name, changes, removals, dry)).responses[0]
             check(old.error_code, f"topic {name}", old.error_message)
@@ -167,41 +167,41 @@ def _replacement(
     """The request for brokers without KIP-339: it sets all settings at once."""
     present = {setting.name: setting.value for setting in topic_configs(client, (name,))[name] if not setting.default}
     wanted = {key: value for key, value in {**present, **changes}.items() if key not in removals}
-    rows = tuple([AlterConfigsRequestAlterableConfig(name=key, value=value) for key, value in wanted.items()])
-    resource = AlterConfigsRequestAlterConfigsResource(resource_type=TOPIC, resource_name=name, configs=rows)
+    configs = tuple([AlterConfigsRequestAlterableConfig(name=key, value=value) for key, value in wanted.items()])
+    resource = AlterConfigsRequestAlterConfigsResource(resource_type=TOPIC, resource_name=name, configs=configs)
     return AlterConfigsRequest(resources=(resource,), validate_only=dry)
 
 
 def topic_configs(client: Client, names: Iterable[str]) -> dict[str, list[Setting]]:
     """All settings of each topic, by name."""
-    found = describe_configs(client, TOPIC, names)
-    return {name: settings_of(entries) for name, entries in found.items()}
+    configs = describe_configs(client, TOPIC, names)
+    return {name: settings_of(entries) for name, entries in configs.items()}
 
 
 def settings_of(entries: Iterable[ConfigEntry]) -> list[Setting]:
     """Settings without their sources."""
-    return [Setting(one.name, one.value, one.default) for one in entries]
+    return [Setting(entry.name, entry.value, entry.default) for entry in entries]
 
 
 def eligible_replicas(client: Client, names: Sequence[str]) -> Eligible:
     """The eligible leader replicas of each partition (KIP-966); empty if the broker does not support them."""
     link = client.any()
-    found: Eligible = {}
+    eligible: Eligible = {}
     if not names or not link.has(DescribeTopicPartitionsRequest):
-        return found
+        return eligible
     topics = tuple([TopicRequest(name=name) for name in sorted(names)])
     cursor = None
     while True:
-        answer = link.ask(DescribeTopicPartitionsRequest(topics=topics, cursor=cursor))
-        for topic in answer.topics:
-            for row in topic.partitions:
-                found[topic.name or "", row.partition_index] = (
-                    row.eligible_leader_replicas or (),
-                    row.last_known_elr or (),
+        response = link.ask(DescribeTopicPartitionsRequest(topics=topics, cursor=cursor))
+        for topic in response.topics:
+            for partition in topic.partitions:
+                eligible[topic.name or "", partition.partition_index] = (
+                    partition.eligible_leader_replicas or (),
+                    partition.last_known_elr or (),
                 )
-        page = answer.next_cursor
+        page = response.next_cursor
         if page is None:
-            return found
+            return eligible
         cursor = DescribeTopicPartitionsRequestCursor(topic_name=page.topic_name, partition_index=page.partition_index)
 
 

@@ -1,6 +1,5 @@
-"""Transactions as an operator sees them: list, describe, find those that hang, abort (KIP-664).
+"""This module lists and describes transactions for an operator, finds those that hang, and aborts them (KIP-664).
 
-Knows: the requests for that, and when a transaction hangs.  Does not know: how to write in a transaction.
 Invariant: a marker is written from here only for a transaction that no coordinator will end.
 """
 
@@ -37,8 +36,7 @@ class ListedTransaction(NamedTuple):
 
 
 class Transaction(NamedTuple):
-    """A transactional id.  `started_ms`: when its last transaction began, None if it had none in this epoch.
-    `partitions`: those of its open transaction that have no marker yet."""
+    """A `Transaction` is the state of one transactional id, as its coordinator reports it."""
 
     transactional_id: str
     coordinator: str
@@ -47,7 +45,9 @@ class Transaction(NamedTuple):
     state: str
     timeout_ms: int
     started_ms: int | None
+    """When its last transaction began; None if it had none in this epoch."""
     partitions: tuple[TopicPartition, ...]
+    """The partitions of its open transaction that have no marker yet."""
 
 
 class PartitionProducer(NamedTuple):
@@ -79,10 +79,10 @@ def transactions_by_broker(
     )
 
     def attempt(node: int, link: Link) -> list[ListedTransaction]:
-        answer = link.ask(request)
-        check(answer.error_code, f"transactions of broker {node}")
-        rows = answer.transaction_states
-        return [ListedTransaction(row.transactional_id, node, row.producer_id, row.transaction_state) for row in rows]
+        response = link.ask(request)
+        check(response.error_code, f"transactions of broker {node}")
+        txns = response.transaction_states
+        return [ListedTransaction(txn.transactional_id, node, txn.producer_id, txn.transaction_state) for txn in txns]
 
     return client.each_broker(attempt)
 
@@ -96,29 +96,29 @@ def list_transactions(
     pattern: str | None = None,
 ) -> list[ListedTransaction]:
     """As `transactions_by_broker`, in one sorted list.  Raises the first error."""
-    found = transactions_by_broker(
+    by_broker = transactions_by_broker(
         client, states=states, producer_ids=producer_ids, longer_than_ms=longer_than_ms, pattern=pattern
     )
-    return merged(found.checked().values())
+    return merged(by_broker.checked().values())
 
 
 def describe_transaction(client: Client, transactional_id: str) -> Transaction:
-    """Raises `ServerError` if the id does not exist."""
+    """The state of a transactional id. Raises `ServerError` if the id does not exist."""
 
     def act() -> Transaction:
         link = client.coordinator(transactional_id, transactional=True)
-        row = link.ask(DescribeTransactionsRequest(transactional_ids=(transactional_id,))).transaction_states[0]
-        check(row.error_code, f"transactional id {transactional_id}")
+        txn = link.ask(DescribeTransactionsRequest(transactional_ids=(transactional_id,))).transaction_states[0]
+        check(txn.error_code, f"transactional id {transactional_id}")
         return Transaction(
             transactional_id=transactional_id,
             coordinator=str(link.address),
-            producer_id=row.producer_id,
-            producer_epoch=row.producer_epoch,
-            state=row.transaction_state,
-            timeout_ms=row.transaction_timeout_ms,
-            started_ms=row.transaction_start_time_ms if row.transaction_start_time_ms >= 0 else None,
+            producer_id=txn.producer_id,
+            producer_epoch=txn.producer_epoch,
+            state=txn.transaction_state,
+            timeout_ms=txn.transaction_timeout_ms,
+            started_ms=txn.transaction_start_time_ms if txn.transaction_start_time_ms >= 0 else None,
             partitions=tuple(
-                sorted(TopicPartition(one.topic, index) for one in row.topics for index in one.partitions)
+                sorted(TopicPartition(topic.topic, index) for topic in txn.topics for index in topic.partitions)
             ),
         )
 
@@ -134,45 +134,47 @@ def producers_by_partition(
 
 def describe_producers(client: Client, places: Iterable[TopicPartition]) -> list[PartitionProducer]:
     """As `producers_by_partition`, in one list by partition and producer id.  Raises the first error."""
-    return sorted(one for some in producers_by_partition(client, places).checked().values() for one in some)
+    return sorted(
+        producer for producers in producers_by_partition(client, places).checked().values() for producer in producers
+    )
 
 
-def _producers(link: Link, places: list[TopicPartition]) -> Results[TopicPartition, list[PartitionProducer]]:
-    topics = tuple(TopicRequest(name=name, partition_indexes=indexes) for name, indexes in by_topic(places))
-    found: Results[TopicPartition, list[PartitionProducer]] = Results()
+def _producers(link: Link, partitions: list[TopicPartition]) -> Results[TopicPartition, list[PartitionProducer]]:
+    topics = tuple(TopicRequest(name=name, partition_indexes=indexes) for name, indexes in by_topic(partitions))
+    results: Results[TopicPartition, list[PartitionProducer]] = Results()
     for topic in link.ask(DescribeProducersRequest(topics=topics)).topics:
         for part in topic.partitions:
-            place = TopicPartition(topic.name, part.partition_index)
-            found[place] = error_of(part.error_code, f"producers of {place}", part.error_message) or [
+            partition = TopicPartition(topic.name, part.partition_index)
+            results[partition] = error_of(part.error_code, f"producers of {partition}", part.error_message) or [
                 PartitionProducer(
-                    place=place,
-                    producer_id=one.producer_id,
-                    producer_epoch=one.producer_epoch,
-                    coordinator_epoch=one.coordinator_epoch,
-                    last_sequence=one.last_sequence,
-                    last_timestamp_ms=one.last_timestamp,
-                    start_offset=one.current_txn_start_offset if one.current_txn_start_offset >= 0 else None,
+                    place=partition,
+                    producer_id=producer.producer_id,
+                    producer_epoch=producer.producer_epoch,
+                    coordinator_epoch=producer.coordinator_epoch,
+                    last_sequence=producer.last_sequence,
+                    last_timestamp_ms=producer.last_timestamp,
+                    start_offset=producer.current_txn_start_offset if producer.current_txn_start_offset >= 0 else None,
                 )
-                for one in part.active_producers
+                for producer in part.active_producers
             ]
-    return found
+    return results
 
 
 def find_hanging(client: Client, places: Iterable[TopicPartition]) -> list[PartitionProducer]:
     """The transactions that are open in these partitions, and that no coordinator will end.
 
-    The partitions are asked before and after the coordinators, so a transaction that ends meanwhile is not reported,
-    however young it is.  Raises `ClientError` while a coordinator is missing: it could know the transaction.
+    The partitions are queried before and after the coordinators, so a transaction that ends meanwhile is not reported,
+    however young it is.  Raises `ClientError` while a coordinator is missing, because it could know the transaction.
     """
-    begun = [one for one in describe_producers(client, places) if one.start_offset is not None]
-    if not begun:
+    open_txns = [txn for txn in describe_producers(client, places) if txn.start_offset is not None]
+    if not open_txns:
         return []
-    listed = client.retry(partial(_listed_by_all, client, {one.producer_id for one in begun}))
-    described = [describe_transaction(client, one.transactional_id) for one in listed]
-    known = {(place, one.producer_id) for one in described for place in one.partitions}
-    suspects = {(*one[:2], one.start_offset) for one in begun if one[:2] not in known}
+    listed = client.retry(partial(_listed_by_all, client, {txn.producer_id for txn in open_txns}))
+    described = [describe_transaction(client, txn.transactional_id) for txn in listed]
+    known = {(place, txn.producer_id) for txn in described for place in txn.partitions}
+    suspects = {(*txn[:2], txn.start_offset) for txn in open_txns if txn[:2] not in known}
     again = describe_producers(client, {place for place, _, _ in suspects})
-    return [one for one in again if (*one[:2], one.start_offset) in suspects]
+    return [txn for txn in again if (*txn[:2], txn.start_offset) in suspects]
 
 
 def _listed_by_all(client: Client, producer_ids: set[int]) -> list[ListedTransaction]:
@@ -191,9 +193,9 @@ def _coordinators(client: Client) -> list[int]:
 def abort_hanging(client: Client, place: TopicPartition, start_offset: int) -> PartitionProducer:
     """Abort the hanging transaction that begins at this offset, and return it.  Raises `ClientError` if there is none:
     aborting one partition of a live transaction would let the rest of it commit."""
-    if all(one.start_offset != start_offset for one in describe_producers(client, [place])):
+    if all(txn.start_offset != start_offset for txn in describe_producers(client, [place])):
         raise ClientError(f"no open transaction of {place} begins at offset {start_offset}")
-    hanging = next((one for one in find_hanging(client, [place]) if one.start_offset == start_offset), None)
+    hanging = next((txn for txn in find_hanging(client, [place]) if txn.start_offset == start_offset), None)
     if hanging is None:
         raise ClientError(
             f"the transaction at offset {start_offset} of {place} does not hang, its coordinator will end it: "
@@ -207,8 +209,8 @@ def abort_hanging(client: Client, place: TopicPartition, start_offset: int) -> P
         coordinator_epoch=max(0, hanging.coordinator_epoch),
     )
     # Sent once: a second marker could end the producer's next transaction.
-    answer = client.node(client.leader(place)).ask(WriteTxnMarkersRequest(markers=(marker,)))
-    check(answer.markers[0].topics[0].partitions[0].error_code, f"the transaction in {place}")
+    response = client.node(client.leader(place)).ask(WriteTxnMarkersRequest(markers=(marker,)))
+    check(response.markers[0].topics[0].partitions[0].error_code, f"the transaction in {place}")
     return hanging
 
 
@@ -232,8 +234,8 @@ def _fence(client: Client, before: Transaction) -> None:
         if uncertain and describe_transaction(client, transactional_id).producer_epoch != before.producer_epoch:
             return  # A second request could fence the producer that has started since.
         try:
-            answer = client.coordinator(transactional_id, transactional=True).ask(request)
-            check(answer.error_code, f"transactional id {transactional_id}")
+            response = client.coordinator(transactional_id, transactional=True).ask(request)
+            check(response.error_code, f"transactional id {transactional_id}")
         except ClientError as error:
             uncertain |= error.uncertain
             raise

@@ -1,6 +1,5 @@
-"""SCRAM users: list them, set their passwords, delete them.
+"""This module lists SCRAM users, sets their passwords, and deletes them.
 
-Knows: the admin requests about users.  Does not know: how anything is printed.
 Invariant: a password is salted here, and never sent.
 """
 
@@ -19,13 +18,15 @@ from odradek.io.client.errors import check
 def users(client: Client, names: Iterable[str] = ()) -> dict[str, dict[str, int]]:
     """The iterations by mechanism of the named users, or of all.  Raises `ServerError` for an unknown one."""
     named = tuple(w.UserName(name=name) for name in dict.fromkeys(names))
-    answer = client.retry(lambda: client.any().ask(w.DescribeUserScramCredentialsRequest(users=named or None)))
-    check(answer.error_code, "users", answer.error_message)
-    for one in answer.results:
-        check(one.error_code, f"user {one.user}", one.error_message)
+    response = client.retry(lambda: client.any().ask(w.DescribeUserScramCredentialsRequest(users=named or None)))
+    check(response.error_code, "users", response.error_message)
+    for result in response.results:
+        check(result.error_code, f"user {result.user}", result.error_message)
     return {
-        one.user: {BY_CODE[it.mechanism].name: it.iterations for it in one.credential_infos if it.mechanism in BY_CODE}
-        for one in answer.results
+        entry.user: {
+            BY_CODE[it.mechanism].name: it.iterations for it in entry.credential_infos if it.mechanism in BY_CODE
+        }
+        for entry in response.results
     }
 
 
@@ -44,31 +45,31 @@ def set_password(
     client: Client, name: str, password: str, mechanisms: Iterable[str] = SCRAMS, iterations: int = ITERATIONS_MIN
 ) -> None:
     """Create a user, or change its password.  Kafka takes one mechanism of a user in each request."""
-    for one in mechanisms:
-        request = w.AlterUserScramCredentialsRequest(upsertions=(upsertion(name, password, one, iterations),))
+    for mechanism in mechanisms:
+        request = w.AlterUserScramCredentialsRequest(upsertions=(upsertion(name, password, mechanism, iterations),))
         client.retry(partial(_alter, client, request))
 
 
 def import_credential(client: Client, stored: UserScramCredentialRecord) -> None:
     """Give a user a credential as another cluster has stored it.  Only Odradek takes that."""
-    row = w.ScramCredentialUpsertion(
+    credential = w.ScramCredentialUpsertion(
         name=stored.name,
         mechanism=stored.mechanism,
         iterations=stored.iterations,
         salt=stored.salt,
         salted_password=b"".join((STORED_KEYS, stored.stored_key, stored.server_key)),
     )
-    client.retry(partial(_alter, client, w.AlterUserScramCredentialsRequest(upsertions=(row,))))
+    client.retry(partial(_alter, client, w.AlterUserScramCredentialsRequest(upsertions=(credential,))))
 
 
 def delete_user(client: Client, name: str, mechanisms: Iterable[str] = ()) -> None:
     """Delete credentials of a user; without `mechanisms`, all that it has."""
-    for one in tuple(mechanisms) or users(client, (name,)).get(name, ()):
-        deletion = w.ScramCredentialDeletion(name=name, mechanism=SCRAMS[one].code)
+    for mechanism in tuple(mechanisms) or users(client, (name,)).get(name, ()):
+        deletion = w.ScramCredentialDeletion(name=name, mechanism=SCRAMS[mechanism].code)
         request = w.AlterUserScramCredentialsRequest(deletions=(deletion,))
         client.apply(partial(_alter, client, request), (ErrorCode.RESOURCE_NOT_FOUND,))
 
 
 def _alter(client: Client, request: w.AlterUserScramCredentialsRequest) -> None:
-    for one in client.controller().ask(request).results:
-        check(one.error_code, f"user {one.user}", one.error_message)
+    for result in client.controller().ask(request).results:
+        check(result.error_code, f"user {result.user}", result.error_message)
