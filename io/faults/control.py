@@ -1,6 +1,5 @@
-"""Sets, lists and removes the faults of running nodes.
+"""This module is the client side of fault injection: it sets, lists and removes the faults of running nodes.
 
-Knows: how a node is told.  Does not know: what a fault does.
 Invariant: when `add` returns, the fault is in force on each chosen node.
 """
 
@@ -25,10 +24,10 @@ class Listed(NamedTuple):
 
 
 class Faults:
-    """The faults of `nodes`, or of all live brokers.  `connect` makes a client.
+    """`Faults` controls the faults of `nodes`, or of all live brokers. `connect` makes a client.
 
-    `where` is any of `client_id`, `api`, `topic`, `partition` and `times`.  Methods raise ValueError for an invalid
-    fault, and `ClientError`.
+    `where` selects requests by any of `client_id`, `api`, `topic`, `partition` and `times`.  Methods raise ValueError
+    for an invalid fault, and `ClientError`.
     """
 
     def __init__(self, connect: Callable[[], Client], nodes: Sequence[int] = ()) -> None:
@@ -44,17 +43,17 @@ class Faults:
         return self.add(Fault("full", **where))
 
     def clog(self, ms: int, *, way: str = "out", **where: Any) -> "Injected":
-        """Delay responses, or with the way "in" requests."""
+        """Delay responses by `ms`. With the way "in", delay requests instead."""
         return self.add(Fault("clog", ms=ms, way=way, **where))
 
     delay = clog
 
     def drop(self, *, way: str = "out", **where: Any) -> "Injected":
-        """Never answer.  With the way "in", the request is not served either."""
+        """Never respond. With the way "in", the request is not served either."""
         return self.add(Fault("drop", way=way, **where))
 
     def reset(self, *, way: str = "out", **where: Any) -> "Injected":
-        """Close the connection instead of answering.  With the way "in", the request is not served either."""
+        """Close the connection instead of responding. With the way "in", the request is not served either."""
         return self.add(Fault("reset", way=way, **where))
 
     def add(self, fault: Fault) -> "Injected":
@@ -70,12 +69,12 @@ class Faults:
         self.remove(EVERY_FAULT)
 
     def listed(self) -> list[Listed]:
-        with self._session() as (_, found):
-            return [one for some in found.values() for one in some]
+        with self._session() as (_, by_node):
+            return [fault for faults in by_node.values() for fault in faults]
 
     def _set(self, name: str, text: str | None) -> None:
-        with self._session() as (client, found):
-            for node in found:
+        with self._session() as (client, by_node):
+            for node in by_node:
                 change_configs(client, BROKER_LOGGER, str(node), {name: text})
 
     @contextmanager
@@ -97,7 +96,7 @@ class Faults:
 def _faults_of(client: Client, node: int) -> list[Listed]:
     entries = describe_configs(client, BROKER_LOGGER, [str(node)])[str(node)]
     try:
-        return [Listed(one.name, node, *decoded(one.value or "")) for one in entries]
+        return [Listed(entry.name, node, *decoded(entry.value or "")) for entry in entries]
     except ValueError:  # These are its real loggers.
         raise ClientError(
             f"broker {node} accepts no faults: start it with --faults, faults=True or {SETTING}=true"
@@ -117,7 +116,7 @@ class Injected:
         """The requests that it has struck, on the nodes that still run.  It stays known after `remove`."""
         if self._final is not None:
             return self._final
-        return sum(one.hits for one in self._faults.listed() if one.id == self.id)
+        return sum(fault.hits for fault in self._faults.listed() if fault.id == self.id)
 
     def remove(self) -> None:
         with suppress(Unreachable):  # A node that has ended has no faults.

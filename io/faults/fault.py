@@ -1,6 +1,6 @@
-"""A fault on request: what happens, to which requests, and how often.
+"""This module defines a fault that a test can inject: what happens, to which requests, and how often. It also has the
+text in which a fault is sent to a node.
 
-Knows: the kinds, which combinations make sense, and the text that is sent to a node.  Does not know: any node.
 Invariant: a fault that `checked` returns can be applied.
 """
 
@@ -35,7 +35,8 @@ EVERY_FAULT = "*"
 
 
 class Fault(NamedTuple):
-    """None matches everything.  `times` counts requests on each node."""
+    """A `Fault` is one of `KINDS`, with the requests that it applies to. In `client_id`, `api`, `topic` and
+    `partition`, None matches everything."""
 
     kind: str
     client_id: str | None = None
@@ -43,12 +44,13 @@ class Fault(NamedTuple):
     topic: str | None = None
     partition: int | None = None
     times: int | None = None
+    """How many requests the fault strikes on each node; None for no limit."""
     error: str | None = None
     ms: int | None = None
     way: str | None = None
 
     def checked(self) -> "Fault":
-        """With defaults, and names in their one spelling.  Raises ValueError."""
+        """The validated fault, with defaults filled in and names in their canonical spelling. Raises ValueError."""
         self._check_types()
         kind = "clog" if self.kind == "delay" else self.kind
         if kind not in KINDS:
@@ -59,16 +61,16 @@ class Fault(NamedTuple):
         for what, value, keys in (("topic", self.topic, WITH_TOPICS), ("partition", self.partition, WITH_PARTITIONS)):
             if value is not None and api is not None and KEYS[api] not in keys:
                 raise ValueError(f"{api} cannot be selected by {what}: leave that out")
-        made = self._replace(kind=kind, api=api)
-        return made._rejection() if kind in ("error", "full") else made._blockage()
+        fault = self._replace(kind=kind, api=api)
+        return fault._rejection() if kind in ("error", "full") else fault._blockage()
 
     def _check_types(self) -> None:
         bounds = {"partition": (0, 2**31 - 1), "times": (1, 2**31 - 1), "ms": (1, MS_MAX)}
         for name, value in self._asdict().items():
             if value is not None and name in bounds:
-                low, high = bounds[name]
-                if not isinstance(value, int) or not low <= value <= high:
-                    raise ValueError(f"{name} must be a whole number from {low} to {high}")
+                minimum, maximum = bounds[name]
+                if not isinstance(value, int) or not minimum <= value <= maximum:
+                    raise ValueError(f"{name} must be a whole number from {minimum} to {maximum}")
             elif value is not None and (not isinstance(value, str) or len(value) > 255):
                 raise ValueError(f"{name} must be a text of at most 255 characters")
 
@@ -97,10 +99,10 @@ def _named(text: str, names: list[str], what: str) -> str:
     def plain(name: str) -> str:
         return name.lower().replace("_", "").replace("-", "")
 
-    found = [name for name in names if plain(name) == plain(text)]
-    if not found:
+    matches = [name for name in names if plain(name) == plain(text)]
+    if not matches:
         raise ValueError(f"{text!r} is not {what}")
-    return found[0]
+    return matches[0]
 
 
 def encoded(fault: Fault, hits: int = 0) -> str:

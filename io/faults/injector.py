@@ -1,9 +1,8 @@
-"""Applies faults in a node: it stands in front of the handlers for clients.
+"""This module applies faults inside a node, by wrapping the handlers of client requests. A node without
+`testing.faults.enable` does not import it.
 
-Knows: which request a fault strikes, and what each kind does.  Does not know: sockets, what a handler does.
-Invariant: requests of one connection are served and answered in their order.  Requests of other nodes are never struck.
-
-A node without `testing.faults.enable` does not import this module.
+Invariant: the requests of one connection are served and responded to in their order.  Requests of other nodes are never
+struck.
 """
 
 import re
@@ -31,7 +30,7 @@ CLOSED_LOOK_NS = 1000 * MS
 
 
 class Injector:
-    """Creating it changes the handlers of the broker."""
+    """An `Injector` holds the faults of one node. Creating it wraps the handlers of the broker."""
 
     def __init__(self, broker: Broker) -> None:
         self.faults: dict[str, Fault] = {}
@@ -89,11 +88,11 @@ class Injector:
         return True
 
     def _control(self, call: Call, now: Now) -> None:
-        """The request goes on without its content, so it needs the permissions for loggers; its response gets the
-        result."""
+        """Handle a request that sets or lists faults. It goes on to the handler without its changes, so that the
+        permissions for loggers are checked; the result is then put into its response."""
         if call.api_key not in (DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS):
             return
-        if [one.resource_type for one in call.body.resources] != [BROKER_LOGGER]:
+        if [resource.resource_type for resource in call.body.resources] != [BROKER_LOGGER]:
             return
         if call.api_key == DESCRIBE_CONFIGS:
             call.amends += (self._list,)
@@ -119,9 +118,9 @@ class Injector:
 
     def _set(self, name: str, text: str | None, now: Now) -> None:
         if text is None:
-            for one in list(self.faults) if name == EVERY_FAULT else [name]:
-                self.faults.pop(one, None)
-                del self.hits[one]
+            for fault_id in list(self.faults) if name == EVERY_FAULT else [name]:
+                self.faults.pop(fault_id, None)
+                del self.hits[fault_id]
             return
         if len(self.faults) >= FAULTS_MAX:
             raise ValueError(f"there are {FAULTS_MAX} faults already: remove some")
@@ -132,15 +131,16 @@ class Injector:
 
 
 def _plug(call: Call) -> Call:
-    """Responses leave in order, so a call without an answer before this one holds its response back."""
+    """Insert a call without a response before this one. Responses leave in order, so it holds this call's response
+    back."""
     plug = Call(call.session, call.api_key, call.version, call.correlation_id, None, None, 0, call.received)
     call.session.calls.insert(call.session.calls.index(call), plug)
     return plug
 
 
 class _Blockage:
-    """Ends the blockage of a connection.  With a `plug` it is on the way out, and its time begins when the response is
-    ready; it looks for that at short intervals, so that the code that answers needs no hook."""
+    """A `_Blockage` is the timer that ends the blockage of a connection. With a `plug` it blocks the response, and its
+    time begins when the response is ready. It polls for that, so that the code that responds needs no hook."""
 
     def __init__(self, injector: Injector, call: Call, fault: Fault, plug: Call | None, now: Now) -> None:
         self._injector = injector

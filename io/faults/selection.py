@@ -1,6 +1,5 @@
-"""Finds the part of a request that a fault is about, and rejects it.
+"""This module finds the topics and partitions of a request that a fault applies to, and rejects them.
 
-Knows: where requests name topics and partitions.  Does not know: when a fault strikes.
 Invariant: a part that is rejected is not served.
 """
 
@@ -44,7 +43,7 @@ def concerns(broker: Broker, call: Call, fault: Fault) -> bool:
 
 
 def reject(broker: Broker, call: Call, fault: Fault, out: Out) -> bool:
-    """Returns whether a rest of the request is left to be served."""
+    """Reject the part of the request that the fault strikes. Returns whether a rest is left to be served."""
     assert fault.error is not None
     code, body = ErrorCode[fault.error], call.body
     if call.api_key == PRODUCE and body.acks == 0:  # Nothing else can inform such a client.
@@ -65,13 +64,16 @@ def reject(broker: Broker, call: Call, fault: Fault, out: Out) -> bool:
 
 
 def _refusal(call: Call, code: ErrorCode) -> Any:
-    """A coordinator names an error of the group once, with no partitions, and an error of partitions only there.  A
-    client that looks in the wrong place must fail here as it would with a real one."""
+    """The response that rejects a whole request. A coordinator reports an error of the group once, with no partitions,
+    and an error of partitions only on the partitions. A client that reads the wrong field must fail here as it would
+    with a real coordinator."""
     body, version = call.body, call.version
     if call.api_key == OFFSET_FETCH:
         from odradek.core.coordinator.groups.commits import asked_groups, fetch_response  # noqa: PLC0415 - start-up
 
-        return fetch_response(body, version, tuple(_group_refused(one, code) for one in asked_groups(body, version)))
+        return fetch_response(
+            body, version, tuple(_group_refused(group, code) for group in asked_groups(body, version))
+        )
     response = refusal(body, version, code, MESSAGE)
     if call.api_key == OFFSET_DELETE and code in OF_PARTITIONS:
         response.error_code = ErrorCode.NONE
@@ -123,7 +125,7 @@ def _name(broker: Broker, entry: Any) -> str:
 
 
 def _add(answered: Answered, struck: list[Any], code: ErrorCode, call: Call, response: Any, out: Out) -> None:
-    """Clients expect each topic once."""
+    """Add the rejected entries to the response, and merge entries of the same topic: clients expect each topic once."""
     add_refused(response, answered, struck, call.version, code, MESSAGE)
     if answered.inner is None:
         return
