@@ -1,8 +1,7 @@
-"""Real brokers for tests: each a process of its own, on a free port, with its data in a temporary directory.
+"""This module runs real brokers for tests: each is a process of its own, on a free port, with its data in a temporary
+directory. It starts them with `odradek serve`, and does not import the broker.
 
-Knows: the command line of `odradek serve`, its ready line, and the marker of a data directory.  Does not know: the
-inside of the broker, which it does not import.
-Invariant: when the block ends, or the process that opened it ends in any way, no process and no files remain.
+Invariant: when the `with` block ends, or the process that opened it ends in any way, no process and no files remain.
 """
 
 import os
@@ -39,13 +38,15 @@ class BrokerFailed(Exception):
 
 
 class Broker:
-    """`with Broker() as broker: KafkaProducer(bootstrap_servers=broker.bootstrap_servers)`.
+    """A `Broker` is one broker process: `with Broker() as broker:
+    KafkaProducer(bootstrap_servers=broker.bootstrap_servers)`.
 
     `config` has settings with Kafka's names, which override the defaults; it may be changed before a start.
     Acknowledged records survive `kill()` and `restart()`, which keeps the port and the data; with durability "sync"
     they would also survive a power failure.  Any number of brokers may run at the same time.
 
-    `home` is a directory to keep: the data is in it, and nothing is removed.  On Windows it raises `BrokerFailed`.
+    `home` is a directory to keep: the data is in it, and nothing is removed.  On Windows the constructor raises
+    `BrokerFailed`.
     """
 
     def __init__(
@@ -143,14 +144,14 @@ class Broker:
         self.wait_until_stopped()
 
     def wait_until_stopped(self) -> None:
-        """Wait for a broker that was told to stop.  Raises `BrokerFailed` when it ended with an error."""
+        """Wait for the broker to end after `ask_to_stop`. Raises `BrokerFailed` when it ended with an error."""
         if self._process is not None:
             code = self._ended()
             if code:
                 raise BrokerFailed(f"the broker ended with exit code {code}: {self.last_words()}")
 
     def ask_to_stop(self) -> None:
-        """Tell the broker to stop, without waiting."""
+        """Send SIGTERM to the broker, without waiting. A paused broker is resumed, so that it can stop."""
         if self._process is not None:
             self._process.send_signal(signal.SIGTERM)
             self._process.send_signal(signal.SIGCONT)
@@ -212,9 +213,9 @@ class Broker:
         assert process is not None
         assert process.stdout is not None
         line = b""
-        by = time.monotonic() + READY_TIMEOUT_S
+        deadline = time.monotonic() + READY_TIMEOUT_S
         while not line.endswith(b"\n"):
-            readable, _, _ = select.select([process.stdout], [], [], max(0.0, by - time.monotonic()))
+            readable, _, _ = select.select([process.stdout], [], [], max(0.0, deadline - time.monotonic()))
             more = os.read(process.stdout.fileno(), 4096) if readable else b""
             if not more:
                 why = "ended at start" if readable else f"was not ready after {READY_TIMEOUT_S:.0f} s"
@@ -341,25 +342,25 @@ class Cluster:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         """A node that ended by itself is an error.  The others are killed, since their data is not needed."""
-        fallen = [
+        failures = [
             f"node {n}: {node.last_words()}" for n, node in enumerate(self.nodes, 1) if node.exit_code is not None
         ]
         self.close()
-        if fallen and kind is None:
-            raise BrokerFailed(f"{len(fallen)} of {len(self.nodes)} nodes ended by themselves; {'; '.join(fallen)}")
+        if failures and kind is None:
+            raise BrokerFailed(f"{len(failures)} of {len(self.nodes)} nodes ended by themselves; {'; '.join(failures)}")
 
     def _format(self) -> None:
         """Format new directories with the id of this cluster."""
         from odradek.core.quorum.identity import new_identity  # noqa: PLC0415 - only a cluster needs them
         from odradek.io.broker.datadir import DataDir  # noqa: PLC0415
 
-        chance = Random(os.urandom(32))
+        randomness = Random(os.urandom(32))
         claims = [DataDir(node.data_dir, int(node.config["node.id"])) for node in self.nodes if node.pid is None]
         known = [claim.identity.cluster_id for claim in claims if claim.identity is not None]
-        self.cluster_id = self.cluster_id or (known or [new_identity(chance).cluster_id])[0]
+        self.cluster_id = self.cluster_id or (known or [new_identity(randomness).cluster_id])[0]
         for claim in claims:
             if claim.identity is None:
-                claim.format(new_identity(chance)._replace(cluster_id=self.cluster_id))
+                claim.format(new_identity(randomness)._replace(cluster_id=self.cluster_id))
             claim.release()
 
 

@@ -1,7 +1,9 @@
-"""Commands that a message recommends, and the options with which they reach the reader's cluster.
+"""This module finds the commands that a message recommends, and adds the options with which they reach the reader's
+cluster.
 
 A message writes such a command between backticks, as in "`odradek topic list` shows the topics", and leaves out the
-address and the login.  Whoever shows the message adds them, because only that code knows how the cluster was reached.
+address and the login.  The code that shows the message adds them, because only that code knows how the cluster was
+reached.
 """
 
 import re

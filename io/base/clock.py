@@ -1,6 +1,5 @@
-"""The current time.
+"""This module reads the machine's clocks.
 
-Knows: the machine's clocks.  Does not know: what the time is used for.
 Invariant: `mono` never goes back; `wall` may, and only labels records.
 """
 

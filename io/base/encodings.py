@@ -1,6 +1,5 @@
-"""Decodes text as editors and shells save it: with a byte-order mark, as UTF-16, with Windows line ends.
+"""This module decodes text as editors and shells save it: with a byte-order mark, as UTF-16, with Windows line ends.
 
-Knows: how the first bytes of a text show its encoding.  Does not know: what the text means.
 Invariant: a stream without a byte-order mark is passed on byte for byte.
 """
 

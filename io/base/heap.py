@@ -1,13 +1,11 @@
-"""Returns free memory of the C heap to the system.
-
-Knows: glibc keeps what was freed between blocks that are in use.  Does not know: what was freed.
-"""
+"""This module returns free memory of the C heap to the system: glibc keeps what was freed between blocks that are in
+use."""
 
 from contextlib import suppress
 
 
 def trim() -> None:
-    """Does nothing with other C libraries, or in a Python without ctypes."""
+    """Call glibc's `malloc_trim`. Does nothing with other C libraries, or in a Python without ctypes."""
     with suppress(ImportError, OSError, AttributeError):
         import ctypes  # noqa: PLC0415 - most starts do not need it
 

@@ -1,9 +1,10 @@
-"""Gets what OAUTHBEARER needs from an identity provider: its keys, or a token for this client.
+"""This module gets what OAUTHBEARER needs from an identity provider: its signing keys, or a token for this client.
 
-Knows: file: and http(s): addresses, the grants `client_credentials` (RFC 6749 §4.4) and `jwt-bearer` (RFC 7523).
-Does not know: SASL.
-Invariant: only the address in the settings is read; no redirection is followed (CVE-2025-27817).  Content that is not
-a token is never sent on or shown.
+It reads file: and http(s): addresses, and supports the grants `client_credentials` (RFC 6749 §4.4) and `jwt-bearer`
+(RFC 7523).
+
+Invariant: only the address in the settings is read; no redirection is followed (CVE-2025-27817).  Content that is not a
+token is never sent on or shown.
 """
 
 import json
@@ -24,7 +25,7 @@ from odradek.io.base.program import user_agent
 BYTES_MAX = 1 << 20
 TIMEOUT_S = 10.0
 LIFETIME_S = 60.0
-"""Of a token whose provider does not tell."""
+"""The assumed lifetime of a token whose provider does not send `expires_in`."""
 
 JWT_GRANT = "urn:ietf:params:oauth:grant-type:jwt-bearer"
 JWT_CLIENT = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
@@ -39,7 +40,7 @@ def is_file(url: str) -> bool:
 
 
 def download(settings: ListenerSettings, name: str, form: bytes | None = None, login: str = "") -> str:
-    """The text at the address in a setting; with `form`, the answer to it.  Raises `ConfigError`."""
+    """The text at the address in a setting; with `form`, the response to posting that form. Raises `ConfigError`."""
     url = settings[name]
     try:
         parts = urlsplit(url)
@@ -66,12 +67,12 @@ def _answer(settings: ListenerSettings, request: urllib.request.Request) -> byte
     opener.add_handler(urllib.request.HTTPHandler())
     if request.type == "https":
         opener.add_handler(urllib.request.HTTPSHandler(context=_context(settings)))
-    data, by = b"", monotonic() + TIMEOUT_S
-    with opener.open(request, timeout=TIMEOUT_S) as answer:
-        if answer.status != 200:
-            raise ValueError(f"HTTP status {answer.status}")
-        while len(data) <= BYTES_MAX and (more := answer.read1(1 << 16)):
-            if monotonic() > by:
+    data, deadline = b"", monotonic() + TIMEOUT_S
+    with opener.open(request, timeout=TIMEOUT_S) as response:
+        if response.status != 200:
+            raise ValueError(f"HTTP status {response.status}")
+        while len(data) <= BYTES_MAX and (more := response.read1(1 << 16)):
+            if monotonic() > deadline:
                 raise TimeoutError("timed out")
             data += more
     return data
@@ -87,7 +88,8 @@ def _context(settings: ListenerSettings) -> ssl.SSLContext:
 
 
 class TokenSource:
-    """The token of a client.  A file is read each time; a provider is asked again after half a token's life."""
+    """A `TokenSource` provides the token of a client. A file is read each time; a new token is requested from a
+    provider after half the lifetime of the last one."""
 
     def __init__(self, settings: ListenerSettings) -> None:
         self._settings = settings
@@ -109,9 +111,9 @@ class TokenSource:
     def _request(self) -> None:
         settings, text = self._settings, self._answer()
         try:
-            answer = json.loads(text)
-            self._token = self._checked(answer["access_token"])
-            self._until = monotonic() + min(86_400.0, float(answer.get("expires_in", LIFETIME_S))) / 2
+            response = json.loads(text)
+            self._token = self._checked(response["access_token"])
+            self._until = monotonic() + min(86_400.0, float(response.get("expires_in", LIFETIME_S))) / 2
         except (ValueError, TypeError, KeyError, OverflowError, RecursionError):
             raise settings.error(TOKEN_URL, "its answer is not JSON with an access_token") from None
 
@@ -137,7 +139,9 @@ class TokenSource:
         settings = self._settings
         if "clientId" not in given or "clientSecret" not in given:
             raise settings.error(TOKEN_URL, "it needs sasl.oauthbearer.client.credentials.client.id and .client.secret")
-        first, *other = dict.fromkeys(_basic(given["clientId"], given["clientSecret"], one) for one in self._encodes)
+        first, *other = dict.fromkeys(
+            _basic(given["clientId"], given["clientSecret"], encoded) for encoded in self._encodes
+        )
         try:
             return download(settings, TOKEN_URL, form, first)
         except ConfigError as error:
@@ -154,5 +158,5 @@ class TokenSource:
 
 
 def _basic(client_id: str, secret: str, encoded: bool) -> str:
-    pair = ":".join(quote_plus(one, errors="replace") if encoded else one for one in (client_id, secret))
+    pair = ":".join(quote_plus(part, errors="replace") if encoded else part for part in (client_id, secret))
     return f"Basic {b64encode(pair.encode(errors='replace')).decode()}"

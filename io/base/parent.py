@@ -1,7 +1,4 @@
-"""Ends a process with the process that started it.
-
-Knows: that an orphan gets another parent.  Does not know: how the process stops.
-"""
+"""This module ends a process together with its parent. It polls the parent's id, which changes when the parent ends."""
 
 import os
 import signal

@@ -1,7 +1,4 @@
-"""How this program presents itself to servers and to its user.
-
-Knows: the installed version.  Does not know: any command.
-"""
+"""This module sets how the program presents itself: its User-Agent for servers, and which warnings its user sees."""
 
 import sys
 import warnings
@@ -20,7 +17,7 @@ def user_agent() -> str:
 
 
 def hide_python_warnings() -> None:
-    """The warnings of libraries address programmers, and break the format of a log.  PYTHONWARNINGS and -W show them.
-    Only a process that runs one of our commands calls this."""
+    """Hide the warnings of libraries, which address programmers and break the format of a log. PYTHONWARNINGS and -W
+    still show them. Only a process that runs one of our commands calls this."""
     if not sys.warnoptions:
         warnings.simplefilter("ignore")

@@ -1,7 +1,6 @@
-"""Parses Java's .properties syntax, the format of Kafka's server.properties.
+"""This module parses Java's .properties syntax, the format of Kafka's server.properties.
 
-Knows: comments, continued lines, escapes.  Does not know: what any property means.
-Invariant: reads everything that java.util.Properties reads from a file, and also recognizes UTF-8 and UTF-16.
+Invariant: it reads everything that java.util.Properties reads from a file, and also recognizes UTF-8 and UTF-16.
 """
 
 from odradek.io.base.encodings import text_of
@@ -32,34 +31,34 @@ def read_properties(path: str) -> dict[str, str]:
 
 def parse(text: str) -> dict[str, str]:
     """The properties in a text.  Raises `BadProperties` for a \\u without its four digits."""
-    found: dict[str, str] = {}
+    properties: dict[str, str] = {}
     for line in logical_lines(text):
         key, value = split(line)
-        found[unescape(key)] = unescape(value)
-    return found
+        properties[unescape(key)] = unescape(value)
+    return properties
 
 
 def logical_lines(text: str) -> list[str]:
     """Lines without comments and blank lines; a line that ends in an odd number of backslashes continues in the
     next."""
     lines = []
-    begun = ""
-    going_on = False
+    joined = ""
+    continued = False
     for end in LINES:
         text = text.replace(end, "\n")
     for raw in text.split("\n"):
         line = raw.lstrip(BLANKS)
-        if not going_on and (not line or line[0] in "#!"):
+        if not continued and (not line or line[0] in "#!"):
             continue
-        begun += line
-        going_on = (len(begun) - len(begun.rstrip("\\"))) % 2 == 1
-        if going_on:
-            begun = begun[:-1]
+        joined += line
+        continued = (len(joined) - len(joined.rstrip("\\"))) % 2 == 1
+        if continued:
+            joined = joined[:-1]
         else:
-            lines.append(begun)
-            begun = ""
-    if begun:
-        lines.append(begun)
+            lines.append(joined)
+            joined = ""
+    if joined:
+        lines.append(joined)
     return lines
 
 

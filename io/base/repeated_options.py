@@ -1,4 +1,4 @@
-"""A warning for an option that takes one value and is given several, of which argparse silently keeps the last."""
+"""This module warns when an option that takes one value is given several: argparse silently keeps the last."""
 
 import argparse
 import sys
@@ -19,5 +19,6 @@ class _StoreLast(argparse.Action):
 
 
 def warn_of_repeats(parser: argparse.ArgumentParser) -> None:
-    """Call this before options are added.  The warning shows no value, which may be a secret."""
+    """Make the parser warn of repeated options. Call this before options are added. The warning shows no value, which
+    may be a secret."""
     parser.register("action", None, _StoreLast)

@@ -1,7 +1,4 @@
-"""Signals that tell a process to stop.
-
-Knows: which signals these are, and which of them this process was started to ignore.  Does not know: how it stops.
-"""
+"""This module defines the signals that stop a process."""
 
 import signal
 

@@ -1,6 +1,6 @@
-"""The operations that differ between operating systems, and the module that implements them here.
+"""This module declares the operations that differ between operating systems, and selects their implementation as
+`system`.
 
-Knows: the interface.  Does not know: how a system implements it.
 Invariant: the code above this module is the same on every system.
 """
 
@@ -12,7 +12,7 @@ from typing import Protocol
 
 
 class Poller(Protocol):
-    """The descriptors that a hub waits for; each is reported as long as it is ready.  A closed descriptor need not be
+    """A `Poller` waits for descriptors, and reports each as long as it is ready. A closed descriptor need not be
     removed."""
 
     def register(self, fd: int, events: int, /) -> None: ...
@@ -28,7 +28,8 @@ class Poller(Protocol):
 
 
 class Bell(Protocol):
-    """Wakes a hub from any thread: `fd` is readable from `ring()` until `hear()`."""
+    """A `Bell` wakes the broker's event loop (the hub) from any thread: `fd` is readable from `ring()` until
+    `hear()`."""
 
     @property
     def fd(self) -> int: ...
@@ -56,7 +57,7 @@ class System(Protocol):
         """Return when everything written to the file survives a power failure.  Raises OSError."""
 
     def sync_directory(self, fd: int, /) -> None:
-        """The same for the entries of a directory."""
+        """Return when the entries of the directory survive a power failure. Raises OSError."""
 
     def write_back(self, fd: int, at: int, size: int, /) -> None:
         """Give these bytes of a file to the disk, and wait for it, so that a later sync has less to do.  It makes

@@ -1,7 +1,5 @@
-"""Implements `system.System` for Linux, with the cheapest system calls.
-
-Knows: epoll, eventfd, pidfd, fdatasync, sync_file_range, sendfile, /proc.  Does not know: the callers.
-"""
+"""This module implements `system.System` for Linux, with the cheapest system calls: epoll, eventfd, pidfd, fdatasync,
+sync_file_range and sendfile."""
 
 import errno
 import os

@@ -1,7 +1,5 @@
-"""Implements `system.System` for macOS, with calls that all Unix systems have.
-
-Knows: Python's selectors, pipes, F_FULLFSYNC, macOS's id of a boot.  Does not know: the callers.
-"""
+"""This module implements `system.System` for macOS, with calls that all Unix systems have. Only F_FULLFSYNC and the id
+of a boot are specific to macOS."""
 
 import contextlib
 import errno
@@ -65,7 +63,7 @@ class Poller:
 
 
 class Bell:
-    """A pipe."""
+    """This `Bell` is a pipe: `ring` writes a byte, and `hear` reads what was written."""
 
     def __init__(self) -> None:
         self.fd, self.end = os.pipe()

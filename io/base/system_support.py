@@ -1,7 +1,5 @@
-"""Whether a broker can run on this operating system.
-
-Knows: that the driver needs the file calls of Unix.  Does not know: the driver, which Windows cannot even import.
-"""
+"""This module says whether a broker can run on this operating system. The driver needs the file calls of Unix, and
+Windows cannot even import it."""
 
 import os
 

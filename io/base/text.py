@@ -1,4 +1,4 @@
-"""Sizes, durations and untrusted names as text for people."""
+"""This module formats sizes, durations and untrusted names as text for people."""
 
 
 def sized(count: int) -> str:

@@ -1,7 +1,5 @@
-"""Help with the words of a command line: a suggestion for a misspelt one, and options that come before their command.
-
-Knows: the options that name a cluster.  Does not know: any command.
-"""
+"""This module helps to parse a command line: it suggests a word for a misspelt one, and moves connection options that
+come before their command."""
 
 from collections.abc import Iterable
 

@@ -1,7 +1,9 @@
-"""The scripts of Confluent's image, which Testcontainers' modules for Python, Go and Node run and edit.
+"""This module implements the scripts of Confluent's image, which Testcontainers' modules for Python, Go and Node run
+and edit.
 
-Knows: what they do: `configure` turns the variables into a file, `launch` runs a node with that file,
-and `run` does both, with `ensure` between them.  Does not know: how variables become settings.
+`configure` turns the variables into a file, `launch` runs a node with that file, and `run` does both, with `ensure`
+between them.
+
 Invariant: lines that are appended to `configure` or `ensure` run before the node starts; the modules format the data
 directory there.
 """

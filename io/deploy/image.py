@@ -1,7 +1,7 @@
-"""The container image: `install ROOT` makes the paths of Apache's and Confluent's; `run ROOT` is its command.
+"""This module builds and runs the container image. `install ROOT` creates the paths that Apache's and Confluent's
+images have, and `run ROOT` is the image's command, with the defaults of `apache/kafka`.
 
-Knows: these paths, and the defaults of `apache/kafka`.  Does not know: how variables become settings.
-Invariant: every path is below ROOT, so both can be tried without a container.
+Invariant: every path is below ROOT, so both commands can be tried without a container.
 """
 
 import os
@@ -76,19 +76,19 @@ def arguments(root: Path, environment: Mapping[str, str]) -> list[str]:
     """The options of `serve`.  The built-in file counts only if there is no other source of settings."""
     given = variables(environment)
     path = root / MOUNTED if (root / MOUNTED).exists() or given else root / BUILT_IN
-    found = ["--env", "--kafka-lines"]
+    options = ["--env", "--kafka-lines"]
     if path.exists():
         given |= read_properties(str(path))
-        found.append(f"--config={path}")
+        options.append(f"--config={path}")
     if given.keys().isdisjoint(("log.dirs", "log.dir", "metadata.log.dir")):
         data = next((name for name in KAFKAS_DATA if (root / name).is_dir()), DATA)
-        found.append(f"--override=log.dirs={root / data}")
+        options.append(f"--override=log.dirs={root / data}")
     if given.keys().isdisjoint(("listeners", "advertised.listeners")):
-        found += [
+        options += [
             "--override=listeners=PLAINTEXT://:9092",
             "--override=advertised.listeners=PLAINTEXT://localhost:9092",
         ]
-    return found
+    return options
 
 
 def run(root: Path, assignments: list[str]) -> int:

@@ -1,6 +1,6 @@
-"""Signs the assertion with which a client proves its identity to an identity provider (RFC 7523, KIP-1139).
+"""This module signs the assertion with which a client proves its identity to an identity provider (RFC 7523, KIP-1139),
+from the settings `sasl.oauthbearer.assertion.*`.
 
-Knows: the settings `sasl.oauthbearer.assertion.*`.  Does not know: HTTP.
 Invariant: files are read for each assertion, so they can be replaced while a program runs.
 """
 
@@ -48,7 +48,7 @@ def _template(settings: ListenerSettings) -> tuple[dict[str, Any], dict[str, Any
         return {}, {}
     data = content(settings, TEMPLATE)
     try:
-        found = json.loads(text_of(data))
-        return {**found.get("header", {})}, {**found.get("payload", {})}
+        template = json.loads(text_of(data))
+        return {**template.get("header", {})}, {**template.get("payload", {})}
     except (ValueError, TypeError, AttributeError, RecursionError):
         raise settings.error(TEMPLATE, 'it is not JSON of the form {"header": {...}, "payload": {...}}') from None

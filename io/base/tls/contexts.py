@@ -1,7 +1,6 @@
-"""Makes OpenSSL's contexts from the `ssl.*` settings.
+"""This module makes OpenSSL's contexts from the `ssl.*` settings. The module `stores` reads the files.
 
-Knows: what each setting means to OpenSSL.  Does not know: file formats (`stores`), sockets.
-Invariant: no version before TLS 1.2 and no renegotiation; a client always verifies the server's certificate.
+Invariant: no version before TLS 1.2 and no renegotiation is allowed; a client always verifies the server's certificate.
 """
 
 import os
@@ -73,7 +72,7 @@ def _context(side: int, settings: ListenerSettings, own: KeyPair | None) -> ssl.
 
 def _choose_suites(context: ssl.SSLContext, settings: ListenerSettings) -> set[str]:
     """Apply `ssl.cipher.suites`; returns the versions that have one.  Python cannot choose among those of TLS 1.3."""
-    known = {one["name"]: one["protocol"] for one in context.get_ciphers() if one["protocol"] in VERSIONS}
+    known = {cipher["name"]: cipher["protocol"] for cipher in context.get_ciphers() if cipher["protocol"] in VERSIONS}
     named = [_openssl_name(name) for name in settings["ssl.cipher.suites"] or known]
     usable = [name for name in named if name in known]
     if not usable:
@@ -90,13 +89,15 @@ def _openssl_name(suite: str) -> str:
 
 
 def _trust(context: ssl.SSLContext, settings: ListenerSettings) -> list[x509.Certificate]:
-    found = trusted(settings)
+    certificates = trusted(settings)
     try:
-        if found:
-            context.load_verify_locations(cadata=b"".join(one.public_bytes(Encoding.DER) for one in found))
+        if certificates:
+            context.load_verify_locations(
+                cadata=b"".join(certificate.public_bytes(Encoding.DER) for certificate in certificates)
+            )
     except ssl.SSLError as error:
         raise settings.error(TRUST_STORE, f"its certificates cannot be used: {reason(error)}") from None
-    return found
+    return certificates
 
 
 def _present(context: ssl.SSLContext, own: KeyPair) -> None:
@@ -104,7 +105,7 @@ def _present(context: ssl.SSLContext, own: KeyPair) -> None:
     encrypted with a password that is used once."""
     password = os.urandom(32).hex().encode()
     data = own.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, BestAvailableEncryption(password))
-    data += b"".join(one.public_bytes(Encoding.PEM) for one in own.chain)
+    data += b"".join(certificate.public_bytes(Encoding.PEM) for certificate in own.chain)
     if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
         with open(os.memfd_create("key"), "wb", buffering=0) as memory:
             memory.write(data)

@@ -1,7 +1,9 @@
-"""Names the trusted issuers when a listener asks for a certificate, so that a client can choose one, or send none.
+"""This module names the trusted issuers when a listener requests a certificate, so that a client can choose one, or
+send none.
 
-Knows: `SSL_CTX_set_client_CA_list` of OpenSSL, which the module `ssl` does not offer, and where CPython keeps the
-`SSL_CTX` of a context.  Does not know: settings, files.
+The module `ssl` does not offer OpenSSL's `SSL_CTX_set_client_CA_list`.  So it is called through ctypes, which depends
+on where CPython keeps the `SSL_CTX` of a context.
+
 Invariant: the names are a hint.  Without them the same certificates are accepted.
 """
 
@@ -21,7 +23,8 @@ NEWEST_PYTHON = (3, 15)
 
 
 def name_issuers(context: ssl.SSLContext, trusted: list[x509.Certificate]) -> bool:
-    """Returns False if there are too many names, or if this Python does not expose its OpenSSL."""
+    """Set the issuer names that the context sends to clients. Returns False if there are too many names, or if this
+    Python does not expose its OpenSSL."""
     openssl, names = _openssl(), _names(trusted)
     if openssl is None or sum(len(name) + 2 for name in names) > NAMES_BYTES_MAX:
         return False
@@ -40,14 +43,17 @@ def _names(trusted: list[x509.Certificate]) -> list[bytes]:
     """Clients compare the names with the issuers in their chains.  So a client's own certificate in the trust store
     adds its issuer: else the client would not send it."""
     try:
-        names = [*(one.subject for one in trusted), *(one.issuer for one in trusted if not _is_authority(one))]
+        names = [*(cert.subject for cert in trusted), *(cert.issuer for cert in trusted if not _is_authority(cert))]
         return list(dict.fromkeys(name.public_bytes() for name in names))
     except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
         return []  # OpenSSL reads more than this library; a list without one issuer would lock its clients out.
 
 
 def _is_authority(certificate: x509.Certificate) -> bool:
-    return any(isinstance(one.value, x509.BasicConstraints) and one.value.ca for one in certificate.extensions)
+    return any(
+        isinstance(extension.value, x509.BasicConstraints) and extension.value.ca
+        for extension in certificate.extensions
+    )
 
 
 @cache

@@ -1,6 +1,8 @@
-"""Which certificates of a PKCS#12 key store Java trusts: that of each key, and those that are marked as trusted.
+"""This module finds the certificates of a PKCS#12 key store that Java trusts: the certificate of each key, and those
+that are marked as trusted.
 
-Knows: the bags of RFC 7292 and their attributes, which `cryptography` does not show.  Does not know: settings.
+It parses the bags of RFC 7292 itself, because `cryptography` does not show their attributes.
+
 Invariant: it only chooses among the certificates that `cryptography` has read from the same file, with its checks.
 """
 
@@ -23,23 +25,24 @@ AES_KEY_BYTES = {bytes.fromhex(f"6086480165030401{2 + 20 * at:02x}"): size for a
 
 
 class Bag(NamedTuple):
-    """`certificate` is empty in the bag of a key."""
+    """A `Bag` is one entry of a PKCS#12 file, with its attributes. `certificate` is empty in the bag of a key."""
 
     certificate: bytes
     attributes: dict[bytes, bytes]
 
 
 def trusted_by_java(store: pkcs12.PKCS12KeyAndCertificates, data: bytes, password: bytes) -> list[x509.Certificate]:
-    """`store` is what `cryptography` has read from `data`.  The issuers in the chain of a key are not trusted."""
+    """The certificates that Java trusts in `store`, which `cryptography` has read from `data`. The issuers in the chain
+    of a key are not trusted."""
     own = [store.cert.certificate] if store.cert else []
     try:
         bags = list(_bags(data, password))
     except (ValueError, LookupError):
         return own + _named_outside_of_the_chain(store)
     keys = {bag.attributes.get(LOCAL_KEY_ID) for bag in bags if not bag.certificate} - {None}
-    chosen = {one for one, marks in bags if TRUSTED_KEY_USAGE in marks or marks.get(LOCAL_KEY_ID) in keys}
-    others = (one.certificate for one in store.additional_certs)
-    return own + [one for one in others if one.public_bytes(Encoding.DER) in chosen]
+    chosen = {der for der, marks in bags if TRUSTED_KEY_USAGE in marks or marks.get(LOCAL_KEY_ID) in keys}
+    others = (entry.certificate for entry in store.additional_certs)
+    return own + [cert for cert in others if cert.public_bytes(Encoding.DER) in chosen]
 
 
 def _named_outside_of_the_chain(store: pkcs12.PKCS12KeyAndCertificates) -> list[x509.Certificate]:
@@ -48,10 +51,10 @@ def _named_outside_of_the_chain(store: pkcs12.PKCS12KeyAndCertificates) -> list[
     others, last = list(store.additional_certs), store.cert
     while last is not None:
         issuer = last.certificate.issuer
-        if last := next((one for one in others if one.certificate.subject == issuer), None):
+        if last := next((entry for entry in others if entry.certificate.subject == issuer), None):
             others.remove(last)
             last = None if last.certificate.issuer == issuer else last
-    return [one.certificate for one in others if one.friendly_name and b"=" not in one.friendly_name]
+    return [entry.certificate for entry in others if entry.friendly_name and b"=" not in entry.friendly_name]
 
 
 def _bags(data: bytes, password: bytes) -> Iterator[Bag]:
@@ -63,7 +66,7 @@ def _bags(data: bytes, password: bytes) -> Iterator[Bag]:
             contents = _decrypted(algorithm, encrypted, password)
         for bag in _values(_at(contents, 0)):
             kind, value, *attributes = _values(bag)
-            marks = {_at(one, 0): _at(one, 1) for one in _values(b"".join(attributes))}
+            marks = {_at(attribute, 0): _at(attribute, 1) for attribute in _values(b"".join(attributes))}
             yield Bag(_at(value, 0, 1, 0) if kind == CERTIFICATE_BAG else b"", marks)
 
 
@@ -72,7 +75,7 @@ def _decrypted(algorithm: bytes, data: bytes, password: bytes) -> bytes:
     cipher: Any
     if kind == PBES2:
         salt, rounds, *optional = _values(_at(parameters, 0, 1))
-        digest = next((DIGESTS[_at(one, 0)] for one in optional if len(one) > 1), "sha1")
+        digest = next((DIGESTS[_at(field, 0)] for field in optional if len(field) > 1), "sha1")
         scheme, vector = _values(_at(parameters, 1))
         key = hashlib.pbkdf2_hmac(digest, password, salt, int.from_bytes(rounds), AES_KEY_BYTES[scheme])
         cipher = algorithms.AES(key)
@@ -90,30 +93,30 @@ def _derived(password: bytes, salt: bytes, rounds: int, purpose: int) -> bytes:
     """40 bytes by RFC 7292, appendix B.2, with SHA-1."""
     parts = (salt, (password.decode() + "\0").encode("utf-16-be"))
     text = b"".join((part * 64)[: -(-len(part) // 64) * 64] for part in parts)
-    found = b""
+    derived = b""
     for _ in range(2):
         digest = bytes([purpose]) * 64 + text
         for _ in range(rounds):
             digest = hashlib.sha1(digest).digest()
-        found += digest
+        derived += digest
         added = int.from_bytes((digest * 4)[:64]) + 1
         blocks = (int.from_bytes(text[at : at + 64]) for at in range(0, len(text), 64))
         text = b"".join(((block + added) % 2**512).to_bytes(64) for block in blocks)
-    return found
+    return derived
 
 
 def _values(data: bytes) -> list[bytes]:
     """The contents of the DER values that follow each other in `data`."""
-    found, at = [], 0
+    values, at = [], 0
     while at < len(data):
         size, at = data[at + 1], at + 2
         if size == 0x80:
             raise ValueError("BER, not DER")
         if size > 0x80:
             size, at = int.from_bytes(data[at : at + size - 0x80]), at + size - 0x80
-        found.append(data[at : at + size])
+        values.append(data[at : at + size])
         at += size
-    return found
+    return values
 
 
 def _at(data: bytes, *path: int) -> bytes:

@@ -1,6 +1,6 @@
-"""Reads keys and certificates, from the files or the text that the settings name.
+"""This module reads keys and certificates, from the files or the text that the settings name. PEM and PKCS#12 are
+recognized by their content.
 
-Knows: PEM and PKCS#12, which are told apart by their content.  Does not know: connections.
 Invariant: every error names its setting and what to do, and contains no secret.
 """
 
@@ -43,14 +43,14 @@ def key_pair(settings: ListenerSettings) -> KeyPair | None:
     data = content(settings, of_key)
     if _is_der(data):
         store = _pkcs12(settings, of_key, data, "ssl.keystore.password")
-        key, chain = store.key, [one.certificate for one in (store.cert, *store.additional_certs) if one]
+        key, chain = store.key, [entry.certificate for entry in (store.cert, *store.additional_certs) if entry]
     else:
         key = private_key(settings, of_key, data)
         chain = _certificates(settings, of_chain, content(settings, of_chain))
     if key is None:
         raise settings.error(of_key, "it has no private key: add a PEM block 'PRIVATE KEY', or use ssl.key.location")
     try:
-        chain.sort(key=lambda one: one.public_key() != key.public_key())
+        chain.sort(key=lambda entry: entry.public_key() != key.public_key())
         subject = chain[0].subject
     except (ValueError, UnsupportedAlgorithm):
         raise settings.error(of_chain, "one of its certificates is damaged, or has an unknown kind of key") from None
@@ -77,9 +77,9 @@ def trusted(settings: ListenerSettings) -> list[x509.Certificate]:
     except ValueError:
         store = _pkcs12(settings, name, data, "ssl.truststore.password")
     if store.key is None:
-        return [one.certificate for one in store.additional_certs]
-    if found := trusted_by_java(store, data, _password(settings, "ssl.truststore.password") or b""):
-        return found
+        return [entry.certificate for entry in store.additional_certs]
+    if certificates := trusted_by_java(store, data, _password(settings, "ssl.truststore.password") or b""):
+        return certificates
     raise settings.error(name, "it has no certificate of its key, and none that is marked as trusted")
 
 
@@ -113,13 +113,13 @@ def _is_der(data: bytes) -> bool:
 def _blocks(data: bytes, kind: str) -> list[bytes]:
     """The PEM blocks whose label ends with `kind`.  In a properties file they have lost their line ends."""
     try:
-        found = _BLOCK.findall(text_of(data))
+        blocks = _BLOCK.findall(text_of(data))
     except UnicodeError:
         return []
     return [
         f"-----BEGIN {label}-----\n{body.strip() if ':' in body else ''.join(body.split())}\n"
         f"-----END {label}-----\n".encode()
-        for label, body in found
+        for label, body in blocks
         if label.endswith(kind)
     ]
 

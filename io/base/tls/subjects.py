@@ -1,6 +1,5 @@
-"""The subject of a certificate as Java writes it (RFC 2253), so that rules and ACLs made for Kafka match.
+"""This module writes the subject of a certificate as Java does (RFC 2253), so that rules and ACLs made for Kafka match.
 
-Knows: the attributes that Java has names for, and what it escapes.  Does not know: what becomes of the text.
 Invariant: no value can pose as a further attribute.
 """
 
@@ -23,18 +22,18 @@ def subject_of(certificate: bytes) -> str:
     return ",".join("+".join(map(_attribute, part)) for part in reversed(parts))
 
 
-def _attribute(one: Any) -> str:
-    if one.rfc4514_attribute_name in _NAMED:
-        return f"{one.rfc4514_attribute_name}={_escaped(one.value)}"
-    pair = _inside(_inside(_inside(x509.Name([one]).public_bytes())))  # A sequence of sets of (type, value).
-    return f"{one.oid.dotted_string}=#{pair[2 + pair[1] :].hex()}"
+def _attribute(attribute: Any) -> str:
+    if attribute.rfc4514_attribute_name in _NAMED:
+        return f"{attribute.rfc4514_attribute_name}={_escaped(attribute.value)}"
+    pair = _inside(_inside(_inside(x509.Name([attribute]).public_bytes())))  # A sequence of sets of (type, value).
+    return f"{attribute.oid.dotted_string}=#{pair[2 + pair[1] :].hex()}"
 
 
 def _escaped(value: str) -> str:
     """Java escapes every blank at either end, where the RFC asks only for the outermost."""
     text = _SPECIAL.sub(r"\\\g<0>", value).replace("\0", "\\00")
     inner = range(len(text) - len(text.lstrip(_BLANK)), len(text.rstrip(_BLANK)))
-    return "".join(one if at in inner else f"\\{one}" for at, one in enumerate(text))
+    return "".join(char if at in inner else f"\\{char}" for at, char in enumerate(text))
 
 
 def _inside(element: bytes) -> bytes:
