@@ -1,7 +1,7 @@
-"""The history checker: checks what clients saw, by rules that are independent of the broker.
+"""The history checker checks what clients saw, by rules that are independent of the broker.
 
-Knows: histories.  Does not know: `odradek.core`; the same checker works for any broker's clients.
-Invariant: nothing here imports the system under test.
+Invariant: nothing here imports `odradek.core`, the system under test. So the same checker works for the clients of any
+broker.
 """
 
 from odradek.sim.history.findings import CLASSES, Finding, Verdict

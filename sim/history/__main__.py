@@ -1,8 +1,6 @@
-"""`python -m odradek.sim.history FILE`: checks a JSON-lines history.
+"""`python -m odradek.sim.history FILE` checks a history that is stored as JSON lines.
 
-Knows: files, arguments, exit codes.  Does not know: rules.
-Invariant: exit code 0 means that the whole file was read and is valid, 2 that it is invalid, 1 that it could not be
-checked.
+Exit codes: 0 the whole file was read and is valid, 2 the history is invalid, 1 it could not be checked.
 """
 
 import argparse
@@ -97,7 +95,7 @@ def arguments() -> Arguments:
 
 
 class Classes(argparse.Action):
-    """`--classes`: needs no file."""
+    """This action implements the option `--classes`, which needs no file."""
 
     def __call__(self, parser: argparse.ArgumentParser, *_: object) -> None:
         for name, meaning in CLASSES.items():

@@ -1,10 +1,10 @@
-"""The columns of a history: every finished operation as rows of numbers.
+"""The book stores a history in columns: every finished operation becomes rows of numbers.
 
-Knows: keys, values, operations, what each sent and read.  Does not know: JSON, rules, the broker.
-Invariant: operations are numbered in the order they completed; row `op` of a column of operations is that one.
+A million entries with millions of reads fit in memory because a read costs twelve bytes: the number of the value and
+its offset. A key is a partition. `kid` is the number of a key, and `vid` the number of a value under one key; values of
+two keys never share a number.
 
-A million entries with millions of reads fit because a read costs twelve bytes here: the number of the value and its
-offset.  A value means "this value under this key"; values of two keys never share a number.
+Invariant: operations are numbered in the order of their completion, and that number indexes every column of operations.
 """
 
 from array import array
@@ -49,7 +49,7 @@ class Commit(NamedTuple):
 
 
 class Fetched(NamedTuple):
-    """A committed offset as a client was told it; None: the broker knew of none."""
+    """This is a committed offset that a client fetched. `offset` is None if the broker had none."""
 
     group: str
     key: int
@@ -59,7 +59,7 @@ class Fetched(NamedTuple):
 
 
 class EndSeen(NamedTuple):
-    """An end offset as ListOffsets gave it."""
+    """This is an end offset that ListOffsets returned."""
 
     key: int
     end: int
@@ -92,7 +92,7 @@ class OddFields(NamedTuple):
 
 
 class Book:
-    """All columns.  Filled once by the reader, then only read."""
+    """A book holds all columns of one history. The reader fills it once, and the rules only read it."""
 
     __slots__ = (
         "began_ns",

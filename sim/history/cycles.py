@@ -1,11 +1,13 @@
-"""Cycles of operations (rule 6): an operation that must have happened before itself.
+"""This module finds dependency cycles (rule 6): operations that must have happened before themselves.
 
-Knows: the edges wr, ww, process and realtime.  Does not know: graphs' inner workings, the other rules.
-Invariant: every cycle lies inside one window of lines; outside windows no edge points back.
+The edges are write-read (wr), write-write (ww), process order and realtime order.
 
-Each operation is given one line: where it began if it only sends, where it ended if it reads.  Process and realtime
-edges then always point forward, and of the others nearly all do.  Only the windows that the few backward edges span,
-merged where they overlap, can hold a cycle; a good history of sends and polls has none, and costs one pass.
+Each operation is assigned one line of the history: its invocation if it only sends, its completion if it reads. Process
+and realtime edges then always point forward, and nearly all other edges do too. The few backward edges span windows of
+lines, which are merged where they overlap, and only these windows can contain a cycle. A valid history of sends and
+polls has no window, and costs one pass.
+
+Invariant: every cycle lies inside one window. Outside of windows no edge points backward.
 """
 
 from collections.abc import Iterator

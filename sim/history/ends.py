@@ -1,7 +1,6 @@
-"""Rules about end offsets as ListOffsets gives them.
+"""These rules check the end offsets that ListOffsets returned against acknowledgements and earlier end offsets.
 
-Knows: which offsets were acked, which ends were told, and when.  Does not know: values, readers.
-Invariant: two facts are compared only if the first was complete before the second began.
+Invariant: two operations are compared only if the first was complete before the second began.
 """
 
 from odradek.sim.history.book import OK, Book, EndSeen
@@ -9,9 +8,12 @@ from odradek.sim.history.findings import Findings
 
 
 def check_ends(book: Book, findings: Findings) -> None:
-    """end-offset-below-ack: what was acked lies below the high watermark.  end-offset-regressed: within one leader
-    epoch neither the high watermark nor the last stable offset goes back; answers without an epoch count as one
-    epoch."""
+    """Check two rules about end offsets.
+
+    * end-offset-below-ack: every acknowledged offset lies below the high watermark.
+    * end-offset-regressed: within one leader epoch, neither the high watermark nor the last stable offset decreases.
+      Responses without an epoch count as one epoch.
+    """
     if not book.ends:
         return
     events: list[tuple[int, int, EndSeen | None, int, int]] = []
@@ -25,19 +27,19 @@ def check_ends(book: Book, findings: Findings) -> None:
                     events.append((book.completed[op], 0, None, book.value_key[vid], offset))
     events.sort(key=lambda event: (event[0], event[1], event[3], event[4]))
     acked: dict[int, tuple[int, int]] = {}  # key → (end, line)
-    told: dict[tuple[int, int | None, bool], tuple[int, int]] = {}
+    reported: dict[tuple[int, int | None, bool], tuple[int, int]] = {}
     for line, began, maybe, subject, offset in events:
         if maybe is None:
             acked[subject] = max(acked.get(subject, (0, 0)), (offset + 1, -line))
             continue
         seen = maybe
-        place = (seen.key, seen.epoch, seen.stable)
+        series = (seen.key, seen.epoch, seen.stable)
         if not began:
-            told[place] = max(told.get(place, (0, 0)), (seen.end, -line))
+            reported[series] = max(reported.get(series, (0, 0)), (seen.end, -line))
             continue
         if not seen.stable:
             _compare(book, seen, "end-offset-below-ack", acked.get(seen.key, (0, 0)), findings)
-        _compare(book, seen, "end-offset-regressed", told.get(place, (0, 0)), findings)
+        _compare(book, seen, "end-offset-regressed", reported.get(series, (0, 0)), findings)
 
 
 def _compare(book: Book, seen: EndSeen, error: str, least: tuple[int, int], findings: Findings) -> None:

@@ -1,6 +1,5 @@
-"""The findings, and whether they make a history invalid.
+"""This module collects findings, and defines their classes and when each class is allowed.
 
-Knows: the names of the classes and when each is allowed.  Does not know: how anything is found.
 Invariant: a history is invalid exactly when a finding of a class that is not allowed was added.
 """
 
@@ -101,9 +100,11 @@ class Verdict:
             for error in sorted(counts):
                 lines.append(f"\n{title} {error} x {counts[error]}: {CLASSES[error]}")
                 shown = [
-                    one for one in self.findings if one.error == error and bool(one.allowed) is (counts is self.allowed)
+                    finding
+                    for finding in self.findings
+                    if finding.error == error and bool(finding.allowed) is (counts is self.allowed)
                 ]
-                lines += [f"  {line}" for one in shown for line in one.text.split("\n")]
+                lines += [f"  {line}" for listed in shown for line in listed.text.split("\n")]
                 if len(shown) < counts[error]:
                     lines.append(f"  ... and {counts[error] - len(shown)} more")
         return "\n".join(lines)

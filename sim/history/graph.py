@@ -1,7 +1,6 @@
-"""Directed graphs of operations: strongly connected components and shortest cycles.
+"""This module finds strongly connected components and shortest cycles in directed graphs of operations.
 
-Knows: numbers and successors.  Does not know: what an operation is.
-Invariant: no recursion, so that a graph of a million vertices needs no stack of that depth.
+Invariant: nothing is recursive, so a graph of a million vertices needs no stack of that depth.
 """
 
 from collections.abc import Callable, Iterable, Mapping

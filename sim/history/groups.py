@@ -1,7 +1,6 @@
-"""Rules about groups: committed offsets, old generations, who owns which key.
+"""These rules check consumer groups: committed offsets, stale generations, and the ownership of keys.
 
-Knows: commits and fetched offsets with the lines they began and ended on.  Does not know: sends, polls.
-Invariant: a fetched offset is reported only if no order of the commits that real time allows could have given it.
+Invariant: a fetched offset is reported only if no order of the commits that real time allows could have produced it.
 """
 
 from bisect import bisect_left
@@ -15,19 +14,19 @@ def check_committed(book: Book, findings: Findings) -> None:
     """A committed offset is a register per group and key.  A fetch may return what a commit wrote that was not surely
     overwritten before the fetch began: never what failed commits alone wrote, never less than it was."""
     registers: dict[tuple[str, int], _Register] = {}
-    for commit in sorted(book.commits, key=lambda one: one.invoked):
+    for commit in sorted(book.commits, key=lambda attempt: attempt.invoked):
         registers.setdefault((commit.group, commit.key), _Register()).add(commit)
     for register in registers.values():
         register.close()
-    for fetched in sorted(book.fetched, key=lambda one: one.completed):
+    for fetched in sorted(book.fetched, key=lambda fetch: fetch.completed):
         register = registers.setdefault((fetched.group, fetched.key), _Register())
         _judge_fetch(book, register, fetched, findings)
 
 
 def _judge_fetch(book: Book, register: "_Register", fetched: Fetched, findings: Findings) -> None:
     key = book.key_names[fetched.key]
-    candidates = [one for one in register.wrote.get(fetched.offset, []) if one.invoked < fetched.completed]
-    sure = [one for one in candidates if one.type != FAIL]
+    candidates = [written for written in register.wrote.get(fetched.offset, []) if written.invoked < fetched.completed]
+    sure = [candidate for candidate in candidates if candidate.type != FAIL]
     fetch = f"offset {fetched.offset} fetched at lines {fetched.invoked}-{fetched.completed}"
     story = f"group {fetched.group!r} key {key}: {fetch}"
     error = ""
@@ -38,12 +37,12 @@ def _judge_fetch(book: Book, register: "_Register", fetched: Fetched, findings: 
         story = f"{story}, committed only by the failed commit of line {candidates[0].invoked}"
     else:
         newest = register.newest(fetched.invoked)
-        ends = [one.completed if one.type == OK else NEVER for one in sure] or [0]
+        ends = [attempt.completed if attempt.type == OK else NEVER for attempt in sure] or [0]
         if newest is not None and max(ends) < newest.invoked:
             error = "committed-offset-regressed"
             story = f"{story}, though {newest.offset} had been committed by lines {newest.invoked}-{newest.completed}"
     if error:
-        lines = tuple(sorted({fetched.invoked, fetched.completed, *(one.invoked for one in candidates[:4])}))
+        lines = tuple(sorted({fetched.invoked, fetched.completed, *(listed.invoked for listed in candidates[:4])}))
         findings.add(error, story, key=key, lines=lines, group=fetched.group, offset=fetched.offset)
     elif len(sure) == 1:
         register.witnessed(sure[0], fetched)

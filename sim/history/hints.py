@@ -1,7 +1,6 @@
-"""Hints: facts about a history that do not affect its validity.
+"""Hints are observations about a history, such as lag and repetitions, that do not affect its validity.
 
-Knows: times and repetitions.  Does not know: rules.
-Invariant: the lag is a lower bound; a reader was never less behind than it says.
+Invariant: the reported lag is a lower bound of a reader's true lag.
 """
 
 from array import array

@@ -1,6 +1,5 @@
-"""Applies every rule to a history, at each isolation level that occurs in it.
+"""This module applies every rule to a history, at each isolation level that occurs in it.
 
-Knows: which rules there are.  Does not know: files, exit codes.
 Invariant: the verdict is a function of the entries and the terms alone.
 """
 

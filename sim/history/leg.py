@@ -1,11 +1,11 @@
-"""One isolation level's view of a history: which reads count, and the order of values they give.
+"""A leg is one isolation level's view of a history: which reads count, and the version order that they imply.
 
-Knows: rule 1, the version order.  Does not know: the other rules.
-Invariant: every offset of a key in `offsets` holds one value in `order`, chosen the same way every time (the least).
+A history may contain polls at both levels. The read_committed leg is built from committed sends and read_committed
+polls. The read_uncommitted leg checks read_uncommitted polls against everything that any client saw, so its order
+includes aborted data. This module also checks rule 1: one value at each offset, and one offset for each value.
 
-A history may hold polls at both levels.  The read_committed leg is built from committed sends and read_committed polls.
-The read_uncommitted leg judges read_uncommitted polls, against everything that any client saw: aborted data is in its
-order.
+Invariant: every offset of a key in `offsets` has one value in `order`. If several were seen, the one with the lowest
+number is chosen.
 """
 
 from array import array
@@ -19,14 +19,16 @@ SHOWN_MAX = 8
 
 
 class Leg:
-    """A view.  `judged[op]` is 1 where the reads of an operation are checked; others only add to the order, if that."""
+    """A leg holds the order of the values of each key, as seen at one isolation level."""
 
     def __init__(self, book: Book, *, uncommitted: bool, mixed: bool) -> None:
         self.book = book
         self.uncommitted = uncommitted
         self.primary = not (mixed and uncommitted)  # rules about sends run once, on this leg
         self.judged = bytes(1 if bool(flag) == uncommitted or not mixed else 0 for flag in book.uncommitted)
+        """For each operation, 1 if its reads are checked. The reads of other operations at most add to the order."""
         self.counted = b"\x01" * book.ops if uncommitted else self.judged
+        """For each operation, 1 if its reads add to the order."""
         self.at = array("q", [UNKNOWN]) * len(book.values)  # value → the first offset it was seen at
         self.more: dict[int, list[int]] = {}  # value → all its offsets, where it has several
         self.ok_read = bytearray(len(book.values))
@@ -39,8 +41,8 @@ class Leg:
         self._sort()
         self.index = array("q", [UNKNOWN]) * len(book.values)  # value → place in order; UNKNOWN: none
         for vids in self.order:
-            for place in range(len(vids) - 1, -1, -1):
-                self.index[vids[place]] = place
+            for position in range(len(vids) - 1, -1, -1):
+                self.index[vids[position]] = position
 
     def committed(self, op: int) -> bool:
         """Whether the operation must have committed: it completed as ok, or a client saw one of its values."""
@@ -57,12 +59,12 @@ class Leg:
         return [] if self.at[vid] < 0 else [self.at[vid]]
 
     def first(self, vid: int) -> int:
-        """The first place of the value in the order of offsets; UNKNOWN: its offset is not known."""
+        """Return the first index of the value in the order of offsets, or UNKNOWN if its offset is not known."""
         seen = self.seen_at(vid)
         return bisect_left(self.offsets[self.book.value_key[vid]], min(seen)) if seen else UNKNOWN
 
     def last(self, vid: int) -> int:
-        """The last place of the value in the order of offsets; UNKNOWN: its offset is not known."""
+        """Return the last index of the value in the order of offsets, or UNKNOWN if its offset is not known."""
         seen = self.seen_at(vid)
         return bisect_left(self.offsets[self.book.value_key[vid]], max(seen)) if seen else UNKNOWN
 
@@ -127,27 +129,27 @@ class Leg:
 def check_order(leg: Leg, findings: Findings) -> None:
     """Rule 1 itself: one value at an offset, one offset for a value."""
     book = leg.book
-    told = Witnesses(leg, [vid for _, _, vids in leg.conflicts for vid in vids] + list(leg.more))
+    witnesses = Witnesses(leg, [vid for _, _, vids in leg.conflicts for vid in vids] + list(leg.more))
     for kid, offset, vids in leg.conflicts:
         key = book.key_names[kid]
-        stories = [f"\n  {book.values[vid]!r}: {told.story(vid, offset)}" for vid in vids[:SHOWN_MAX]]
+        stories = [f"\n  {book.values[vid]!r}: {witnesses.story(vid, offset)}" for vid in vids[:SHOWN_MAX]]
         findings.add(
             "inconsistent-offsets",
             f"key {key} offset {offset} held {len(vids)} values:{''.join(stories)}",
             key=key,
-            lines=told.lines(vids[:SHOWN_MAX]),
+            lines=witnesses.lines(vids[:SHOWN_MAX]),
             offset=offset,
             index=bisect_left(leg.offsets[kid], offset),
             values=[book.values[vid] for vid in vids[:SHOWN_MAX]],
         )
     for vid, offsets in sorted(leg.more.items()):
         key, value = book.key_names[book.value_key[vid]], book.values[vid]
-        stories = [f"\n  offset {offset}: {told.story(vid, offset)}" for offset in sorted(offsets)[:SHOWN_MAX]]
+        stories = [f"\n  offset {offset}: {witnesses.story(vid, offset)}" for offset in sorted(offsets)[:SHOWN_MAX]]
         findings.add(
             "duplicate",
             f"key {key} value {value!r} held {len(offsets)} offsets:{''.join(stories)}",
             key=key,
-            lines=told.lines([vid]),
+            lines=witnesses.lines([vid]),
             value=value,
             offsets=sorted(offsets)[:SHOWN_MAX],
             nonzero=min(offsets) > 0,
@@ -155,11 +157,14 @@ def check_order(leg: Leg, findings: Findings) -> None:
 
 
 class Witnesses:
-    """Which operations saw some values, and where; asked only once something is wrong, for one pass over all reads."""
+    """This class finds the operations that read certain values, and at which offsets.
+
+    It costs one pass over all reads, which is made only when there is a finding to explain.
+    """
 
     examples_max = 4
     sightings_max = 64
-    """Of one value, besides the first by an ok operation: a broken history may have millions."""
+    """The most reads kept for one value, besides the first by an ok operation. A broken history may have millions."""
 
     def __init__(self, leg: Leg, wanted: list[int]) -> None:
         self.book = leg.book
@@ -186,10 +191,10 @@ class Witnesses:
 
     def story(self, vid: int, offset: int) -> str:
         """The operations that saw the value at the offset."""
-        told = [self.book.op_text(op) for op, at in self.seen[vid] if at == offset]
-        parts = [f"read by {text}" for text in told[: self.examples_max]]
-        if len(told) > self.examples_max:
-            parts.append(f"and {len(told) - self.examples_max} more")
+        reader_texts = [self.book.op_text(op) for op, at in self.seen[vid] if at == offset]
+        parts = [f"read by {text}" for text in reader_texts[: self.examples_max]]
+        if len(reader_texts) > self.examples_max:
+            parts.append(f"and {len(reader_texts) - self.examples_max} more")
         op = self.book.value_writer[vid]
         if op >= 0 and (vid, offset) in zip(self.book.writes(op), self.book.write_offsets(op), strict=True):
             parts.insert(0, f"acked to {self.book.op_text(op)}")

@@ -1,6 +1,7 @@
-"""Rules about what should have been read and was not.
+"""These rules find values that should have been read and were not.
 
-Knows: rule 3 (lost-write), unseen, and the stricter vanished and torn-txn.  Does not know: the order of reads.
+They are rule 3 (lost-write), unseen, and the stricter rules vanished and torn-txn.
+
 Invariant: only values of operations that must have committed are reported as missing.
 """
 

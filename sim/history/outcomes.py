@@ -1,10 +1,9 @@
-"""What an error says about its operation: it had no effect (fail), or its outcome is unknown (info).
+"""This table classifies each protocol error: its operation had no effect (fail), or its outcome is unknown (info).
 
-Knows: the protocol's error names and what may have happened before the answer.  Does not know: clients, histories.
-Invariant: an error is `fail` only where no effect is certain; every name that is not here is `info`.
+The table is frozen and changes only by review. An error that is wrongly moved from info to fail causes false reports of
+aborted reads (G1a), and an error moved from fail to info hides real ones.
 
-The table is frozen and changes only by review: an error moved from info to fail reports false aborted reads (G1a), one
-moved from fail to info hides real ones.
+Invariant: an error is `fail` only if it is certain that there was no effect. Every name that is not listed is `info`.
 """
 
 OK, FAIL, INFO = "ok", "fail", "info"

@@ -1,6 +1,7 @@
-"""Rules about single values: their senders, their visibility, and their acknowledged offsets.
+"""These rules check single values: their senders, their visibility, and their acknowledged offsets.
 
-Knows: rule 2 and the stricter rules on acks and content.  Does not know: positions of readers, cycles.
+They are rule 2, and the stricter rules on acknowledgements and content.
+
 Invariant: nothing here depends on the order in which operations ran, except that a value must have had a sender.
 """
 

@@ -1,7 +1,7 @@
-"""Reads the entries of a history into the columns of a Book.
+"""The reader validates the entries of a history, and stores them in the columns of a `Book`.
 
-Knows: the shape of an entry.  Does not know: files, rules.
-Invariant: every row of the book is one whole operation; what the shape forbids is refused with its line, never guessed.
+Invariant: every row of the book is one whole operation.  A malformed entry is rejected with its line number; its
+meaning is never guessed.
 
 An entry is a mapping as JSON gives it; lists may be tuples.  `type` is invoke, ok, fail or info; `process` any name.
 

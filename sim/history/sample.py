@@ -1,9 +1,9 @@
-"""Valid histories, drawn from a tiny model of a broker: input for benchmarks and tests of the checker.
+"""This module draws valid histories from a tiny model of a broker, as input for benchmarks and tests of the checker.
 
-Knows: a list per key, clients that act on it one instant each, what they would record.  Does not know: any rule.
-Invariant: every operation happens at one instant between its invocation and its completion, so no rule is broken.
+The model has one list for each key. Even keys carry transactions. Odd keys do not, so they have no gaps, and the
+history declares that in its config.
 
-Even keys carry transactions, odd keys do not: those have no gaps, and the history says so in its config.
+Invariant: every operation takes effect at one instant between its invocation and its completion, so no rule is broken.
 """
 
 from bisect import bisect_left
@@ -216,7 +216,10 @@ class _Broker:
                 told = {str(key): self.committed.get(key, (None,))[0] for key in range(len(self.keys))}
                 entry |= {"type": "ok", "value": told}
             case _:
-                entry |= {"type": "ok", "value": {str(key): [one.end, 0] for key, one in enumerate(self.keys)}}
+                entry |= {
+                    "type": "ok",
+                    "value": {str(key): [partition.end, 0] for key, partition in enumerate(self.keys)},
+                }
         client.completion = entry
 
     def _outcome(self) -> str:
@@ -273,9 +276,9 @@ class _Broker:
             if mop[0] == "poll":
                 mops.append(["poll", read])
                 continue
-            key, one = mop[1], self.keys[mop[1]]
-            offset = one.append(mop[2], *mop[3:] or [None]) if committed else one.end
-            one.end = offset + 1
+            key, partition = mop[1], self.keys[mop[1]]
+            offset = partition.append(mop[2], *mop[3:] or [None]) if committed else partition.end
+            partition.end = offset + 1
             mops.append(["send", key, [offset, mop[2]]])
             touched.append(key)
         for key in sorted(set(touched)):

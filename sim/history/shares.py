@@ -1,6 +1,7 @@
-"""The rules of share groups (KIP-932), on the entries of a history whose `f` begins with "share-".
+"""These rules check share groups (KIP-932), on the entries of a history whose `f` begins with "share-".
 
-Knows: what members asked and were told, in the order of the entries.  Does not know: time, leaders, locks.
+They use only the requests and responses of the members, in the order of the entries: not times, leaders or locks.
+
 Invariant: an operation whose outcome is unknown may have taken effect, and proves nothing.
 
     f              value
@@ -121,36 +122,51 @@ class ShareBook:
     def _after(self, which: Which, ack: Acknowledged) -> Iterator[ShareFinding]:
         """An acknowledgement that succeeds proves that its member has held the record since its last delivery."""
         deliveries, name = self.delivered.get(which, []), _name(which)
-        own = [one for one in deliveries if one.member == ack.member and one.completed < ack.invoked]
+        own = [
+            delivered
+            for delivered in deliveries
+            if delivered.member == ack.member and delivered.completed < ack.invoked
+        ]
         if ack.completed is None or not own:
             return
         lost = [
             at for member, at in self.unseen[which[0]] if member == ack.member and own[-1].completed < at < ack.invoked
         ]
-        for one in deliveries:
-            if one.invoked > ack.completed and ack.kind != "release":
-                yield ShareFinding(REDELIVERED, one.completed, f"{one.member} got {name} after its {ack.kind}")
-            elif one.invoked > ack.completed and one.deliveries <= own[-1].deliveries:
-                text = f"{one.member} got {name} with count {one.deliveries} after the release of {own[-1].deliveries}"
-                yield ShareFinding(COUNT_REGRESSED, one.completed, text)
-            elif max([own[-1].completed, *lost]) < one.invoked and one.completed < ack.invoked:
-                yield ShareFinding(HELD_TWICE, one.completed, f"{one.member} got {name} while {ack.member} held it")
-        others = [one for one in self.acknowledged[which] if one.completed is not None and one.invoked < ack.invoked]
-        if ack.kind != "release" and any(one.kind != "release" for one in others):
+        for delivery in deliveries:
+            if delivery.invoked > ack.completed and ack.kind != "release":
+                yield ShareFinding(
+                    REDELIVERED, delivery.completed, f"{delivery.member} got {name} after its {ack.kind}"
+                )
+            elif delivery.invoked > ack.completed and delivery.deliveries <= own[-1].deliveries:
+                text = (
+                    f"{delivery.member} got {name} with count {delivery.deliveries}"
+                    f" after the release of {own[-1].deliveries}"
+                )
+                yield ShareFinding(COUNT_REGRESSED, delivery.completed, text)
+            elif max([own[-1].completed, *lost]) < delivery.invoked and delivery.completed < ack.invoked:
+                yield ShareFinding(
+                    HELD_TWICE, delivery.completed, f"{delivery.member} got {name} while {ack.member} held it"
+                )
+        others = [
+            earlier
+            for earlier in self.acknowledged[which]
+            if earlier.completed is not None and earlier.invoked < ack.invoked
+        ]
+        if ack.kind != "release" and any(other_ack.kind != "release" for other_ack in others):
             yield ShareFinding(HELD_TWICE, ack.completed, f"{name} was finished twice")
 
     def _fate(self, which: Which, limit: int, letters: frozenset[int] | None, line: int) -> Iterator[ShareFinding]:
         """A record before the start offset was accepted, rejected, or delivered as often as the limit allows."""
         deliveries, acks, name = self.delivered.get(which, []), self.acknowledged.get(which, []), _name(which)
-        most = max([one.deliveries for one in deliveries], default=0)
+        most = max([delivery.deliveries for delivery in deliveries], default=0)
         if most > limit:
             yield ShareFinding(BEYOND_LIMIT, line, f"{name} was delivered {most} times, its limit is {limit}")
-        accepts = [one for one in acks if one.kind == "accept"]
-        if letters is not None and which[2] in letters and any(one.completed is not None for one in accepts):
+        accepts = [candidate for candidate in acks if candidate.kind == "accept"]
+        if letters is not None and which[2] in letters and any(accept.completed is not None for accept in accepts):
             yield ShareFinding(WRONG_LETTER, line, f"{name} was accepted, and has a dead letter")
         if accepts:
             return
-        if most + len(self.unseen[which[0]]) < limit and all(one.kind != "reject" for one in acks):
+        if most + len(self.unseen[which[0]]) < limit and all(settled.kind != "reject" for settled in acks):
             yield ShareFinding(LOST, line, f"{name} was archived after {most} deliveries, and nobody rejected it")
         elif letters is not None and which[2] not in letters:
             yield ShareFinding(LOST, line, f"{name} was archived without a dead letter")

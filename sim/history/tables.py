@@ -1,8 +1,9 @@
-"""Rules about compacted topics: which values may be missing, and which must be.
+"""These rules check compacted topics: which values may be missing, and which must be.
 
-Knows: the record key of each value, from its fields `{"key": …, "tombstone": true or false}`.  Does not know: when
-compaction ran, `delete.retention.ms`: the final reading must not take longer than that.
-Invariant: the newest value of a record key is never excused.
+The record key of each value comes from its fields `{"key": …, "tombstone": true or false}`. The rules do not know when
+compaction ran, so the final reading must not take longer than `delete.retention.ms`.
+
+Invariant: the newest value of a record key is never allowed to be missing.
 """
 
 import json
@@ -35,15 +36,15 @@ def removable(leg: Leg, table: list[Row]) -> Iterator[tuple[int, int]]:
     A send whose offset no client learned may be the newer one, if it is a tombstone or was replaced in its turn.
     """
     book = leg.book
-    for row in table:
+    for versions in table:
         unplaced = [
             (book.value_line[vid], tombstone)
-            for vid, tombstone in row
+            for vid, tombstone in versions
             if leg.at[vid] < 0 and book.types[book.value_writer[vid]] in {OK, INFO}
         ]
         earliest = min((line for line, _ in unplaced), default=NEVER)
         since = earliest if any(tombstone for _, tombstone in unplaced) else NEVER
-        for vid, tombstone in sorted(row, key=lambda one: leg.at[one[0]], reverse=True):
+        for vid, tombstone in sorted(versions, key=lambda entry: leg.at[entry[0]], reverse=True):
             op = book.value_writer[vid]
             if tombstone or (book.transactional[op] and not leg.committed(op)):
                 yield vid, 0

@@ -1,8 +1,7 @@
-"""The terms under which a history is judged: what its writer promises about the workload.
+"""The terms of a history are the guarantees that its writer gives about the workload.
 
-Knows: the promises and their defaults.  Does not know: any rule.  A history may open with an entry `{"f": "config",
-"value": {...}}` that carries these names.  They override the terms that `judge` was given; its caller may overrule
-both.
+A history may begin with an entry `{"f": "config", "value": {...}}` that sets terms by name. These override the terms
+that were passed to `judge`, whose caller may overrule both.
 """
 
 from collections.abc import Mapping

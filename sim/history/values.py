@@ -1,7 +1,8 @@
-"""Values with a checksum, which shows whether they were damaged or read from the wrong key.
+"""These values carry a checksum, which shows whether they were damaged or read from the wrong key.
 
-Knows: the form `key:process:counter:checksum`.  Does not know: histories.
-Invariant: `judged(key, drawn(key, ...))` is INTACT, and no single changed character keeps it so.
+A value has the form `key:process:counter:checksum`.
+
+Invariant: `judged(key, drawn(key, ...))` is INTACT, and is not after any change of a single character.
 """
 
 import zlib

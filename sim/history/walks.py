@@ -1,7 +1,8 @@
-"""Rules about how clients move along a key: within one operation, and one process from operation to operation.
+"""These rules check how clients advance through a key, within one operation and from one operation to the next.
 
-Knows: rules 4 and 5, offset gaps.  Does not know: who sent what.
-Invariant: a step whose two places are not both known is taken as right; an error is never guessed.
+They are rules 4 and 5, and the rule about offset gaps. They find skips and steps backward in polls and sends.
+
+Invariant: a step counts as correct unless both of its positions are known. An error is never guessed.
 """
 
 from bisect import bisect_left
@@ -18,7 +19,8 @@ NOWHERE = -2
 
 
 class Walks:
-    """One pass over the operations of a leg, with every process's last places."""
+    """This class makes one pass over the operations of a leg, and tracks the last position of each process in each
+    key."""
 
     def __init__(self, leg: Leg, terms: Terms, findings: Findings) -> None:
         self.leg, self.book, self.findings = leg, leg.book, findings
@@ -46,20 +48,20 @@ class Walks:
     # -- positions ---------------------------------------------------------------------------------------------------
 
     def _move(self, move: Move) -> None:
-        places, ends = self.read_place[move.process], self.read_end[move.process]
+        positions, ends = self.read_place[move.process], self.read_end[move.process]
         if move.name != "seek" and move.type != FAIL:
             changed_ways = self.subscribed[move.process] != (move.name == "subscribe")
             self.subscribed[move.process] = move.name == "subscribe"
-            for held in (places, ends):
+            for held in (positions, ends):
                 for kid in [kid for kid in held if changed_ways or kid not in move.positions]:
                     del held[kid]
         for kid, offset in move.positions.items():
             if offset is None:
                 continue
-            places.pop(kid, None)
+            positions.pop(kid, None)
             ends.pop(kid, None)
             if move.type == OK:
-                places[kid] = bisect_left(self.leg.offsets[kid], offset) - 1
+                positions[kid] = bisect_left(self.leg.offsets[kid], offset) - 1
                 ends[kid] = offset
 
     # -- reads -------------------------------------------------------------------------------------------------------
@@ -67,13 +69,13 @@ class Walks:
     def _reads(self, op: int) -> None:
         book, index = self.book, self.leg.index
         process, moved = book.processes[op], book.rebalanced.get(op, frozenset())
-        places, ends = self.read_place[process], self.read_end[process]
+        positions, ends = self.read_place[process], self.read_end[process]
         for kid, start, end in book.runs(op):
             vids = book.read_vid[start:end]
             run = [index[vid] for vid in vids]
             if run != list(range(run[0], run[0] + len(run))) and kid not in moved:
                 self._steps_within(op, kid, vids.tolist())
-            last = places.get(kid, NOWHERE)
+            last = positions.get(kid, NOWHERE)
             if last != NOWHERE and run[0] != UNKNOWN and run[0] - last != 1:
                 self._step_across(op, kid, last, run[0])
             if kid in self.gapless:
@@ -85,7 +87,7 @@ class Walks:
                 if book.types[op] == OK:
                     ends[kid] = offsets[-1] + 1
             if book.types[op] == OK:
-                places[kid] = run[-1] if run[-1] != UNKNOWN else NOWHERE
+                positions[kid] = run[-1] if run[-1] != UNKNOWN else NOWHERE
 
     def _steps_within(self, op: int, kid: int, vids: list[int]) -> None:
         for a, b in pairwise(vids):

@@ -79,6 +79,8 @@ class Escapes:
 
 def _place(frame: FrameType) -> str:
     """The innermost line that belongs neither to the simulator nor to Python's library."""
-    stack = [one for one in traceback.extract_stack(frame) if not one.filename.startswith(OWN_CODE)]
-    own = [one for one in stack if not one.filename.startswith(LIBRARIES) or "-packages" in one.filename] or stack
+    stack = [entry for entry in traceback.extract_stack(frame) if not entry.filename.startswith(OWN_CODE)]
+    own = [
+        caller for caller in stack if not caller.filename.startswith(LIBRARIES) or "-packages" in caller.filename
+    ] or stack
     return f"{own[-1].filename}:{own[-1].lineno}" if own else "an unknown place"

@@ -89,9 +89,11 @@ def _sleep(seconds: float) -> None:
         current().block(0)
 
 
-def _number(one: object) -> int:
+def _number(instance: object) -> int:
     """Stands for the address of an object."""
-    number: int = vars(one).get("_simulated_number") or vars(one).setdefault("_simulated_number", scheduler().number())
+    number: int = vars(instance).get("_simulated_number") or vars(instance).setdefault(
+        "_simulated_number", scheduler().number()
+    )
     return number
 
 

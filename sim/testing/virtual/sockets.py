@@ -73,10 +73,10 @@ class SimulatedSocket:
     @classmethod
     def pair(cls, *kind: int) -> tuple["SimulatedSocket", "SimulatedSocket"]:
         """Stands for `socket.socketpair`."""
-        one, other = cls(), cls()
-        one._twin, other._twin = other, one
-        one.state = other.state = OPEN
-        return one, other
+        first, second = cls(), cls()
+        first._twin, second._twin = second, first
+        first.state = second.state = OPEN
+        return first, second
 
     def _update_events(self) -> None:
         """Selectors read `events` twenty times as often as it changes."""
@@ -228,13 +228,13 @@ class SimulatedSelector(selectors._BaseSelectorImpl):
         self._polls = 0
         sockets = Network.active.sockets
         watched, thread = [sockets[fd] for fd in self._fd_to_key if fd in sockets], current()
-        for one in watched:
-            one.waiting = thread
+        for watched_socket in watched:
+            watched_socket.waiting = thread
         try:
             thread.block(0 if ready else timeout)
         finally:
-            for one in watched:
-                one.waiting = None
+            for watched_socket in watched:
+                watched_socket.waiting = None
         return self._ready()
 
     def _ready(self) -> list[tuple[selectors.SelectorKey, int]]:

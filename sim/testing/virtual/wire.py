@@ -76,15 +76,15 @@ class Conversation:
 
     def _produce(self, request: Request, response: Any) -> None:
         counts = {
-            (self._name(topic), one.index): sum(parse(batch).count for batch in batches_in(one.records))
+            (self._name(topic), partition.index): sum(parse(batch).count for batch in batches_in(partition.records))
             for topic in request.body.topic_data
-            for one in topic.partition_data
+            for partition in topic.partition_data
         }
         written = {
-            (self._name(topic), one.index): range(one.base_offset, one.base_offset + count)
+            (self._name(topic), partition.index): range(partition.base_offset, partition.base_offset + count)
             for topic in response.responses
-            for one in topic.partition_responses
-            if not one.error_code and (count := counts[self._name(topic), one.index])
+            for partition in topic.partition_responses
+            if not partition.error_code and (count := counts[self._name(topic), partition.index])
         }
         if written:
             self._add(ACK, f"wrote {spans(written)}", written)
@@ -127,14 +127,18 @@ class Conversation:
     def _offsets_of(self, request: Request) -> dict[Partition, range]:
         self._group = request.body.group_id
         return {
-            (self._name(topic), one.partition_index): range(one.committed_offset, one.committed_offset)
+            (self._name(topic), partition.partition_index): range(
+                partition.committed_offset, partition.committed_offset
+            )
             for topic in request.body.topics
-            for one in topic.partitions
+            for partition in topic.partitions
         }
 
     def _commit(self, request: Request, response: Any) -> None:
         offsets = self._offsets_of(request)
-        errors = [one.error_code for topic in response.topics for one in topic.partitions if one.error_code]
+        errors = [
+            partition.error_code for topic in response.topics for partition in topic.partitions if partition.error_code
+        ]
         if errors:
             self._add(REFUSED, f"had its commit of {spans(offsets)} refused with {_error(errors[0])}", offsets)
         elif request.api_key == TXN_OFFSET_COMMIT:
