@@ -1,8 +1,8 @@
-"""Checks that the nodes of a cluster agree on records and leaders.
+"""This checker verifies that the nodes of a cluster agree on records and leaders. It only reads.
 
-Knows: every node's committed batches, and the leader of each epoch.  Does not know: how the nodes reach agreement.
-Invariant: below any replica's high watermark all replicas always hold the same bytes (CommittedStable); an epoch of a
-partition has one leader (OneLeaderPerEpoch), which has all committed records (CandidateCompleteness).  It only reads.
+* CommittedStable: below any replica's high watermark, all replicas always hold the same bytes.
+* OneLeaderPerEpoch: each epoch of a partition has one leader.
+* CandidateCompleteness: that leader has all committed records.
 """
 
 from bisect import bisect_right
@@ -42,7 +42,7 @@ class Committed(NamedTuple):
 
 
 class Reading:
-    """How far one log of one process has been read."""
+    """This cursor records how far the checker has read one log of one process."""
 
     __slots__ = ("at", "cleaned", "log", "next", "segment")
 
@@ -77,14 +77,15 @@ class Reading:
                 end = header.next_offset
                 if end > upto or not check_crc(data, at):
                     return
-                if file.scars and any(start + at <= place < start + at + ATTRIBUTES_AT for place in file.scars):
+                if file.scars and any(start + at <= position < start + at + ATTRIBUTES_AT for position in file.scars):
                     return  # A fault changed the offset or the epoch, which the CRC does not cover.
                 self.segment, self.at, self.next = segment.base, start + at + header.size, end
                 yield header
 
 
 class Agreement:
-    """All nodes of one run."""
+    """This class remembers the committed batches and the leaders that any node of a run has had, and compares each node
+    with them."""
 
     def __init__(self, world: World, marks: dict[str, Marks]) -> None:
         """`marks`: by node, what was observed of its current process."""
@@ -103,12 +104,12 @@ class Agreement:
         self.roles: dict[str, tuple[int, int]] = {}
         """By node: how much metadata it had applied, and how many replicas it had, when its roles were last seen."""
         self.short: dict[str, list[tuple[Leader, int, int]]] = {}
-        """By node, leaders with too small an ISR, in which partition epoch, and their high watermarks then."""
+        """By node: each leader that is under min ISR, with its partition epoch and its high watermark at that time."""
         self.loose: dict[str, None] = {}
         """Logs that may lose records in a power cut."""
         self.doubted: dict[str, int] = {}
-        """Up to which offset such a log lost records.  The replica that lost them may lead later, although another
-        still had them."""
+        """By log in `loose`: the offset up to which it lost records. The replica that lost them may lead later,
+        although another replica still had them."""
 
     def began(self, host: Host) -> None:
         """A process started."""
@@ -121,8 +122,8 @@ class Agreement:
         if host.node is None:
             return
         self._successions(host.name, host.lives, host.node)
-        for leader, epoch, high in self.short.get(host.name, ()):
-            if leader.partition_epoch == epoch and leader.high > high and is_short(leader):
+        for leader, epoch, high_watermark in self.short.get(host.name, ()):
+            if leader.partition_epoch == epoch and leader.high > high_watermark and is_short(leader):
                 raise Violation(
                     "NoLossBelowMinIsrFailures",
                     f"{leader.name} {leader.log.name}: {leader.high} with {leader.isr} in sync",
@@ -141,7 +142,7 @@ class Agreement:
         if not elsewhere:
             for name in self.loose:
                 lost = self.committed.pop(name, {})
-                self.doubted[name] = max([self.doubted.get(name, 0), *(one.next for one in lost.values())])
+                self.doubted[name] = max([self.doubted.get(name, 0), *(batch.next for batch in lost.values())])
                 self.highs.pop(name, None)
             self.readings = {key: reading for key, reading in self.readings.items() if key[1] not in self.loose}
 
@@ -156,8 +157,10 @@ class Agreement:
         self.roles[name] = roles
         if node.broker.metadata.controller is not None:
             check_fenced(node.broker.metadata.image)
-        leaders = [one for one in by_log.values() if isinstance(one, Leader) and len(one.replicas) > 1]
-        self.short[name] = [(one, one.partition_epoch, one.high) for one in leaders if is_short(one)]
+        leaders = [replica for replica in by_log.values() if isinstance(replica, Leader) and len(replica.replicas) > 1]
+        self.short[name] = [
+            (candidate, candidate.partition_epoch, candidate.high) for candidate in leaders if is_short(candidate)
+        ]
         for leader in leaders:
             self._leads(leader.log.name, leader, name, life)
 

@@ -1,6 +1,7 @@
-"""What quotas allow a client, computed from the manual and independently of the core.
+"""This module computes what quotas allow a client, from the manual and independently of the core.
 
-Knows: the order of entities, and how unused time is saved.  Does not know: when exactly a node read a request.
+The exact time at which a node read a request is unknown, so each allowance is tracked as an interval.
+
 Invariant: the instant at which a correct node considers an allowance paid lies between its `earliest` and `latest`.
 """
 
@@ -18,18 +19,20 @@ Quotas = Mapping[Entity, Mapping[str, float]]
 
 
 def entities(user: str, client_id: str) -> list[Entity]:
-    """All that apply to a client.  The first that has a quota counts."""
+    """Return the quota entities that apply to a client, in order of precedence."""
     own, any_user, named, any_id = ("user", user), ("user", None), ("client-id", client_id), ("client-id", None)
     of_user: list[Entity] = [(named, own), (any_id, own), (own,)]
     return [*of_user, (named, any_user), (any_id, any_user), (any_user,), (named,), (any_id,)]
 
 
 class Debt:
-    """One allowance.  `rate` is in units a second; unused time is saved up to `burst` nanoseconds."""
+    """A debt tracks the use of one quota by one client or user."""
 
     def __init__(self, rate: float, burst: int) -> None:
         self.rate = rate
+        """The quota, in units per second."""
         self.burst = burst
+        """The most unused time that is saved up, in nanoseconds."""
         self.earliest = self.latest = -burst
 
     def charge(self, units: int, after: Instant, before: Instant) -> None:
@@ -44,7 +47,7 @@ class Debt:
 
 
 class Debts:
-    """The allowances at one node, under quotas that are new to it."""
+    """This class holds the allowances at one node, starting from the moment at which the quotas are set."""
 
     def __init__(self, quotas: Quotas, burst: int) -> None:
         self.quotas = quotas
@@ -52,7 +55,7 @@ class Debts:
         self._debts: dict[tuple[str, Entity, Entity], Debt] = {}
 
     def of(self, key: str, user: str, client_id: str) -> Debt | None:
-        """None without a limit.  A default gives each name an allowance of its own."""
+        """Return the allowance of a client, or None if no quota applies. A default quota gives each name its own."""
         for entity in entities(user, client_id):
             if key in self.quotas.get(entity, {}):
                 whose = tuple((kind, user if kind == "user" else client_id) for kind, _ in entity)

@@ -1,11 +1,10 @@
-"""Notices that a node has lost a durable part of a log, and cannot know it.
+"""This module detects that a node has lost a durable part of a log in a way that the node itself cannot detect.
 
-Knows: how far the logs of each node were durable, and what its recovery has said.  Does not know: the records.
-Invariant: it reports only a log that recovery has shortened, on a disk with silent damage.
+Damage to the newest bytes looks like a write that a crash has torn. And only the journal knows the end of a log that
+has no files (`docs/reference/limits.md`). No replication protocol survives either loss. `Amnesia` detects both, and the
+nodes of such a run are no longer compared. A single node is excused only in the case of `LastFrame`.
 
-Damage to the newest bytes looks like a write that a crash has torn.  And of a log without files only the journal knows
-the end (`docs/reference/limits.md`).  No protocol of replication survives either: `Amnesia` notices both, and the nodes
-of such a run are no longer compared.  A single node is excused only for the case of `LastFrame`.
+Invariant: a log is reported only if recovery has shortened it, on a disk with silent damage.
 """
 
 from collections.abc import Callable
@@ -22,7 +21,7 @@ DAMAGED: Final = "the commit journal is damaged: frames are missing"
 
 
 class Amnesia:
-    """All nodes of one run."""
+    """This class compares each node's recovered logs with their durable ends before the restart."""
 
     def __init__(self) -> None:
         self.happened = False
@@ -49,15 +48,15 @@ class Amnesia:
     def stepped(self, host: Host, effects: list[ef.Effect]) -> None:
         """A node that is `recovering` took a step."""
         assert host.node is not None
-        said = self.recovering[host.name]
-        said.update([one.text for one in effects if type(one) is ef.Note])
+        notes = self.recovering[host.name]
+        notes.update([effect.text for effect in effects if type(effect) is ef.Note])
         if host.node.life.stage not in AMONG_NODES:
             return
         del self.recovering[host.name]
         for name, durable, had_files in self.stood.get(host.name, ()):
             log = host.node.store.logs.get(name)
             shorter = durable > 0 if log is None else log.end < durable and not log.quarantined
-            self.happened |= shorter and (bool(said & TORN) or (DAMAGED in said and not had_files))
+            self.happened |= shorter and (bool(notes & TORN) or (DAMAGED in notes and not had_files))
 
 
 class LastFrame:
@@ -81,9 +80,9 @@ class LastFrame:
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         if host.ready:
             return
-        for note in [one for one in effects if type(one) is ef.Note]:
+        for note in [effect for effect in effects if type(effect) is ef.Note]:
             if note.text == TORN_FRAME:
                 at, file = note.fields["at"], host.disk.files[note.fields["file"]]
-                self.dropped |= at > 0 and any(place >= at for place in file.scars)
+                self.dropped |= at > 0 and any(position >= at for position in file.scars)
             elif note.text == TORN_TAIL and self.dropped and note.fields["log"] in self.scarred:
                 self.lost()

@@ -1,10 +1,9 @@
-"""Checks transactions, using only what clients did and were told.
+"""This checker verifies transactions, using only the requests that clients sent and the responses that they received.
 
-Knows: the records and offsets of every transaction, and how its producer ended it.  Does not know: the broker's state.
-Invariant: a transaction is visible completely or not at all, and only if its producer asked for the commit.
+A client cannot know whether the coordinator has aborted its open transaction. So a response that is correct only after
+such an abort *dooms* the transaction: the rule is violated if the transaction commits after all.
 
-A client cannot know whether the coordinator has aborted its open transaction.  So an answer that is correct only after
-such an abort *dooms* the transaction: the rule is broken if it commits after all.
+Invariant: a transaction is visible completely or not at all, and only if its producer requested the commit.
 """
 
 from collections.abc import Iterable, Mapping
@@ -24,7 +23,7 @@ GROUP: Final = "copiers"
 
 
 class Standing(Enum):
-    """What a producer knows of its transaction."""
+    """This is the state of a transaction as far as its producer knows."""
 
     OPEN = "open"
     ASKED = "asked to commit"
@@ -34,16 +33,19 @@ class Standing(Enum):
 
 @attrs.define(eq=False)
 class Txn:
-    """One transaction.  `records`: their texts, unique in the run.  `offsets`: of the input, for the group."""
+    """This is one transaction of a simulated producer."""
 
     name: str
     records: dict[Place, list[str]]
+    """The texts of its records, by partition. Each text is unique in the run."""
     offsets: dict[Place, int]
+    """The offsets of the input that it commits for the group."""
     standing: Standing = Standing.OPEN
     acked: dict[tuple[Place, str], int] = attrs.field(factory=dict)
     """The offset of each acknowledged record."""
     offsets_acked: bool = False
     doom: Violation | None = None
+    """The violation to raise if it commits; None if it may commit."""
 
 
 def copied(text: str, txn: str) -> str:
@@ -57,29 +59,29 @@ def target(text: str, partitions: int) -> Place:
 
 
 class Witness(Protocol):
-    """Observes what producers ask of their coordinator, and are told."""
+    """A witness observes the requests of producers to their transaction coordinator, and the responses."""
 
     def ends(self, producer_id: int, epoch: int, commit: bool, bumps: bool) -> None:
         """A client sends EndTxn; `bumps`: of version 2."""
 
     def told(self, transactional_id: str, producer_id: int, epoch: int) -> None:
-        """A client was told its producer id and epoch."""
+        """A client received its producer id and epoch."""
 
 
 class Atomicity:
-    """All transactions of a run.  `beyond` is True if the faults exceed the budget: a disk may then lose the
-    decision of a transaction, or a marker."""
+    """This class tracks all transactions of a run, and checks reads against them."""
 
     def __init__(self, world: World, beyond: bool) -> None:
         self.world = world
         self.beyond = beyond
+        """Whether the faults exceed the budget. A disk may then lose the decision of a transaction, or a marker."""
         self.in_history = not beyond
         """Whether clients write entries for the history checker."""
         self.witness: Witness | None = None
         self.txns: list[Txn] = []
         self.writers: dict[tuple[Place, str], Txn] = {}
         self.sessions: dict[str, int] = {}
-        """By transactional id: when the newest producer that was initialized had asked for it."""
+        """By transactional id: when the newest initialized producer had sent its request."""
 
     def damaged(self) -> None:
         """A fault beyond the budget strikes."""
@@ -91,7 +93,7 @@ class Atomicity:
 
     def begin(self, txn: Txn) -> None:
         self.txns.append(txn)
-        self.writers |= {(place, text): txn for place, texts in txn.records.items() for text in texts}
+        self.writers |= {(partition, text): txn for partition, texts in txn.records.items() for text in texts}
 
     def doom(self, txn: Txn, rule: str, why: str) -> None:
         """This transaction must not commit."""
@@ -100,50 +102,54 @@ class Atomicity:
             self.committed(txn)
 
     def committed(self, txn: Txn) -> None:
-        """Its producer was told so, or one of its records was read."""
+        """Mark a transaction as committed: its commit was acknowledged, or one of its records was read."""
         txn.standing = Standing.COMMITTED
         if txn.doom is not None:
             self.broken(txn.doom.rule, txn.doom.what)
 
     def aborted(self, txn: Txn) -> None:
-        """Its producer will never ask for the commit, or its only request was refused."""
+        """Mark a transaction as aborted: its producer will never request the commit, or its only request was
+        rejected."""
         if txn.standing is Standing.COMMITTED:
             self.broken("ReadCommitted", f"{txn.name} was read, and then its commit was refused")
         txn.standing = Standing.ABORTED
 
     # What readers were told ------------------------------------------------------------------------------------------
 
-    def read(self, place: Place, offset: int, text: str) -> None:
+    def read(self, partition: Place, offset: int, text: str) -> None:
         """A record was read at read_committed."""
-        txn = self.writers.get((place, text))
+        txn = self.writers.get((partition, text))
         if txn is None:
-            raise Violation("Phantom", f"{text} was read from {place} at {offset}, and never sent there")
+            raise Violation("Phantom", f"{text} was read from {partition} at {offset}, and never sent there")
         if txn.standing in (Standing.OPEN, Standing.ABORTED):
-            self.broken("ReadCommitted", f"{text} was read at {offset} of {place}; {txn.name} is {txn.standing.value}")
-        if txn.acked.get((place, text), offset) != offset:
-            self.broken("NoDuplicate", f"{text} is at {txn.acked[place, text]} and at {offset} of {place}")
+            self.broken(
+                "ReadCommitted", f"{text} was read at {offset} of {partition}; {txn.name} is {txn.standing.value}"
+            )
+        if txn.acked.get((partition, text), offset) != offset:
+            self.broken("NoDuplicate", f"{text} is at {txn.acked[partition, text]} and at {offset} of {partition}")
         self.committed(txn)
         self.world.count("committed records read")
 
-    def stable(self, place: Place, end: int) -> None:
-        """A reader was told that every transaction with a record below `end` has ended."""
+    def stable(self, partition: Place, end: int) -> None:
+        """A reader received the last stable offset `end`, so every transaction with a record below it has ended."""
         for txn in self.txns:
-            if txn.standing is Standing.OPEN and any(at < end for (to, _), at in txn.acked.items() if to == place):
-                self.doom(txn, "ReadCommitted", f"{place} was stable up to {end} while it was open")
+            if txn.standing is Standing.OPEN and any(at < end for (to, _), at in txn.acked.items() if to == partition):
+                self.doom(txn, "ReadCommitted", f"{partition} was stable up to {end} while it was open")
 
     def with_offsets(self) -> list[Txn]:
         """The transactions whose offsets the group has acknowledged so far."""
         return [txn for txn in self.txns if txn.offsets_acked]
 
-    def fetched(self, place: Place, offset: int, earlier: Iterable[Txn]) -> None:
+    def fetched(self, partition: Place, offset: int, earlier: Iterable[Txn]) -> None:
         """OffsetFetch gave this offset.  `earlier`: `with_offsets` from before the request, if that required stable
         offsets.  Offsets only rise, because each transaction continues where the last one ended."""
         asked = [txn for txn in self.txns if txn.standing in (Standing.ASKED, Standing.COMMITTED)]
-        if offset >= 0 and not any(txn.offsets.get(place) == offset for txn in asked):
-            self.broken("OffsetVisibleIffCommitted", f"no transaction asked to commit offset {offset} of {place}")
+        if offset >= 0 and not any(txn.offsets.get(partition) == offset for txn in asked):
+            self.broken("OffsetVisibleIffCommitted", f"no transaction asked to commit offset {offset} of {partition}")
         for txn in earlier:
-            if txn.offsets.get(place, -1) > offset:
-                why = f"it had stored {txn.offsets[place]} of {place} when {offset} was given as the stable offset"
+            if txn.offsets.get(partition, -1) > offset:
+                stored = txn.offsets[partition]
+                why = f"it had stored {stored} of {partition} when {offset} was given as the stable offset"
                 self.doom(txn, "StableReadHasNoPending", why)
 
     # The end ---------------------------------------------------------------------------------------------------------

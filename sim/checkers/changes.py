@@ -1,8 +1,7 @@
-"""Finds the replicas that a step changed, so that the checkers need not judge the others again.
+"""This module finds the replicas that a step changed, so that the checkers can skip the others.
 
-Knows: every attribute of a replica and its log that a check reads after each step.  Does not know: the rules, events.
-Invariant: it compares all these attributes of all replicas after every step; it never asks the node what changed.  A
-check that reads another attribute must add it here.
+Invariant: after every step it compares every attribute of every replica and log that a check reads. It never relies on
+the node to report a change. A check that reads another attribute must add that attribute here.
 """
 
 from collections.abc import Callable
@@ -19,11 +18,11 @@ Role = TypeVar("Role", Leader, Follower)
 
 
 NO_SEGMENT: Final = Segment("", 0, 0)
-"""Stands in where a log has fewer than two."""
+"""A placeholder for a log that has fewer than two segments."""
 
 
 class Picture(Generic[Role]):
-    """One replica after the last step."""
+    """A picture is a snapshot of the checked attributes of one replica after the last step."""
 
     __slots__ = ("before", "closely", "last", "replica", "segments", "values")
 
@@ -44,7 +43,7 @@ class Picture(Generic[Role]):
 
 
 class Changes:
-    """One process of a node."""
+    """This class tracks which replicas of one process of a node have changed in its last step."""
 
     def __init__(self) -> None:
         self.tied: Callable[[str], bool] = lambda log: False
@@ -52,7 +51,7 @@ class Changes:
         self.news = False
         """Whether the last step changed the node's stage, its metadata, or which replicas and logs it has."""
         self.replicas: list[Replica] = []
-        """Those that the last step changed; all, if there is news."""
+        """The replicas that the last step changed; all replicas if `news` is true."""
         self.appended: list[str] = []
         """The logs to which the last step appended.  Their replicas count as changed, whatever they show."""
         self.bare: list[Log] = []
@@ -112,8 +111,12 @@ class Changes:
         self.replicas = list(by_log.values()) if self.news else changed
 
     def _meet(self, replicas: dict[str, Replica], logs: dict[str, Log]) -> None:
-        self._leaders = [Picture(one, self.tied(name)) for name, one in replicas.items() if isinstance(one, Leader)]
-        self._followers = [Picture(one, self.tied(name)) for name, one in replicas.items() if isinstance(one, Follower)]
+        self._leaders = [
+            Picture(leader, self.tied(name)) for name, leader in replicas.items() if isinstance(leader, Leader)
+        ]
+        self._followers = [
+            Picture(follower, self.tied(name)) for name, follower in replicas.items() if isinstance(follower, Follower)
+        ]
         self.bare = [log for name, log in logs.items() if name not in replicas or replicas[name].log is not log]
 
 
@@ -125,6 +128,6 @@ def details_of(leader: Leader, last: Segment) -> list[object]:
         leader.min_isr, leader.failure, None if followers is None else followers.asked,
     ]  # fmt: skip
     if followers is not None:
-        for one in followers.by_node.values():
-            details += one.node, one.end, one.broker_epoch
+        for progress in followers.by_node.values():
+            details += progress.node, progress.end, progress.broker_epoch
     return details

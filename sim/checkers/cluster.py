@@ -1,8 +1,7 @@
-"""Runs the checks that compare the nodes of a cluster.
+"""This module runs the checks that compare the nodes of a cluster.
 
-Knows: which kind of change each check reads.  Does not know: the rules themselves.
-Invariant: a check is left out only after a step that changed nothing of what it reads (see `changes`), and after a
-loss that its node cannot notice (see `amnesia`).
+Invariant: a check is skipped only after a step that changed nothing that it reads (see `changes`), and after a loss
+that the node cannot detect (see `amnesia`).
 """
 
 from odradek.core import effects as ef
@@ -19,7 +18,8 @@ from odradek.sim.world.host import Host
 
 
 class ClusterChecks:
-    """All nodes of one run.  `marks`: by node, what was observed of its current process."""
+    """This watcher passes the steps of all nodes to the cluster checks. `marks` has the observations of each node's
+    current process."""
 
     def __init__(self, world: World, marks: dict[str, Marks]) -> None:
         self.world = world

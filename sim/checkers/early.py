@@ -1,15 +1,15 @@
-"""Checks that nothing is deleted, aborted, forgotten or fenced without its cause, or before its time.
+"""This checker verifies that nothing is deleted, aborted, expired or fenced without cause, or before its time.
 
-Knows: the settings of the plan, and when it saw each period begin.  Does not know: the timers of the node.
-Invariant: it only reads.  The node's notes say when to judge:
+It measures each period itself, independently of the node's timers, and only reads. A note of the node triggers each
+check:
 
-    DeletedForAReason  a segment goes only by its age, by the size of its log, or because a client asked
+    DeletedForAReason  a segment is deleted only for its age, for the size of its log, or on a client's request
     AbortedInTime      a transaction times out only after its timeout
     ForgottenInTime    a transactional id expires only after `transactional.id.expiration.ms` without a change
-    FencedInTime       a broker whose connection stands is fenced only after a session without a heartbeat
+    FencedInTime       a broker whose connection is open is fenced only after a session without a heartbeat
     ShrunkInTime       a follower with its records leaves the ISR only after `replica.lag.time.max.ms` behind
 
-Clients judge the rest: `members` the eviction from a group, `committers` the expiry of offsets.
+Clients check the rest: `members` the eviction from a group, and `committers` the expiry of offsets.
 """
 
 from collections import defaultdict
@@ -49,11 +49,11 @@ class Moment(NamedTuple):
 
 
 class Process:
-    """What was seen of one process."""
+    """This class holds what the checker has observed of one process of a node."""
 
     def __init__(self) -> None:
         self.segments: dict[str, list[Segment]] = {}
-        """By log, before this step."""
+        """The segments of each log before this step."""
         self.ids: dict[str, TxnEntry] = {}
         self.shards: defaultdict[int, IdChanges] = defaultdict(IdChanges)
         self.ahead_ms = 0
@@ -66,12 +66,13 @@ class Process:
 
 
 class Early:
-    """A `Watcher`.  `asked`: by partition, the offset below which clients asked to delete records."""
+    """This `Watcher` checks each timeout and deletion that a node reports against the time that has really passed."""
 
     def __init__(self, world: World, plan: Plan, marks: dict[str, Marks], asked: dict[tuple[str, int], int]) -> None:
         self.world = world
         self.marks = marks
         self.asked = asked
+        """By partition, the offset below which clients requested the deletion of records."""
         self.topics = {topic.name: topic.config for topic in plan.topics}
         self.processes: dict[str, Process] = {}
         self.starts: dict[str, int] = {}
@@ -150,9 +151,9 @@ class Early:
             return
         now = Moment(self.world.now, host.now.wall)
         seen.ahead_ms = max(seen.ahead_ms, now.wall - now.true // MS)
-        for index, one in hosts.items():
-            changed = not one.loading and seen.shards[index].changed(one.shard.entries)
-            for name, entry in one.shard.entries.items() if changed else ():
+        for index, shard_host in hosts.items():
+            changed = not shard_host.loading and seen.shards[index].changed(shard_host.shard.entries)
+            for name, entry in shard_host.shard.entries.items() if changed else ():
                 if seen.ids.get(name) != entry:
                     seen.ids[name] = entry
                     self.since.setdefault(_period(name, entry), now)
@@ -184,7 +185,9 @@ class Early:
     def _heartbeat(self, host: Host, node: Node, seen: Process, event: ev.Received, effects: list[ef.Effect]) -> None:
         """A heartbeat after the end of its SASL session does not count: the node closes the connection."""
         metadata = node.broker.metadata
-        if metadata.controller is None or any(type(one) is ef.Close and one.conn == event.conn for one in effects):
+        if metadata.controller is None or any(
+            type(effect) is ef.Close and effect.conn == event.conn for effect in effects
+        ):
             return
         if seen.duties is not metadata.duties:
             seen.duties, seen.heard = metadata.duties, {}
@@ -217,9 +220,9 @@ class Early:
         known = seen.caught_up.get(log.name)
         if known is None or known[0] is not leader:
             known = seen.caught_up[log.name] = (leader, dict.fromkeys(leader.isr, host.mono))
-        for one in leader.followers.by_node.values():
-            if one.heard == host.mono and one.end >= log.end:
-                known[1][one.node] = host.mono
+        for progress in leader.followers.by_node.values():
+            if progress.heard == host.mono and progress.end >= log.end:
+                known[1][progress.node] = host.mono
 
     def _shrunk(self, host: Host, node: Node, seen: Process, fields: Any) -> None:
         span = node.broker.config.replica_lag_time_max_ms
@@ -227,9 +230,9 @@ class Early:
             named = (leader.name, leader.partition.partition) == (fields["topic"], fields["partition"])
             if not named or node.broker.replicas.by_log.get(name) is not leader or leader.followers is None:
                 continue
-            for number, one in leader.followers.by_node.items():
+            for number, progress in leader.followers.by_node.items():
                 dropped = number in fields["isr"] and number not in fields["wanted"] and number in times
-                if dropped and one.takes and not 0 <= one.end < leader.high:
+                if dropped and progress.takes and not 0 <= progress.end < leader.high:
                     passed = (host.mono - times[number]) // MS
                     if passed < span:
                         what = f"{host.name} drops {number} from the ISR of {name} after {passed} of {span} ms"
@@ -250,10 +253,10 @@ def _swap(segments: list[Segment], log: str, result: CleaningResult) -> None:
 def _ended(node: Node, name: str, ends: Callable[[TxnEntry | None], bool]) -> TxnEntry | None:
     """The state of an id before its last uncommitted change that `ends` it; its present state if the log refused that
     change.  What the process had before the step will not do: one step may load a shard, and end what it finds."""
-    for one in node.broker.coordinators[TRANSACTIONS_TOPIC].hosts.values():
-        states = [step.entry for step in one.shard.uncommitted.get(name, ())]
+    for shard_host in node.broker.coordinators[TRANSACTIONS_TOPIC].hosts.values():
+        states = [step.entry for step in shard_host.shard.uncommitted.get(name, ())]
         found = [before for before, after in pairwise(states) if ends(after)]
-        if entry := (found[-1] if found else one.shard.entries.get(name)):
+        if entry := (found[-1] if found else shard_host.shard.entries.get(name)):
             return cast("TxnEntry", entry)
     return None
 

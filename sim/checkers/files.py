@@ -1,8 +1,7 @@
-"""Reads a log from its files, independently of the node.
+"""This module reads the batches of a log from its segment files, independently of the node.
 
-Knows: segment files and record batches.  Does not know: journals, certificates, what ought to be there.
-Invariant: it reads the page cache as it is and changes nothing.  Bytes that it has read before are compared, not
-parsed again.
+Invariant: it reads the page cache as it is and changes nothing. Bytes that it has read before are compared, not parsed
+again.
 """
 
 from itertools import takewhile
@@ -23,16 +22,18 @@ class Batch(NamedTuple):
 
 
 class Parsed:
-    """The whole batches at the start of a file: their bytes, their headers, the largest offset at which one ends, and
-    whether a batch with a wrong CRC follows."""
+    """This class caches the complete, valid batches at the start of one file."""
 
     def __init__(self) -> None:
         self.data = bytearray()
+        """The bytes of these batches."""
         self.headers: list[Header] = []
         self.places: list[tuple[int, int]] = []
-        """The offset and the position after each."""
+        """For each batch, the next offset and the position in the file after it."""
         self.end = 0
+        """The largest offset at which a batch ends."""
         self.damaged = False
+        """Whether a batch with a wrong CRC follows."""
 
     def extend(self, rest: bytearray) -> None:
         """Parse what the file has behind `data`."""
@@ -63,14 +64,14 @@ def parsed(log: Log, disk: Disk) -> list[Parsed]:
 
 
 def parsed_file(file: File) -> Parsed:
-    """A file that exists."""
+    """Return the parsed batches of an existing file. Only bytes that are new or changed cause parsing."""
     assert file.cache is not None
-    one = _PARSED.get(file)
-    if one is None or not file.cache.startswith(one.data):
-        one = _PARSED[file] = Parsed()
-    if one.damaged or len(file.cache) > len(one.data):
-        one.extend(file.cache[len(one.data) :])
-    return one
+    cached = _PARSED.get(file)
+    if cached is None or not file.cache.startswith(cached.data):
+        cached = _PARSED[file] = Parsed()
+    if cached.damaged or len(file.cache) > len(cached.data):
+        cached.extend(file.cache[len(cached.data) :])
+    return cached
 
 
 def headers(log: Log, disk: Disk, upto: int) -> list[Header]:
@@ -85,10 +86,10 @@ def headers(log: Log, disk: Disk, upto: int) -> list[Header]:
     return found
 
 
-def epochs_of(found: list[Header]) -> tuple[tuple[int, int], ...]:
+def epochs_of(batches: list[Header]) -> tuple[tuple[int, int], ...]:
     """The leader epochs that these batches show, each with its first offset.  Computed independently of the core."""
     shown: list[tuple[int, int]] = []
-    for header in found:
+    for header in batches:
         if not shown or header.leader_epoch > shown[-1][0]:
             shown.append((header.leader_epoch, header.base_offset))
     return tuple(shown)
@@ -102,10 +103,10 @@ class Shown(NamedTuple):
     offset: int
 
 
-def producers_of(found: list[Header]) -> dict[int, tuple[int, list[Shown]]]:
+def producers_of(batches: list[Header]) -> dict[int, tuple[int, list[Shown]]]:
     """By producer id, the epoch and the last five of these batches.  Computed independently of the core."""
     runs: dict[int, tuple[int, list[Header]]] = {}
-    for header in found:
+    for header in batches:
         if header.producer_id < 0:
             continue
         run = runs.get(header.producer_id)
@@ -113,7 +114,7 @@ def producers_of(found: list[Header]) -> dict[int, tuple[int, list[Shown]]]:
             run = runs[header.producer_id] = (header.producer_epoch, [])
         if header.base_sequence >= 0:  # Otherwise a marker, or offsets in a transaction.
             run[1].append(header)
-    return {producer: (epoch, [_shown(one) for one in run[-5:]]) for producer, (epoch, run) in runs.items()}
+    return {producer: (epoch, [_shown(latest) for latest in run[-5:]]) for producer, (epoch, run) in runs.items()}
 
 
 def _shown(header: Header) -> Shown:

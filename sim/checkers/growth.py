@@ -1,8 +1,6 @@
-"""Measures every table and buffer of a node, to find one that only grows.
+"""This module measures every table and buffer of a node, to find those that only grow. It only reads.
 
-Knows: how to walk the objects of the core.  Does not know: what any of them is for.
-Invariant: it only reads.  A container is named by the class and the attribute that hold it; a shared one counts
-under each of its names.
+A container is named by the class and the attribute that hold it. A shared container counts under each of its names.
 """
 
 from array import array
@@ -29,31 +27,31 @@ def sizes(node: Node) -> Counter[str]:
     met: set[tuple[int, str]] = set()
     left: list[tuple[str, object]] = [("Node", node)]
     while left:
-        name, one = left.pop()
-        key = (id(one), name if isinstance(one, (dict, *FLAT, *NESTED)) else "")
-        if type(one) in ATOMS or key in met:
+        name, instance = left.pop()
+        key = (id(instance), name if isinstance(instance, (dict, *FLAT, *NESTED)) else "")
+        if type(instance) in ATOMS or key in met:
             continue
         met.add(key)
-        if isinstance(one, FLAT):
-            found[name] += len(one)
-        elif isinstance(one, (dict, *NESTED)):
-            found[name] += 0 if isinstance(one, tuple) or _is_bounded(name, one) else len(one)
-            left += [(name, entry) for entry in one]
-            left += [(name, entry) for entry in one.values()] if isinstance(one, dict) else []
-        elif type(one).__module__.startswith("odradek.core.") and not isinstance(one, Enum):
-            left += [(f"{type(one).__name__}.{field}", value) for field, value in _attributes(one)]
+        if isinstance(instance, FLAT):
+            found[name] += len(instance)
+        elif isinstance(instance, (dict, *NESTED)):
+            found[name] += 0 if isinstance(instance, tuple) or _is_bounded(name, instance) else len(instance)
+            left += [(name, entry) for entry in instance]
+            left += [(name, entry) for entry in instance.values()] if isinstance(instance, dict) else []
+        elif type(instance).__module__.startswith("odradek.core.") and not isinstance(instance, Enum):
+            left += [(f"{type(instance).__name__}.{field}", value) for field, value in _attributes(instance)]
     return found
 
 
-def _is_bounded(name: str, one: object) -> bool:
-    return name in BOUNDED or (isinstance(one, deque) and one.maxlen is not None)
+def _is_bounded(name: str, instance: object) -> bool:
+    return name in BOUNDED or (isinstance(instance, deque) and instance.maxlen is not None)
 
 
-def _attributes(one: object) -> Iterator[tuple[str, object]]:
-    yield from getattr(one, "__dict__", {}).items()
-    kind: type = type(one)
+def _attributes(instance: object) -> Iterator[tuple[str, object]]:
+    yield from getattr(instance, "__dict__", {}).items()
+    kind: type = type(instance)
     for slot in _slots(kind):
-        yield slot, getattr(one, slot, None)
+        yield slot, getattr(instance, slot, None)
 
 
 @cache

@@ -1,9 +1,7 @@
-"""Checks who reads which partition in a group with member epochs, as the members saw it.
+"""This checker verifies partition ownership in a group with member epochs, as the members saw it.
 
-Knows: what each member was given, what it gave up, and until when it cannot have been removed.
-Does not know: the coordinator.
-Invariant: no partition is given to a member while another reads it (`NoDoubleOwnership`), and no commit is taken from a
-member that has lost its partition (`CommitFencedByMemberEpoch`).
+* NoDoubleOwnership: no partition is assigned to a member while another member reads it.
+* CommitFencedByMemberEpoch: no commit is accepted from a member that has lost its partition.
 """
 
 from collections.abc import Collection
@@ -26,7 +24,7 @@ class Grant(NamedTuple):
 
 
 class Holders:
-    """One group of these clients, which share these partitions."""
+    """This class tracks which client of one group owns which partitions, and until when it cannot have been removed."""
 
     def __init__(self, world: World, clients: Collection[str], places: Collection[Place]) -> None:
         self.world = world
@@ -34,25 +32,27 @@ class Holders:
         self.held: dict[str, dict[Place, Instant]] = {client: {} for client in clients}
         """By client: its partitions, and when it got each."""
         self.leases = dict.fromkeys(clients, 0)
-        """By client: until then no coordinator has a reason to remove it."""
+        """By client, the time until which no coordinator has a reason to remove it."""
         self.grants: dict[Place, Grant] = {}
         self.resting: dict[str, int] = {}
         """After the faults: the epochs of the clients that have nothing to give up."""
         self.converged = False
 
-    def given(self, grant: Grant, places: Collection[Place]) -> None:
+    def given(self, grant: Grant, partitions: Collection[Place]) -> None:
         """A client begins to read those of these partitions that it does not have."""
         own = self.held[grant.client]
-        for place in [place for place in places if place not in own]:
+        for place in [place for place in partitions if place not in own]:
             own[place] = self.world.now
             if self.grants.get(place, grant).client != grant.client:
                 self.world.count(HANDED_OVER)
             self.grants[place] = grant
         self._check(grant.client)
 
-    def released(self, client: str, places: Collection[Place]) -> None:
+    def released(self, client: str, partitions: Collection[Place]) -> None:
         """A client no longer reads these partitions."""
-        self.held[client] = {place: at for place, at in self.held[client].items() if place not in places}
+        self.held[client] = {
+            partition: at for partition, at in self.held[client].items() if partition not in partitions
+        }
         self.resting.pop(client, None)
 
     def renewed(self, client: str, until: Instant) -> None:
@@ -63,14 +63,20 @@ class Holders:
     def _check(self, client: str) -> None:
         for other, held in self.held.items():
             left = min(self.leases[client], self.leases[other]) - self.world.now
-            both = [place for place in held if place in self.held[client]] if other != client and left > 0 else []
+            both = (
+                [partition for partition in held if partition in self.held[client]]
+                if other != client and left > 0
+                else []
+            )
             if both:
                 raise Violation("NoDoubleOwnership", f"{client} and {other} may both read {both} for {left // MS} ms")
 
     def overtaken(self, client: str, epoch: int) -> list[Place]:
         """The partitions that a client has not given up, though another has got them since, in a later epoch."""
-        last = [(place, at, self.grants[place]) for place, at in self.held[client].items()]
-        return [place for place, at, it in last if it.client != client and it.epoch > epoch and it.asked_at > at]
+        last = [(partition, at, self.grants[partition]) for partition, at in self.held[client].items()]
+        return [
+            partition for partition, at, it in last if it.client != client and it.epoch > epoch and it.asked_at > at
+        ]
 
     def committed(self, client: str, epoch: int, lost: Collection[Place]) -> None:
         """A commit was acknowledged.  `lost`: those of its partitions that were lost before it was sent."""
@@ -82,8 +88,8 @@ class Holders:
     def rests(self, client: str, epoch: int) -> None:
         """The group has converged when all clients rest in one epoch, and each partition has one of them."""
         self.resting[client] = epoch
-        read = sorted([place for held in self.held.values() for place in held])
-        agreed = all(self.resting.get(one) == epoch for one in self.held)
+        read = sorted([partition for held in self.held.values() for partition in held])
+        agreed = all(self.resting.get(member) == epoch for member in self.held)
         if agreed and read == self.places and not self.converged:
             self.converged = True
             self.world.count(CONVERGED)

@@ -1,7 +1,6 @@
-"""Tells whether the transactional ids of a shard have changed, without unpacking them.
+"""This module detects whether the transactional ids of a shard have changed, without unpacking them.
 
-Knows: the two kinds of tables that hold ids.  Does not know: what an entry says.
-Invariant: it only reads.  Entries are immutable, so a shallow copy of the tables shows every change.
+It only reads. Entries are immutable, so a shallow copy of the tables shows every change.
 """
 
 from typing import Any

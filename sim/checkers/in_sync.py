@@ -1,7 +1,6 @@
-"""Tracks the in-sync replicas, which must have every acknowledged record.
+"""This module tracks the in-sync replicas, which must have every acknowledged record.
 
-Knows: the topics in the newest metadata that any node has committed.  Does not know: logs, leaders.
-Invariant: it only reads.
+It only reads, and takes them from the newest metadata that any node has committed.
 """
 
 from odradek.core import effects as ef
@@ -27,7 +26,7 @@ class InSync:
         if metadata.applied > self.applied:
             self.applied = metadata.applied
             self.members = {
-                (name, index): frozenset([self.names.get(one, "") for one in partition.isr])
+                (name, index): frozenset([self.names.get(node_id, "") for node_id in partition.isr])
                 for name, topic in metadata.image.topics.items()
                 for index, partition in enumerate(topic.partitions)
             }

@@ -1,7 +1,6 @@
-"""Checks the invariants of a node after each of its steps.
+"""This module checks the invariants of a node after each of its steps.
 
-Knows: the node's plain attributes.  Does not know: clients, disks.
-Invariant: it only reads.  Each rule is named as in the specification or the table of known bugs.
+It only reads the node's attributes. Each rule is named as in the specification or the table of known bugs.
 """
 
 from collections.abc import Iterable
@@ -31,11 +30,12 @@ class Mark:
 
 
 class Marks:
-    """What was observed of one process of a node."""
+    """This class holds what the checkers have observed of one process of a node."""
 
     def __init__(self) -> None:
         self.logs: dict[str, Mark] = {}
         self.highs: dict[str, int] = {}
+        """The high watermark of each log."""
         self.moved: dict[str, None] = {}
         """Logs whose high watermark moved since this was last cleared."""
         self.changes = Changes()
@@ -43,9 +43,9 @@ class Marks:
         self.served = False
         self.dead = False
         self.whole = 0
-        """The number of its steps."""
+        """The number of steps that the process has taken."""
         self.noted = 0
-        """The last of them with a note."""
+        """The number of the last step that emitted a note."""
         self.paced = 0
         """When its pace was last measured."""
         self.shards: dict[int, object] = {}
@@ -66,8 +66,8 @@ def check_step(node: Node, marks: Marks, effects: list[ef.Effect], beyond: bool 
 def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, lossy: bool) -> None:
     """Check the log and the watermarks of each replica."""
     known = marks.logs
-    for one in replicas:
-        log = one.log
+    for replica in replicas:
+        log = replica.log
         name = log.name
         mark = known.get(name)
         if mark is None or mark.log is not log or log.quarantined:
@@ -77,7 +77,7 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
             if log.quarantined:
                 continue
 
-        high, start, end = one.high, log.start, log.end
+        high, start, end = replica.high, log.start, log.end
         durable, written, segments = log.durable, log.written, log.segments
         if durable > written or written > end:
             raise Violation("DurableWithinWritten", f"{name}: durable {durable} written {written} end {end}")
@@ -93,35 +93,39 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
 
         if high > durable:
             if high > end:
-                raise Violation("HighWithinLog", f"{one.name} {name}: high {high}, end {end}")
+                raise Violation("HighWithinLog", f"{replica.name} {name}: high {high}, end {end}")
             sync = log.config.durability is SYNC
-            if (sync or high > written) and high > start and type(one) is Leader:
+            if (sync or high > written) and high > start and type(replica) is Leader:
                 rule, most = ("FlushedPrefixSurvives", durable) if sync else ("AckedIsWritten", written)
-                raise Violation(rule, f"{one.name} {name}: high {high}, may be promised up to {most}")
+                raise Violation(rule, f"{replica.name} {name}: high {high}, may be promised up to {most}")
         if high != mark.high or start != mark.start:
-            check_move(one, mark, marks, forgiven=beyond or (lossy and log.config.durability is not SYNC))
-        if type(one) is Leader and one.for_high and one.for_high[0].upto <= high:
-            raise Violation("WriteResolved", f"{one.name} {name}: a call waits for {one.for_high[0].upto}, high {high}")
-        if log.epochs.latest > one.epoch:
-            raise Violation("EpochMonotone", f"{one.name} {name}: log epoch {log.epochs.latest}, leads in {one.epoch}")
-        if end < mark.end and log.epochs.starts and log.epochs.starts[-1] >= end + (type(one) is Leader):
-            raise Violation("EpochsWithinLog", f"{one.name} {name}: cut to {end}, epochs {log.epochs.entries}")
+            check_move(replica, mark, marks, forgiven=beyond or (lossy and log.config.durability is not SYNC))
+        if type(replica) is Leader and replica.for_high and replica.for_high[0].upto <= high:
+            raise Violation(
+                "WriteResolved", f"{replica.name} {name}: a call waits for {replica.for_high[0].upto}, high {high}"
+            )
+        if log.epochs.latest > replica.epoch:
+            raise Violation(
+                "EpochMonotone", f"{replica.name} {name}: log epoch {log.epochs.latest}, leads in {replica.epoch}"
+            )
+        if end < mark.end and log.epochs.starts and log.epochs.starts[-1] >= end + (type(replica) is Leader):
+            raise Violation("EpochsWithinLog", f"{replica.name} {name}: cut to {end}, epochs {log.epochs.entries}")
         mark.end = end
 
 
-def check_move(one: Readable, mark: Mark, marks: Marks, forgiven: bool) -> None:
+def check_move(replica: Readable, mark: Mark, marks: Marks, forgiven: bool) -> None:
     """The high watermark or the start of a replica moved.  `forgiven`: a follower may truncate committed records, and
     fetch them again, from the start of a leader that never had them."""
-    name, high, start = one.log.name, one.high, one.log.start
+    name, high, start = replica.log.name, replica.high, replica.log.start
     if high != mark.high:
-        if high < (mark.high or 0) and (type(one) is Leader or not forgiven):
-            raise Violation("HwMonotone", f"{one.name} {name}: high {mark.high} then {high}")
+        if high < (mark.high or 0) and (type(replica) is Leader or not forgiven):
+            raise Violation("HwMonotone", f"{replica.name} {name}: high {mark.high} then {high}")
         mark.high = marks.highs[name] = high
         marks.moved[name] = None
     if start > high and start > 0:
-        raise Violation("LogStartWithinHw", f"{one.name} {name}: starts at {start}, high {high}")
-    if start < mark.start and (type(one) is Leader or not forgiven):
-        raise Violation("LogStartMonotone", f"{one.name} {name}: start {mark.start} then {start}")
+        raise Violation("LogStartWithinHw", f"{replica.name} {name}: starts at {start}, high {high}")
+    if start < mark.start and (type(replica) is Leader or not forgiven):
+        raise Violation("LogStartMonotone", f"{replica.name} {name}: start {mark.start} then {start}")
     mark.start = start
 
 

@@ -1,7 +1,8 @@
-"""Checks that records become durable in time, if a topic sets a bound (`durability` interval, `flush.ms`).
+"""This checker verifies that records become durable in time, if their topic sets a bound.
 
-Knows: when each log reached which offset, and how slow its disk has been.  Does not know: when the node flushes.
-Invariant: a record is durable after the bound plus the time for the flush.  It only reads.
+The bound comes from `durability=interval` or from `flush.ms`. The checker only reads.
+
+Invariant: a record is durable after the bound plus the time for the flush.
 """
 
 from collections import deque
@@ -22,7 +23,7 @@ SLACK_MS: Final = 20
 
 
 class Lags:
-    """One process."""
+    """This class tracks when each log of one process reached which offset."""
 
     def __init__(self) -> None:
         self.written: dict[str, deque[tuple[int, Instant]]] = {}

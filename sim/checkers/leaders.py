@@ -1,7 +1,6 @@
-"""Checks what a leader concludes from the fetches of its followers.
+"""This checker verifies what a leader concludes from the fetches of its followers.
 
-Knows: the progress of each follower, as its leader has it.  Does not know: the followers themselves, the controller.
-Invariant: it only reads.  `late` calls it while the process serves, and begins anew after a pause:
+It only reads the leader's view of each follower. `late` calls it while the process serves, and resets it after a pause.
 
     IsrRequestSound  a requested ISR is not empty, and leaves out every follower whose disk is full
     ShrunkAtLast     a follower that lags leaves the ISR at the next check, within half of `replica.lag.time.max.ms`
@@ -9,7 +8,7 @@ Invariant: it only reads.  `late` calls it while the process serves, and begins 
     LaggardsIgnored  nothing waits for a follower outside the ISR that lags (KAFKA-15021)
     CopyingEnds      a follower that is in sync does not keep tombstones from expiring
     CatchesUpOnce    a leader that has caught up with earlier epochs stays so (KIP-207)
-    WaitsEnd         a deletion that all replicas have made, and a decided question of leadership, get their answer
+    WaitsEnd         a deletion that all replicas have made, and a decided leadership check, get their response
 """
 
 from typing import Any, Final
@@ -26,7 +25,7 @@ SLACK_MS: Final = 30
 
 
 class Leaders:
-    """The leaders of one process, from `since` on its monotonic clock."""
+    """This class checks the partition leaders of one process, from the time `since` on its monotonic clock."""
 
     def __init__(self, name: str, since: Instant) -> None:
         self.name = name
@@ -39,14 +38,14 @@ class Leaders:
         self.lagging: dict[tuple[Progress, Instant], Instant] = {}
         """Since which look a member of the ISR lags, by the member and the time at which it last had everything."""
         self.decided: list[object] = []
-        """The questions of leadership that were decided and open at the last look."""
+        """The leadership checks that were decided but still open at the last call of `look`."""
 
     def isr_noted(self, fields: Any, now: Instant) -> None:
         """An ISR was requested, or refused."""
-        place = (fields["topic"], fields["partition"])
-        self.asked[place] = now
+        partition = (fields["topic"], fields["partition"])
+        self.asked[partition] = now
         if fields.get("wanted") == ():
-            raise Violation("IsrRequestSound", f"{self.name} requests an empty ISR for {place}")
+            raise Violation("IsrRequestSound", f"{self.name} requests an empty ISR for {partition}")
 
     def has_asked(self, leader: Leader, now: Instant) -> bool:
         """Whether a request for another ISR is open, or was made at this time."""
@@ -57,11 +56,13 @@ class Leaders:
 
     def disk_filled(self, node: Node, now: Instant) -> None:
         """This step found the disk full."""
-        for one in node.broker.replicas.by_log.values():
-            if type(one) is Leader and one.failure is None and not self.has_asked(one, now):
-                others = len(one.isr) - 1
-                if others >= max(1, min(one.min_isr, len(one.replicas))):
-                    raise Violation("FullHandsOver", f"{self.name} has a full disk, and keeps leading {one.log.name}")
+        for replica in node.broker.replicas.by_log.values():
+            if type(replica) is Leader and replica.failure is None and not self.has_asked(replica, now):
+                others = len(replica.isr) - 1
+                if others >= max(1, min(replica.min_isr, len(replica.replicas))):
+                    raise Violation(
+                        "FullHandsOver", f"{self.name} has a full disk, and keeps leading {replica.log.name}"
+                    )
 
     def changed(self, leader: Leader) -> None:
         """A step changed a leader that has followers."""
@@ -87,41 +88,47 @@ class Leaders:
                 self.deleting[leader] = now
 
     def look(self, node: Node, now: Instant) -> None:
-        """Once in a second."""
+        """Run the periodic checks. It is called once a second."""
         replicas = node.broker.replicas
         self.caught_up = {leader: None for leader in self.caught_up if leader.failure is None}
         before, self.decided = self.decided, []
-        for question in replicas.leadership._open:
-            if question.leader.failure is not None or not question.missing or question.due <= now:
-                if question in before:
-                    raise Violation("WaitsEnd", f"{self.name} still asks whether it leads {question.leader.log.name}")
-                self.decided.append(question)
+        for leadership_check in replicas.leadership._open:
+            if (
+                leadership_check.leader.failure is not None
+                or not leadership_check.missing
+                or leadership_check.due <= now
+            ):
+                if leadership_check in before:
+                    raise Violation(
+                        "WaitsEnd", f"{self.name} still asks whether it leads {leadership_check.leader.log.name}"
+                    )
+                self.decided.append(leadership_check)
         lag, lagged, self.lagging = node.broker.config.replica_lag_time_max_ms * MS, self.lagging, {}
         for leader in replicas.by_log.values():
             if type(leader) is not Leader or leader.followers is None or leader.failure is not None:
                 continue
             followers = leader.followers
-            for one in followers.by_node.values():
-                self._check(leader, followers, one, now, lag)
-                if one.node in leader.isr and one.end < followers.end and one.caught_up < now - lag:
-                    since = self.lagging[one, one.caught_up] = lagged.get((one, one.caught_up), now)
+            for progress in followers.by_node.values():
+                self._check(leader, followers, progress, now, lag)
+                if progress.node in leader.isr and progress.end < followers.end and progress.caught_up < now - lag:
+                    since = self.lagging[progress, progress.caught_up] = lagged.get((progress, progress.caught_up), now)
                     if not followers.asked and now - max(since, self._asked_at(leader)) > lag // 2 + SLACK_MS * MS:
-                        what = f"{self.name} keeps {one.node} in the ISR of {leader.log.name}, and it lags"
+                        what = f"{self.name} keeps {progress.node} in the ISR of {leader.log.name}, and it lags"
                         raise Violation("ShrunkAtLast", what)
 
-    def _check(self, leader: Leader, followers: Followers, one: Progress, now: Instant, lag: Instant) -> None:
-        if one.node not in leader.isr:
-            lags = one.caught_up < now - 2 * lag and now > self.since + SLACK_MS * MS
-            if lags and one.node not in followers.asked and one in followers.waited:
-                raise Violation("LaggardsIgnored", f"{self.name} waits for {one.node} in {leader.log.name}")
-        elif not one.takes:
-            if one.heard > self._asked_at(leader) and not followers.asked:
-                what = f"{self.name} keeps {one.node} in the ISR of {leader.log.name}, and its disk is full"
+    def _check(self, leader: Leader, followers: Followers, progress: Progress, now: Instant, lag: Instant) -> None:
+        if progress.node not in leader.isr:
+            lags = progress.caught_up < now - 2 * lag and now > self.since + SLACK_MS * MS
+            if lags and progress.node not in followers.asked and progress in followers.waited:
+                raise Violation("LaggardsIgnored", f"{self.name} waits for {progress.node} in {leader.log.name}")
+        elif not progress.takes:
+            if progress.heard > self._asked_at(leader) and not followers.asked:
+                what = f"{self.name} keeps {progress.node} in the ISR of {leader.log.name}, and its disk is full"
                 raise Violation("IsrRequestSound", what)
-        elif one.copying and one.end >= leader.high and _has_epoch(one, leader, followers):
-            raise Violation("CopyingEnds", f"{self.name} thinks that {one.node} copies {leader.log.name}")
+        elif progress.copying and progress.end >= leader.high and _has_epoch(progress, leader, followers):
+            raise Violation("CopyingEnds", f"{self.name} thinks that {progress.node} copies {leader.log.name}")
 
 
-def _has_epoch(one: Progress, leader: Leader, followers: Followers) -> bool:
+def _has_epoch(progress: Progress, leader: Leader, followers: Followers) -> bool:
     """Whether a follower certainly has a record of the leader's epoch.  An empty tiered log starts before its end."""
-    return leader.log.tier is None and one.end > max(one.start, followers.begun)
+    return leader.log.tier is None and progress.end > max(progress.start, followers.begun)

@@ -1,7 +1,8 @@
-"""Checks the records of each partition, using only what clients were told.
+"""The model checks the records of each partition, using only the responses that clients received.
 
-Knows: every record that was sent, which were acknowledged where, which were read where, and what a crash may lose.
-Does not know: the broker's state.
+It remembers every record that was sent, the offsets at which records were acknowledged and read, and what a crash may
+lose.
+
 Invariant: an offset that was acknowledged or read holds the same record forever, except after a permitted loss.
 """
 
@@ -45,13 +46,13 @@ def text_of(value: bytes | None) -> str | None:
 
 @lru_cache(maxsize=4096)
 def read_payload(value: bytes | None) -> Payload | None:
-    """The same with its size."""
+    """Return the payload that a value holds, or None if the value is not one of our payloads."""
     text = text_of(value)
     return None if value is None or text is None else Payload(text, len(value.partition(b"|")[2]))
 
 
 class Known(NamedTuple):
-    """What any client had been told of a partition at some moment: the offsets of records, the largest high
+    """This is what clients knew of a partition at some moment: the offsets of records, and the largest high
     watermark."""
 
     offsets: frozenset[int]
@@ -62,7 +63,7 @@ NOTHING: Final = Known(frozenset(), 0)
 
 
 class Reign(NamedTuple):
-    """A node became leader of a partition in an epoch; with what clients knew at that time."""
+    """A reign records that a node became the leader of a partition in an epoch, and what clients knew at that time."""
 
     epoch: int
     node: str
@@ -71,17 +72,22 @@ class Reign(NamedTuple):
 
 @attrs.define
 class Kept:
-    """What is known of one partition.  `judged`: nothing may be lost, so its operations go into the history."""
+    """This class holds what clients know of one partition."""
 
     judged: bool
+    """Whether nothing may be lost, so that its operations go into the history."""
     survives_power: bool
     shrinks: bool
     acked: dict[int, str] = attrs.field(factory=dict)
+    """The text of each record that was acknowledged with acks=all, by offset."""
     written: dict[int, str] = attrs.field(factory=dict)
     """Acknowledged by the leader alone: it must survive a kill, but not a power cut."""
     seen: dict[int, str] = attrs.field(factory=dict)
+    """The text of each record that was read, by offset."""
     where: dict[str, int] = attrs.field(factory=dict)
+    """The offset of each acknowledged record of an idempotent producer, by text."""
     high: int = 0
+    """The largest high watermark that a client has received."""
     start_asked: int = 0
     forgiven: int = 0
     """Times that a power cut may have taken acknowledged records away."""
@@ -92,7 +98,7 @@ class Kept:
 
     @property
     def known(self) -> Known:
-        """What any client has been told until now."""
+        """What all clients together know now."""
         return Known(frozenset(self.acked) | frozenset(self.seen), self.high)
 
 
@@ -106,15 +112,15 @@ class Moment(NamedTuple):
 class Witness(Protocol):
     """Observes the batches of idempotent producers, and the responses."""
 
-    def sends(self, place: Place, producer_id: int, epoch: int, sequence: int, count: int) -> None:
+    def sends(self, partition: Place, producer_id: int, epoch: int, sequence: int, count: int) -> None:
         """A batch goes out for the first time."""
 
-    def answered(self, place: Place, producer_id: int, epoch: int, sequence: int, base: int) -> None:
-        """A client was told that its batch begins at offset `base`."""
+    def answered(self, partition: Place, producer_id: int, epoch: int, sequence: int, base: int) -> None:
+        """A client received the base offset of its batch."""
 
 
 class Model:
-    """All partitions, by place."""
+    """The model holds the clients' knowledge of all partitions, and checks each new response against it."""
 
     def __init__(self, world: World, beyond: bool, alone: bool = True) -> None:
         """`alone`: there is a single node, so no other leader can truncate what it wrote or served."""
@@ -125,89 +131,96 @@ class Model:
         """By text, where it was sent to, and its timestamp."""
         self.places: dict[Place, Kept] = {}
         self.deletions: dict[Place, int] = {}
-        """The offset below which clients asked to delete records, whatever the answer."""
+        """By partition, the offset below which clients requested deletion, whatever the response."""
         self.witness: Witness | None = None
         self.leads: dict[tuple[Place, str], int] = {}
         """By partition and node, the newest epoch under which the node leads, or said so."""
-        self.in_sync: Callable[[Place, str], bool] = lambda place, node: True
+        self.in_sync: Callable[[Place, str], bool] = lambda partition, node: True
         """Whether a node's replica must have deleted what an admin was told is deleted.  One that is fenced need not:
         its broker is not waited for, and may go on for a while with what it has (KIP-107)."""
 
-    def expect(self, place: Place, survives_power: bool, shrinks: bool, judged: bool) -> None:
+    def expect(self, partition: Place, survives_power: bool, shrinks: bool, judged: bool) -> None:
         """A partition that clients will use."""
-        self.places[place] = Kept(judged, survives_power, shrinks)
+        self.places[partition] = Kept(judged, survives_power, shrinks)
 
-    def send(self, place: Place, times: dict[str, int]) -> None:
+    def send(self, partition: Place, times: dict[str, int]) -> None:
         """These are about to be sent, each with its timestamp."""
         for text, time_ms in times.items():
             assert text not in self.sent, text
-            self.sent[text] = (place, time_ms)
+            self.sent[text] = (partition, time_ms)
 
-    def led(self, place: Place, node: str, epoch: int) -> None:
+    def led(self, partition: Place, node: str, epoch: int) -> None:
         """A node begins to lead a partition in a new epoch."""
-        if place in self.places:
-            kept = self.places[place]
+        if partition in self.places:
+            kept = self.places[partition]
             kept.reigns.append(Reign(epoch, node, kept.known))
-            self.leads[place, node] = epoch
+            self.leads[partition, node] = epoch
 
-    def demanded(self, place: Place, node: str) -> Known:
-        """What a node must know when it answers as leader: everything that any client was told.  If it has a successor
-        that it does not know of, only what clients were told before that one began."""
-        kept = self.places[place]
+    def demanded(self, partition: Place, node: str) -> Known:
+        """Return what a node must know when it responds as leader: everything that any client knows. If it has a
+        successor that it is unaware of, only what clients knew before that successor began to lead."""
+        kept = self.places[partition]
         own = max((reign.epoch for reign in kept.reigns if reign.node == node), default=-1)
         later = [reign for reign in kept.reigns if reign.epoch > own >= 0]
         return later[0].known if later else kept.known
 
-    def moment(self, place: Place) -> Moment:
+    def moment(self, partition: Place) -> Moment:
         """The state to remember when a request for a partition is sent."""
-        kept = self.places[place]
+        kept = self.places[partition]
         return made(Moment, (kept.forgiven, kept.cuts))
 
-    def ack(self, place: Place, base: int, texts: list[str], *, since: Moment, committed: bool, once: bool) -> None:
-        """A client was told where its records are.  `committed`: under acks=all; `once`: by an idempotent producer;
-        `since`: the moment it asked.  A response that was in flight during a loss is ignored."""
+    def ack(self, partition: Place, base: int, texts: list[str], *, since: Moment, committed: bool, once: bool) -> None:
+        """Record the acknowledgement of a batch. A response that was in flight during a loss is ignored.
+
+        `committed` means acks=all, and `once` an idempotent producer. `since` is the `moment` at which the request was
+        sent.
+        """
         self.world.count("records acknowledged", len(texts))
         self.world.count("operations acknowledged")
-        kept = self.places[place]
+        kept = self.places[partition]
         if kept.forgiven != since.forgiven or not (committed or self.alone):
             return
         for offset, text in enumerate(texts, base):
-            self._agree(kept, place, offset, text, "acknowledged")
+            self._agree(kept, partition, offset, text, "acknowledged")
             if once and kept.where.setdefault(text, offset) != offset:
-                raise Violation("NoDuplicate", f"{text} is at {kept.where[text]} and at {offset} of {place}")
+                raise Violation("NoDuplicate", f"{text} is at {kept.where[text]} and at {offset} of {partition}")
             if committed:
                 kept.acked[offset] = text
             elif kept.cuts == since.cuts:
                 kept.written[offset] = text
 
-    def read(self, place: Place, offset: int, text: str, time_ms: int) -> None:
+    def read(self, partition: Place, offset: int, text: str, time_ms: int) -> None:
         """A consumer was given a record."""
-        kept = self.places[place]
+        kept = self.places[partition]
         sent_to, sent_ms = self.sent.get(text, (None, 0))
-        if sent_to != place:
-            raise Violation("Phantom", f"{text} was read from {place} at {offset}, it was sent to {sent_to}")
+        if sent_to != partition:
+            raise Violation("Phantom", f"{text} was read from {partition} at {offset}, it was sent to {sent_to}")
         if time_ms != sent_ms:
-            raise Violation("NeverWrongData", f"{text} of {place} was made at {sent_ms}, it was read as of {time_ms}")
-        self._agree(kept, place, offset, text, "read")
+            raise Violation(
+                "NeverWrongData", f"{text} of {partition} was made at {sent_ms}, it was read as of {time_ms}"
+            )
+        self._agree(kept, partition, offset, text, "read")
         kept.seen[offset] = text
         self.world.count("records read")
 
-    def _agree(self, kept: Kept, place: Place, offset: int, text: str, how: str) -> None:
+    def _agree(self, kept: Kept, partition: Place, offset: int, text: str, how: str) -> None:
         if text == kept.acked.get(offset, text) == kept.seen.get(offset, text) == kept.written.get(offset, text):
             return
         for known in (kept.acked.get(offset), kept.seen.get(offset), kept.written.get(offset)):
             # Beyond the budget a rotten tail may be cut off, and its offsets used again.
             if known is not None and known != text and not self.beyond:
-                raise Violation("LogEqualsModel", f"{place} at {offset}: {known} was there, {text} was {how}")
+                raise Violation("LogEqualsModel", f"{partition} at {offset}: {known} was there, {text} was {how}")
 
-    def highs(self, place: Place, high: int, asked_at: int, listed: bool) -> None:
-        """A client was told a high watermark; `asked_at` is the largest that any client had been told when it asked.
+    def highs(self, partition: Place, high: int, asked_at: int, listed: bool) -> None:
+        """Check a high watermark that a client received. `asked_at` is the largest that any client had received when
+        the request was sent.
 
-        `listed`: by ListOffsets, which does not go back after an election either (KIP-207); a fetch may.
+        `listed` means that it came from ListOffsets, which does not go back even after an election (KIP-207); a fetch
+        may.
         """
-        kept = self.places[place]
+        kept = self.places[partition]
         if high < asked_at and not self.beyond and (listed or self.alone):
-            raise Violation("HwMonotone", f"high watermark of {place} went from {asked_at} back to {high}")
+            raise Violation("HwMonotone", f"high watermark of {partition} went from {asked_at} back to {high}")
         kept.high = max(kept.high, high)
 
     def power_cut(self, elsewhere: bool) -> None:
@@ -224,10 +237,10 @@ class Model:
                 kept.forgiven += 1
                 kept.reigns = [reign._replace(known=NOTHING) for reign in kept.reigns]
 
-    def first_since(self, place: Place, time_ms: int, found: int, known: frozenset[int]) -> None:
+    def first_since(self, partition: Place, time_ms: int, found: int, known: frozenset[int]) -> None:
         """ListOffsets gave `found` (-1: none) for the first record of this time or later.  `known`: offsets of records
         that the answering node must have known of when it was asked."""
-        kept = self.places[place]
+        kept = self.places[partition]
         if self.beyond or kept.shrinks:
             return
         records = kept.acked | kept.seen
@@ -235,23 +248,26 @@ class Model:
         for offset in earlier:
             if self.sent[records[offset]][1] >= time_ms:
                 raise Violation(
-                    "TimeLookup", f"{place}: {found} for {time_ms}, {records[offset]} at {offset} is not older"
+                    "TimeLookup", f"{partition}: {found} for {time_ms}, {records[offset]} at {offset} is not older"
                 )
         if found in records and self.sent[records[found]][1] < time_ms:
-            raise Violation("TimeLookup", f"{place}: {found} for {time_ms}, {records[found]} there is older")
+            raise Violation("TimeLookup", f"{partition}: {found} for {time_ms}, {records[found]} there is older")
 
-    def whole(self, place: Place, start: int, records: dict[int, str]) -> None:
+    def whole(self, partition: Place, start: int, records: dict[int, str]) -> None:
         """At the end a partition was read from its start to its high watermark: nothing acknowledged is missing."""
-        kept = self.places[place]
+        kept = self.places[partition]
         if self.beyond:
             return
         if start > 0 and not kept.shrinks:
-            raise Violation("LogEqualsModel", f"{place} begins at {start}, but no client deleted that far")
+            raise Violation("LogEqualsModel", f"{partition} begins at {start}, but no client deleted that far")
         for offset, text in sorted((kept.written | kept.acked).items()):
             if offset >= start and records.get(offset) != text:
                 raise Violation(
-                    "AckedSurvives", f"{text} was acknowledged at {offset} of {place}, there is {records.get(offset)}"
+                    "AckedSurvives",
+                    f"{text} was acknowledged at {offset} of {partition}, there is {records.get(offset)}",
                 )
         for text, offset in sorted(kept.where.items(), key=lambda pair: pair[1]):
             if offset >= start and records.get(offset) != text:
-                raise Violation("AckedSurvives", f"{text} of {place} was at {offset}, there is {records.get(offset)}")
+                raise Violation(
+                    "AckedSurvives", f"{text} of {partition} was at {offset}, there is {records.get(offset)}"
+                )

@@ -1,8 +1,7 @@
-"""Checks the assignments and committed offsets of groups, as clients saw them.
+"""This checker verifies the assignments and committed offsets of groups, as clients saw them.
 
-Knows: generations, their members and partitions; commits asked for and acknowledged.  Does not know: the coordinator.
-Invariant: no partition has two owners in one generation; an offset that is fetched is not older than the last that was
-acknowledged before it was asked for, unless a commit of another generation went back on purpose.
+Invariant: no partition has two owners in one generation. A fetched offset is not older than the last commit that was
+acknowledged before the fetch was sent, unless a commit of another generation went back on purpose.
 """
 
 from typing import Protocol
@@ -22,7 +21,7 @@ class Witness(Protocol):
 
 
 class Owners:
-    """All groups."""
+    """This class tracks the generations, assignments and commits of all groups of a run."""
 
     def __init__(self, world: World, beyond: bool) -> None:
         self.world = world
@@ -35,9 +34,9 @@ class Owners:
         self.acked: dict[tuple[str, Place], tuple[int, int]] = {}
         """By group and partition: (generation, offset) of the newest acknowledged commit."""
         self.floating: dict[tuple[str, Place], dict[int, None]] = {}
-        """Offsets that some commit asked for and that may be in force."""
+        """The offsets that were sent in some commit, and so may be in force."""
         self.unsure: dict[tuple[str, Place], dict[int, None]] = {}
-        """Offsets of commits that were never answered."""
+        """The offsets of commits that never got a response."""
         self.holders: dict[tuple[str, str, str], tuple[str | None, int]] = {}
         """By group, static instance and coordinator: the member that joined last under it (None: unknown), and when
         the last join was answered.  A coordinator that was replaced answers without its successor's knowledge."""
@@ -70,50 +69,52 @@ class Owners:
         """A coordinator removed a group that had neither members nor offsets."""
         self.incarnations[group] = self.incarnations.get(group, 0) + 1
 
-    def given(self, group: str, generation: int, member: str, places: list[Place], incarnation: int = 0) -> None:
+    def given(self, group: str, generation: int, member: str, partitions: list[Place], incarnation: int = 0) -> None:
         """A member received its partitions."""
-        for place in places:
-            owner = self.given_to.setdefault((group, incarnation, generation, place), member)
+        for partition in partitions:
+            owner = self.given_to.setdefault((group, incarnation, generation, partition), member)
             if owner != member:
                 raise Violation(
                     "NoDoubleOwnership",
-                    f"{place} belongs to {owner} and to {member} in generation {generation} of {group}",
+                    f"{partition} belongs to {owner} and to {member} in generation {generation} of {group}",
                 )
         newest = self.generations.get((group, incarnation), -1)
         self.generations[group, incarnation] = max(newest, generation)
 
     def commit_asked(self, group: str, generation: int, offsets: dict[Place, int], incarnation: int = 0) -> int:
         """A commit is about to be sent.  Returns the newest known generation."""
-        for place, offset in offsets.items():
-            self.floating.setdefault((group, place), {})[offset] = None
+        for partition, offset in offsets.items():
+            self.floating.setdefault((group, partition), {})[offset] = None
         return self.generations.get((group, incarnation), -1)
 
     def commit_acked(self, group: str, generation: int, offsets: dict[Place, int], newest: int) -> None:
-        """It was acknowledged.  `newest` is what `commit_asked` returned."""
+        """A commit was acknowledged. `newest` is what `commit_asked` returned."""
         if generation < newest:
             raise Violation(
                 "CommitFencedByGen",
                 f"a commit of generation {generation} of {group} was taken after {newest} had begun",
             )
-        for place, offset in offsets.items():
-            self.acked[group, place] = (generation, offset)
+        for partition, offset in offsets.items():
+            self.acked[group, partition] = (generation, offset)
 
     def commit_unknown(self, group: str, offsets: dict[Place, int]) -> None:
         """The outcome of a commit is unknown: it may take effect at any later time."""
-        for place, offset in offsets.items():
-            self.unsure.setdefault((group, place), {})[offset] = None
+        for partition, offset in offsets.items():
+            self.unsure.setdefault((group, partition), {})[offset] = None
 
-    def known(self, group: str, places: list[Place]) -> dict[Place, int]:
+    def known(self, group: str, partitions: list[Place]) -> dict[Place, int]:
         """The acknowledged commits of these partitions, taken before a fetch is sent."""
-        return {place: self.acked[group, place][1] for place in places if (group, place) in self.acked}
+        return {
+            partition: self.acked[group, partition][1] for partition in partitions if (group, partition) in self.acked
+        }
 
-    def fetched(self, group: str, place: Place, offset: int, known: dict[Place, int]) -> None:
-        """A client was told what is committed.  `known` is what `known` returned before it asked."""
+    def fetched(self, group: str, partition: Place, offset: int, known: dict[Place, int]) -> None:
+        """Check a committed offset that a client fetched. `known` is what `known` returned before the request."""
         self.world.count("committed offsets fetched")
-        if offset >= 0 and offset not in self.floating.get((group, place), {}):
-            raise Violation("OffsetWasCommitted", f"{offset} of {place} in {group}, but no client committed that")
-        least = known.get(place, -1)
-        if offset < least and offset not in self.unsure.get((group, place), {}) and not self.beyond:
+        if offset >= 0 and offset not in self.floating.get((group, partition), {}):
+            raise Violation("OffsetWasCommitted", f"{offset} of {partition} in {group}, but no client committed that")
+        least = known.get(partition, -1)
+        if offset < least and offset not in self.unsure.get((group, partition), {}) and not self.beyond:
             raise Violation(
-                "OffsetReadNotOlderThanAcked", f"{offset} of {place} in {group}, {least} had been acknowledged"
+                "OffsetReadNotOlderThanAcked", f"{offset} of {partition} in {group}, {least} had been acknowledged"
             )

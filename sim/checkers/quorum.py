@@ -1,8 +1,7 @@
-"""Checks each step of the voters against the externally visible rules of `specs/KRaft.tla`.
+"""This checker verifies each step of the voters against the externally visible rules of `specs/KRaft.tla`.
 
-Knows: each node's role in the quorum, its disk, and how far its metadata log was durable when it was last seen.  Does
-not know: messages in flight, partitions.
-Invariant: it only reads.  A rule is checked in the step in which it could first be broken.
+It only reads each node's role, disk and metadata log, and not the messages in flight. A rule is checked in the step in
+which it could first be broken.
 """
 
 from typing import Final, NamedTuple
@@ -49,7 +48,7 @@ class Seen(NamedTuple):
 
 
 class Quorum:
-    """All voters of one run."""
+    """This class follows the elections and the high watermark of all voters of one run."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -153,8 +152,8 @@ class Quorum:
         self.high = max(self.high, high)
         if log.epochs.at(high - 1) != raft.epoch:
             raise Violation("NeverCommitOldEpochDirectly", f"{name} committed {high} records, the last of an old epoch")
-        for one in (earlier, raft.voters):
-            voters = [voter.key for voter in one.voters]
+        for voter_set in (earlier, raft.voters):
+            voters = [voter.key for voter in voter_set.voters]
             holding = [who for who, end in self.durable.items() if end >= high and votes(self.keys[who], voters)]
             if 2 * len(holding) > len(voters):
                 return
@@ -183,7 +182,7 @@ def may_vote(raft: Raft) -> bool:
 
 def votes(key: ReplicaKey, voters: list[ReplicaKey]) -> bool:
     """Whether a replica is a voter, by node id and, if given, directory id.  Computed independently of the core."""
-    return any(one.id == key.id and one.directory in (NO_DIRECTORY, key.directory) for one in voters)
+    return any(voter.id == key.id and voter.directory in (NO_DIRECTORY, key.directory) for voter in voters)
 
 
 def is_durable(ballot: Ballot) -> bool:

@@ -1,7 +1,8 @@
-"""Situations that runs must reach, besides the actions of the specifications, so that every rule is exercised.
+"""This module lists the situations that runs must reach, besides the actions of the specifications.
 
-Knows: the tallies that count them.  Does not know: runs; it is given their tallies.
-Invariant: each name is one that some part of the simulator counts.
+Reaching them shows that every rule is exercised.
+
+Invariant: each name is a counter that some part of the simulator increments.
 """
 
 from collections.abc import Mapping

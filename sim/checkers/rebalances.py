@@ -1,7 +1,6 @@
-"""Checks that each rebalance ends within the timeouts of its members.
+"""This checker verifies that each rebalance ends within the timeouts of its members.
 
-Knows: since when a group is in a state, by its coordinator's own clock.  Does not know: what members do.
-Invariant: it only reads.
+It only reads, and measures time by the coordinator's own clock.
 """
 
 from odradek.core.coordinator.groups.group import Group
@@ -20,7 +19,7 @@ Standing = tuple[GroupState, int, tuple[str, ...]]
 
 
 class Rebalances:
-    """By node and group: the state, the members, and since when."""
+    """This class tracks, by node and group, how long a rebalance has had the same state, generation and members."""
 
     def __init__(self) -> None:
         self.since: dict[tuple[str, str], tuple[Standing, Instant]] = {}

@@ -1,9 +1,9 @@
-"""Checks that a crash loses only what it may lose.
+"""This checker verifies that a crash loses only what it may lose.
 
-Knows: the state of each log when its process died, and when the next one is ready.  Does not know: how it was
-recovered.
-Invariant: a recovered log is a prefix of the requested appends.  After a kill it has everything written, after a power
-cut everything durable.  Its epochs and producers match its batches.
+It records the state of each log when its process dies, and compares when the next process is ready.
+
+Invariant: a recovered log is a prefix of the requested appends. After a kill it has everything written, and after a
+power cut everything durable. Its epochs and producers match its batches.
 """
 
 from typing import NamedTuple
@@ -19,23 +19,25 @@ from odradek.sim.world.disk import Disk
 
 
 class Stood(NamedTuple):
-    """A log at the death of its process.  `must` is the end that has to survive a kill, `durable` a power cut; `loose`:
-    it may lose what is not durable, on every node."""
+    """This is the state of a log at the death of its process."""
 
     start: int
     must: int
+    """The end offset that must survive a kill."""
     durable: int
+    """The end offset that must survive a power cut."""
     loose: bool
+    """Whether the log may lose records that are not durable, on every node."""
     before: list[Header]
 
 
 class Recovery:
-    """Remembers one host's logs over its crashes.  Beyond the budget nothing has to survive.  `alone`: there is
-    no other node that may lead them."""
+    """This class remembers one host's logs across its crashes. Beyond the fault budget nothing has to survive."""
 
     def __init__(self, beyond: bool, alone: bool) -> None:
         self.beyond = beyond
         self.alone = alone
+        """Whether this is a single node, so that no other node can lead these logs."""
         self.stood: dict[str, Stood] = {}
         self.served = False
         """Whether the current process became ready.  One that halts or stops is no longer ready when it dies."""
@@ -47,7 +49,9 @@ class Recovery:
             return
         if node is None or not (served or node.broker.ready):
             if power:
-                self.stood = {name: one._replace(must=min(one.must, one.durable)) for name, one in self.stood.items()}
+                self.stood = {
+                    name: state._replace(must=min(state.must, state.durable)) for name, state in self.stood.items()
+                }
             return
         self.stood.clear()
         for leader in node.broker.replicas.by_log.values():
@@ -59,12 +63,14 @@ class Recovery:
                 if log.start == log.end and not log.steady:
                     must = 0  # The log is being reset: the old one may reappear, and no fetch has promised more.
                 loose = log.config.durability is not Durability.SYNC
-                plain = [one for one in headers(log, disk, log.end) if one.base_offset >= log.cleaned.thinned_end]
+                plain = [
+                    header for header in headers(log, disk, log.end) if header.base_offset >= log.cleaned.thinned_end
+                ]
                 self.stood[log.name] = Stood(log.start, must, log.durable, loose, plain)
 
     def lost(self) -> None:
         """A node lost committed records; if it leads, the others lose them too."""
-        self.stood = {name: one for name, one in self.stood.items() if not one.loose}
+        self.stood = {name: state for name, state in self.stood.items() if not state.loose}
 
     def wiped(self) -> None:
         """The disk of its machine was replaced."""
@@ -101,7 +107,9 @@ class Recovery:
                 old = known.get(header.base_offset, header)
                 if old is header or header.has_delete_horizon:
                     continue
-                before, batch = (Batch(one.base_offset, one.next_offset, one.crc) for one in (old, header))
+                before, batch = (
+                    Batch(version.base_offset, version.next_offset, version.crc) for version in (old, header)
+                )
                 if before != batch and log.cleaned.thinned_end <= batch.base < stood.must:
                     raise Violation("RecoveredIsPrefix", f"{topic}: {before} became {batch}")
         check_derived(topic, log, disk)

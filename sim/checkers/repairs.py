@@ -1,11 +1,9 @@
-"""Checks that a damaged replica hands over its work, and is copied again as soon as that is safe.
+"""This checker verifies that a damaged replica hands over its work, and is copied again as soon as that is safe.
 
-Knows: the metadata that a node has applied.  Does not know: what is damaged, or what the controller decides.
-Invariant: it only reads, and also judges after silent damage.  `late` calls it while the process serves:
+It only reads, and stays active after silent damage. `late` calls it while the process serves.
 
     DamagedHandsOver  a leader whose log is quarantined requests an ISR without itself at once
-    DamagedIsCopied   a follower knows whether it may be elected; a damaged one on which nothing depends is emptied,
-                      a tiered one as much later as the bucket explains (`bucket_waits`)
+    DamagedIsCopied   a follower knows whether it may be elected; a damaged one on which nothing depends is emptied
 """
 
 from odradek.core.node import Node
@@ -18,7 +16,7 @@ from odradek.sim.world.host import Host
 
 
 class Repairs:
-    """The replicas of one process."""
+    """This class checks the damaged replicas of one process."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -45,17 +43,21 @@ class Repairs:
         was_due, self.due_since = self.due_since, {}
         retry = 2 * node.broker.config.remote_log_manager_task_interval_ms * MS
         topics = node.broker.metadata.image.topics_by_id
-        for one in node.broker.replicas.by_log.values():
-            if type(one) is not Follower or (topic := topics.get(one.partition.topic_id)) is None:
+        for replica in node.broker.replicas.by_log.values():
+            if type(replica) is not Follower or (topic := topics.get(replica.partition.topic_id)) is None:
                 continue
-            state = topic.partitions[one.partition.partition]
-            electable = one.member.id in state.isr or one.member.id in state.elr
-            is_late = one.may_mend and not one.waits_for_tier
+            state = topic.partitions[replica.partition.partition]
+            electable = replica.member.id in state.isr or replica.member.id in state.elr
+            is_late = replica.may_mend and not replica.waits_for_tier
             if is_late:
-                since = self.due_since[one] = was_due.get(one, host.mono)
-                is_late = not is_explained(host, one.log, one.log.extent[1], host.mono - since, retry)
-            if state.leader >= 0 and state.leader_epoch == one.epoch and (is_late or one.electable != electable):
-                if (one, state.partition_epoch) in before:
+                since = self.due_since[replica] = was_due.get(replica, host.mono)
+                is_late = not is_explained(host, replica.log, replica.log.extent[1], host.mono - since, retry)
+            if (
+                state.leader >= 0
+                and state.leader_epoch == replica.epoch
+                and (is_late or replica.electable != electable)
+            ):
+                if (replica, state.partition_epoch) in before:
                     what = "keeps the damaged" if is_late else f"does not know the ISR {state.isr} of"
-                    raise Violation("DamagedIsCopied", f"{self.name} {what} {one.log.name}")
-                self.suspects.append((one, state.partition_epoch))
+                    raise Violation("DamagedIsCopied", f"{self.name} {what} {replica.log.name}")
+                self.suspects.append((replica, state.partition_epoch))

@@ -1,8 +1,7 @@
-"""Checks that replaying a coordinator's log, whole or from its last checkpoint, gives its live state.
+"""This checker verifies that replaying a coordinator's log, whole or from its last checkpoint, gives its live state.
 
-Knows: how to read records from files, and how the image and a group shard apply them.  Does not know: requests.
-Invariant: it checks only when all appends are written and no decision is in flight, so both sides have the same
-records.  A replay continues the previous one only if the files still begin with the bytes which that one read.
+Invariant: it checks only when all appends are written and no decision is in flight, so that both sides have the same
+records. A replay continues the previous replay only if the files still begin with the bytes that were read then.
 """
 
 from collections.abc import Iterator

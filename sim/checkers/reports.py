@@ -1,8 +1,7 @@
-"""What an operator reads of failed logins and denied requests.
+"""This checker verifies the warnings that an operator gets about failed logins and denied requests.
 
-Knows: the notes of one process about them.  Does not know: whether a failure was right.
-Invariant: each failure is a warning, or is counted in the next one.  A failed login is only counted if the last minute
-had the same warning, or `WARNINGS_MAX` others (`FailuresReported`).
+Invariant (`FailuresReported`): each failure causes a warning, or is counted in the next warning. A failed login is
+merely counted only if the last minute had the same warning, or `WARNINGS_MAX` others.
 """
 
 from collections import Counter, deque
@@ -20,7 +19,7 @@ WARNINGS_MAX: Final = 50
 
 
 class Reports:
-    """Of one process."""
+    """This class checks the warnings of one process."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -40,6 +39,6 @@ class Reports:
             return
         self._hidden[note.text] += 1
         if note.text == LOGIN_FAILED:
-            recent = [one for at, one in self._warned if at > now - MINUTE]
+            recent = [warning for at, warning in self._warned if at > now - MINUTE]
             if about not in recent and len(recent) < WARNINGS_MAX:
                 raise Violation("FailuresReported", f"{self.name} does not warn of a failed login: {about}")

@@ -1,7 +1,6 @@
-"""Whether a cluster has settled: every partition has a leader, and all live replicas are in sync.
+"""This module decides whether a cluster has settled: every partition has a leader, and all live replicas are in sync.
 
-Knows: the committed metadata of the active controller.  Does not know: how long that may take.
-Invariant: it only reads.
+It only reads, and relies on the committed metadata of the active controller.
 """
 
 from collections.abc import Container, Iterable
@@ -23,10 +22,10 @@ def unsettled(hosts: Iterable[Host], dead: Container[str]) -> str:
     deciding = [host for host in living if host.node is not None and host.node.broker.metadata.controller is not None]
     if len(deciding) != 1:
         return f"{len(deciding)} nodes decide"
-    (one,) = deciding
-    assert one.node is not None
+    (active,) = deciding
+    assert active.node is not None
     brokers = [host.node.broker.config.node_id for host in living if host.node and host.plan.is_broker]
-    return missing(one.node.broker.metadata.image, brokers)
+    return missing(active.node.broker.metadata.image, brokers)
 
 
 def lagging(hosts: Iterable[Host]) -> dict[tuple[str, str], Offset]:

@@ -1,11 +1,9 @@
-"""Checks that replication between a leader and its followers does not get stuck.
+"""This checker verifies that replication between a leader and its followers does not get stuck.
 
-Knows: what a node's replicas show after each step, and the newest metadata that any node has committed.  Does not know:
-logs, clients.
-Invariant: it only reads.  A single step can break these rules of progress, so they are checked during the run:
+It only reads. A single step can break these rules of progress, so they are checked during the run:
 
-    TruncationTerminates  each round of cutting leaves a follower less: records, or epochs (KAFKA-10706); a follower
-                          that gets records between may be cut to the same place again, but not for ever
+    TruncationTerminates  each truncation leaves a follower fewer records or epochs (KAFKA-10706); a follower that
+                          gets records in between may be truncated to the same offset again, but not for ever
     FencedByNewerEpoch    a follower gives up in its epoch only when there is a newer one
     WriteResolved         what the maximal ISR has is committed, unless a replica is about to join it (KAFKA-15021)
 """
@@ -89,15 +87,15 @@ def check_resolved(node: Node, leader: Leader) -> None:
     if leader.high >= due:
         return
     maximal = (*leader.isr, *followers.asked)
-    for one in followers.by_node.values():
-        if one.end < due and one.node in maximal:
-            due = one.end
+    for progress in followers.by_node.values():
+        if progress.end < due and progress.node in maximal:
+            due = progress.end
     if leader.high >= due or len(leader.isr) < min(leader.min_isr, len(leader.replicas)):
         return
     brokers = node.broker.metadata.image.brokers
-    for one in followers.by_node.values():
-        known = brokers.get(one.node)
-        if one.node in maximal or one.end >= due or known is None or known.epoch != one.broker_epoch:
+    for progress in followers.by_node.values():
+        known = brokers.get(progress.node)
+        if progress.node in maximal or progress.end >= due or known is None or known.epoch != progress.broker_epoch:
             continue
         if not known.fenced and not known.in_controlled_shutdown:
             return

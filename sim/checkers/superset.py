@@ -1,12 +1,11 @@
-"""Checks that every electable replica has all committed records.
+"""This checker verifies that every electable replica has all committed records, including those on dead nodes.
 
-Knows: how far each node's logs are durable, also those of dead nodes, and the newest metadata that any node has
-applied.
-Does not know: what leaders know of their followers.
-Invariant: every member of the committed ISR holds what lies below the high watermark (QuorumSuperset).  It only reads.
-Only topics with durability `sync` are checked: others may lose records in a power cut.
-So does the ELR of a topic with a `min.insync.replicas` of its own, which no specification of logs follows.
-A damaged replica does not empty its log while it is in the ELR (CandidateCompleteness).
+It only reads, and uses the newest metadata that any node has applied. Only topics with durability `sync` are checked,
+since others may lose records in a power cut.
+
+* QuorumSuperset: every member of the committed ISR has all records below the high watermark. So does every member of
+  the ELR if the topic has its own `min.insync.replicas`, a case that no specification of logs covers.
+* CandidateCompleteness: a damaged replica does not empty its log while it is in the ELR.
 """
 
 from odradek.core import effects as ef
@@ -24,10 +23,11 @@ from odradek.sim.world.host import AMONG_NODES, Host
 
 
 class Superset:
-    """All partitions of one run.  `marks`: by node, what was observed of its current process."""
+    """This class compares the high watermark of each partition with the durable ends of its electable replicas."""
 
     def __init__(self, marks: dict[str, Marks]) -> None:
         self.marks = marks
+        """By node, what was observed of its current process."""
         self.names: dict[int, str] = {}
         self.logs: dict[str, dict[str, Log]] = {}
         """By node.  Until a process is ready, its logs are as the previous one left them."""

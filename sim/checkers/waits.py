@@ -1,8 +1,6 @@
-"""Checks that after a node dies, each continuously written partition soon acknowledges a record again.
+"""This checker verifies that after a node dies, each continuously written partition soon acknowledges a record again.
 
-Knows: when a process died, and which later records were acknowledged.  Does not know: how the time divides into
-detection, election and the client's search for the leader.
-Invariant: it only reads.  A death is checked only if the cluster had settled before it.
+It only reads. A death is checked only if the cluster had settled before it.
 """
 
 from collections.abc import Callable
@@ -18,13 +16,15 @@ LONGEST = "ms from a death to the next ack at most"
 
 
 class Waits:
-    """`most_ms` is how long a partition may be unavailable; `rests` returns whether the cluster has settled."""
+    """This watcher measures the time from the death of a node to the next acknowledgement in each partition."""
 
     def __init__(self, world: World, places: list[Place], most_ms: int, rests: Callable[[], bool]) -> None:
         self.world = world
         self.places = places
         self.most_ms = most_ms
+        """The longest time for which a partition may be unavailable."""
         self.rests = rests
+        """Returns whether the cluster has settled."""
         self.since: Instant = 0
         """The last death."""
         self.standing: dict[Place, None] = {}
@@ -41,14 +41,14 @@ class Waits:
         self.since = self.world.now
         self.standing = dict.fromkeys(self.places if self.rests() else ())
 
-    def acked(self, place: Place, sent: Instant) -> None:
+    def acked(self, partition: Place, sent: Instant) -> None:
         """A record was acknowledged."""
-        if place not in self.standing or sent < self.since:
+        if partition not in self.standing or sent < self.since:
             return
-        del self.standing[place]
+        del self.standing[partition]
         waited_ms = (self.world.now - self.since) // MS
         tallies = self.world.tallies
         tallies[LONGEST] = max(waited_ms, tallies.get(LONGEST, 0))
         self.world.count("waits after a death")
         if waited_ms > self.most_ms:
-            raise Violation("NextAckInTime", f"{place} acknowledged no record for {waited_ms} ms after a death")
+            raise Violation("NextAckInTime", f"{partition} acknowledged no record for {waited_ms} ms after a death")

@@ -1,7 +1,6 @@
-"""Runs all checks of a node; its host calls this.
+"""This module runs all checks of a node, each at its proper moment. The node's host calls it.
 
-Knows: which check belongs to which moment.  Does not know: the rules themselves.
-Invariant: every step of every node passes here.
+Invariant: every step of every node passes through here.
 """
 
 from collections.abc import Callable
@@ -100,9 +99,9 @@ class Watch:
     def _loads(self, node: Node, marks: Marks) -> None:
         """A shard of groups is loaded after an election, and after a full disk undid its records."""
         coordinator = node.broker.coordinators.get(OFFSETS_TOPIC)
-        for index, one in coordinator.hosts.items() if coordinator is not None else ():
-            if marks.shards.get(index) is not one.shard:
-                marks.shards[index] = one.shard
+        for index, shard_host in coordinator.hosts.items() if coordinator is not None else ():
+            if marks.shards.get(index) is not shard_host.shard:
+                marks.shards[index] = shard_host.shard
                 for tell in self.on_groups_loaded:
                     tell()
 
