@@ -113,8 +113,10 @@ class Secured:
         bearers = [
             settings.of(OAUTHBEARER) for settings in accepting(config, "SASL") if OAUTHBEARER in mechanisms(settings)
         ]
-        self._keys = {accepted.listener: IssuerKeys(accepted) for accepted in bearers if accepted[KEYS_URL]}
-        own = [bearer for bearer in own_logins(config) if bearer.mechanism == OAUTHBEARER and bearer[TOKEN_URL]]
+        self._keys = {oauth.listener: IssuerKeys(oauth) for oauth in bearers if oauth[KEYS_URL]}
+        own = [
+            own_login for own_login in own_logins(config) if own_login.mechanism == OAUTHBEARER and own_login[TOKEN_URL]
+        ]
         self._sources: list[tuple[str, Source]] = [
             *self._keys.items(),
             *((login.listener, OwnToken(login)) for login in own),
@@ -123,17 +125,21 @@ class Secured:
         for name in config.without_effect:
             if name.startswith(PREFIX) and row_of(name):
                 tell("no listener of this node uses a setting: check its name", level="warning", name=name)
-        for entry in bearers:
-            if entry[UNSIGNED]:
+        for bearer in bearers:
+            if bearer[UNSIGNED]:
                 tell(
-                    "unsigned tokens are accepted: any client can be any user", level="warning", listener=entry.listener
+                    "unsigned tokens are accepted: any client can be any user",
+                    level="warning",
+                    listener=bearer.listener,
                 )
-            elif entry[KEYS_URL].lower().startswith("http:"):
+            elif bearer[KEYS_URL].lower().startswith("http:"):
                 tell(
-                    "the keys of tokens are downloaded without TLS: use https", level="warning", listener=entry.listener
+                    "the keys of tokens are downloaded without TLS: use https",
+                    level="warning",
+                    listener=bearer.listener,
                 )
-            for claim in unverified(entry):
-                tell(UNVERIFIED_NOTES[claim], level="warning", listener=entry.listener, set=EXPECTED + claim)
+            for claim in unverified(bearer):
+                tell(UNVERIFIED_NOTES[claim], level="warning", listener=bearer.listener, set=EXPECTED + claim)
 
     def attach(self, hub: Hub) -> None:
         """Prepare a hub that does not run yet."""

@@ -41,7 +41,8 @@ def weight(record: Record) -> int:
 
 
 class RecordColumns(Sequence[Record]):
-    """A reader that takes whole lists saves the making of an object for each record."""
+    """`RecordColumns` is a sequence of records, stored as one list for each field. A reader that uses the lists
+    directly avoids creating an object for each record."""
 
     __slots__ = ("headers", "keys", "offsets", "timestamps", "values")
 
@@ -58,8 +59,8 @@ class RecordColumns(Sequence[Record]):
         return len(self.offsets)
 
     def __iter__(self) -> Iterator[Record]:
-        rows = zip(self.offsets, self.timestamps, self.keys, self.values, self.headers, strict=True)
-        return map(made, repeat(Record), rows)
+        fields = zip(self.offsets, self.timestamps, self.keys, self.values, self.headers, strict=True)
+        return map(made, repeat(Record), fields)
 
     @overload
     def __getitem__(self, at: int) -> Record: ...
@@ -90,7 +91,7 @@ class RecordColumns(Sequence[Record]):
         self.headers += more.headers
 
     def content_bytes(self) -> int:
-        """Of keys and values."""
+        """The total size of all keys and values."""
         return sum(map(len, filter(None, self.keys))) + sum(map(len, filter(None, self.values)))
 
     def index_of(self, offset: int) -> int:
@@ -103,10 +104,10 @@ def columns_of(records: Sequence[Record]) -> RecordColumns:
 
 
 def read_piece(data: bytes, most: int, header: Header) -> tuple[RecordColumns, int, int]:
-    """The records at the start of `data`, up to one that is not whole or not well formed; where they end; and about
-    how many bytes of memory they take."""
-    found = RecordColumns()
-    keys, values, low, high = found.keys, found.values, LOW, HIGH
+    """Decode up to `most` records from the start of `data`, and stop before one that is incomplete or malformed.
+    Returns the records, the position after them, and about how many bytes of memory they take."""
+    records = RecordColumns()
+    keys, values, low, high = records.keys, records.values, LOW, HIGH
     times: list[int] = []
     deltas: list[int] = []
     headers: dict[int, tuple[RecordHeader, ...]] = {}
@@ -154,11 +155,11 @@ def read_piece(data: bytes, most: int, header: Header) -> tuple[RecordColumns, i
         deltas.append(delta)
         keys.append(key)
         values.append(value)
-    found.offsets = _added(header.base_offset, deltas)
+    records.offsets = _added(header.base_offset, deltas)
     stamped = header.attributes & LOG_APPEND_BIT
-    found.timestamps = [header.max_timestamp] * len(times) if stamped else _added(header.base_timestamp, times)
-    found.headers = [headers.get(index, ()) for index in range(len(keys))] if headers else [()] * len(keys)
-    return found, end, end + RECORD_OVERHEAD * len(keys) + HEADER_OVERHEAD * sum(map(len, headers.values()))
+    records.timestamps = [header.max_timestamp] * len(times) if stamped else _added(header.base_timestamp, times)
+    records.headers = [headers.get(index, ()) for index in range(len(keys))] if headers else [()] * len(keys)
+    return records, end, end + RECORD_OVERHEAD * len(keys) + HEADER_OVERHEAD * sum(map(len, headers.values()))
 
 
 def _added(base: int, raws: list[int]) -> list[int]:
@@ -177,7 +178,7 @@ _Parts = tuple[int, int, bytes | None, bytes | None, tuple[RecordHeader, ...], i
 
 
 def _unusual(data: bytes, begin: int) -> _Parts | None:
-    """None if the record is not whole, or not well formed."""
+    """Decode a record that the fast path cannot read. Returns None if it is incomplete or malformed."""
     try:
         return _parts(data, begin, len(data)) if begin + RECORD_BYTES_MIN <= len(data) else None
     except (IndexError, ValueError):
@@ -185,7 +186,7 @@ def _unusual(data: bytes, begin: int) -> _Parts | None:
 
 
 def _parts(data: Buffer, begin: int, headers_max: int) -> _Parts | None:
-    """None for a record with more headers than `headers_max`."""
+    """Decode the fields of one record. Returns None if it has more headers than `headers_max`."""
     length, at = number(data, begin)
     stop = at + length
     if stop > len(data):
@@ -202,12 +203,12 @@ def _parts(data: Buffer, begin: int, headers_max: int) -> _Parts | None:
 
 def record_at(data: Buffer, header: Header, headers_max: int) -> Record:
     """The first record; `Omitted` if it has more headers than `headers_max`.  Raises ValueError or IndexError."""
-    found = outline(data, 0, header)
+    stub = outline(data, 0, header)
     try:
         parts = _parts(data, 0, headers_max)
     except ValueError as error:
-        raise ValueError(f"the record at offset {found.offset} is malformed: {error}") from None
-    return found if parts is None else Record(found.offset, found.timestamp, *parts[2:5])
+        raise ValueError(f"the record at offset {stub.offset} is malformed: {error}") from None
+    return stub if parts is None else Record(stub.offset, stub.timestamp, *parts[2:5])
 
 
 def outline(data: Buffer, at: int, header: Header) -> Omitted:
@@ -219,16 +220,16 @@ def outline(data: Buffer, at: int, header: Header) -> Omitted:
 
 def headers_at(data: Buffer, count: int, at: int, stop: int) -> tuple[RecordHeader, ...]:
     """The headers that fill a record from `at` up to `stop`.  Raises ValueError or IndexError."""
-    found: list[RecordHeader] = []
-    while len(found) < count and at < stop:
+    headers: list[RecordHeader] = []
+    while len(headers) < count and at < stop:
         name, at = _blob(data, at)
         content, at = _blob(data, at)
         if name is None:
             raise ValueError("a header has no key")
-        found.append((name, content))
-    if at != stop or len(found) != count:
+        headers.append((name, content))
+    if at != stop or len(headers) != count:
         raise ValueError("its parts do not fit its length")
-    return tuple(found)
+    return tuple(headers)
 
 
 def _blob(data: Buffer, at: int) -> tuple[bytes | None, int]:

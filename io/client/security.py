@@ -34,13 +34,14 @@ ALIASES = {
     "sasl.oauthbearer.client.id": "sasl.oauthbearer.client.credentials.client.id",
     "sasl.oauthbearer.client.secret": "sasl.oauthbearer.client.credentials.client.secret",
 }
-"""librdkafka's names."""
+"""librdkafka's names of properties, each with the name in Java's client."""
 
 _KNOWN = frozenset({PROTOCOL, MECHANISM, "sasl.oauthbearer.method", *OF_A_LISTENER})
 
 
 class ClientSecurity:
-    """Properties that are not about security are ignored.  Raises `ClientError` for invalid ones."""
+    """`ClientSecurity` adds TLS and SASL to the connections of a client. It ignores properties that are not about
+    security, and raises `ClientError` for invalid ones."""
 
     def __init__(self, properties: Mapping[str, str]) -> None:
         texts = {ALIASES.get(name, name): text for name, text in properties.items()}
@@ -65,10 +66,12 @@ class ClientSecurity:
 
     def validity(self, sock: socket.socket) -> tuple[int, int] | None:
         """When the peer's verified certificate begins and expires, in seconds since 1970."""
-        found = sock.getpeercert() if isinstance(sock, ssl.SSLSocket) else None
-        if not found:
+        certificate = sock.getpeercert() if isinstance(sock, ssl.SSLSocket) else None
+        if not certificate:
             return None
-        return ssl.cert_time_to_seconds(str(found["notBefore"])), ssl.cert_time_to_seconds(str(found["notAfter"]))
+        return ssl.cert_time_to_seconds(str(certificate["notBefore"])), ssl.cert_time_to_seconds(
+            str(certificate["notAfter"])
+        )
 
     def refusal(self, error: OSError, address: object) -> NotAuthenticated | None:
         """The error of a socket as a refusal by TLS; None if the connection only ended."""
@@ -99,7 +102,8 @@ class ClientSecurity:
 
 
 def _protocol(texts: Mapping[str, str]) -> str:
-    """Without `security.protocol`, other settings switch on TLS, and SASL."""
+    """The security protocol. Without `security.protocol`, a `sasl.*` property implies SASL_SSL, and an `ssl.*` property
+    SSL."""
     for name in texts:
         if name.startswith(("security.", "sasl.", "ssl.")) and name not in _KNOWN and not has_no_effect(name):
             raise ConfigError(shown(name), "this client has no such setting")

@@ -36,18 +36,20 @@ RECORD_BYTES_MAX = 512 * 1024 * 1024
 """The memory that one record may take, as `weight` counts it."""
 
 PIECE_BYTES = 256 * 1024
-"""Records up to this size are decoded without a look at their weight."""
+"""The most bytes that are decoded at once. Records up to this size are not checked against the memory limit."""
 
 ZSTD_WINDOW_BYTES_MAX = 1 << 27
 """The window of level 22, and the largest that Apache Kafka and its Java client read."""
 
 
 class Piece(NamedTuple):
-    """At least one record, and about how many bytes of memory they take."""
+    """A `Piece` has one or more consecutive records of a batch."""
 
     records: RecordColumns
     weight: int
+    """About how many bytes of memory the records take."""
     omitted: bool = False
+    """Whether the piece stands for a single record that was too large, and has no content."""
 
 
 def unpacked(
@@ -91,7 +93,7 @@ def in_pieces(
 
 
 class _Stream:
-    """The unpacked bytes of a batch.  `_buffer` begins at a record."""
+    """A `_Stream` decompresses one batch incrementally. `_buffer` always begins at the start of a record."""
 
     def __init__(self, header: Header, batch: Buffer, deadline: Deadline, what: str) -> None:
         self._header = header
@@ -107,15 +109,15 @@ class _Stream:
             while left > 0:
                 self._fill(PIECE_BYTES)
                 data = bytes(memoryview(self._buffer)[:PIECE_BYTES])
-                found, end, size = read_piece(data, left, self._header)
+                records, end, size = read_piece(data, left, self._header)
                 del self._buffer[:end]
-                left -= len(found) or 1
-                if not found:
+                left -= len(records) or 1
+                if not records:
                     for record in self._large(start, record_bytes_max):
                         yield Piece(RecordColumns([record]), weight(record), type(record) is Omitted)
-                elif found.offsets[0] >= start:
-                    yield Piece(found, size)
-                elif rest := found[found.index_of(start) :]:
+                elif records.offsets[0] >= start:
+                    yield Piece(records, size)
+                elif rest := records[records.index_of(start) :]:
                     yield Piece(rest, size)
         except IndexError:
             raise ClientError(f"{self._what} cannot be read: {self._ending}") from None
@@ -144,15 +146,15 @@ class _Stream:
         if length < 0:
             raise ValueError(f"a record has the length {length}")
         size = at + length
-        found: Record = outline(self._buffer, 0, self._header)
-        if found.offset >= start and length <= record_bytes_max:
+        record: Record = outline(self._buffer, 0, self._header)
+        if record.offset >= start and length <= record_bytes_max:
             if not self._fill(size):
                 raise ValueError(self._ending)
             headers_max = (record_bytes_max - length) // HEADER_OVERHEAD
-            found = record_at(memoryview(self._buffer), self._header, headers_max)
+            record = record_at(memoryview(self._buffer), self._header, headers_max)
             self._buffer, size = self._buffer[size:], 0
-        if found.offset >= start:
-            yield found
+        if record.offset >= start:
+            yield record
         while size:
             if not self._fill(1):
                 raise ValueError(self._ending)
