@@ -109,7 +109,6 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
             "positions",
             "settings",
             "state",
-            "topics",
         )
     },
     "core/metadata/loading.py": "tests/core/metadata/test_metadata_log.py",
