@@ -93,6 +93,7 @@ class Catalog:
         self._member = ReplicaContext(
             NodeId(broker.config.node_id), image.brokers, replica_config(broker.config, broker.limits)
         )
+        self._member.announces_emptying = True
         self._made: dict[tuple[tuple[str, str], ...], TopicConfig] = {}
         """A cache of topic configurations by their overrides, valid for the current broker settings."""
         self._last_log_config = LogConfig()
@@ -313,7 +314,9 @@ class Catalog:
             replica.unclean_epoch = state.leader_epoch if unmarked else state.unclean_epoch
             replica.keep_records = self._keep_records
             return None
-        if state.recovering and state.unclean_epoch >= 0 and replica is not previous:
+        # A last leader that returns with an empty log has no sign of a loss.  A replica with records reports their cut.
+        seems_unused = state.last_leader_returned and log.end == 0
+        if state.recovering and state.unclean_epoch >= 0 and replica is not previous and not seems_unused:
             self._set_aside().elected(replica, state.unclean_epoch, now, out)
         log.traffic = topic.traffic
         return replica

@@ -42,7 +42,8 @@ class IsrWanted(NamedTuple):
 class ReplicaDamaged(NamedTuple):
     """The log of this node's replica is quarantined.
 
-    While it stays so, the fact is emitted again with each change of the partition's metadata.
+    While it stays so, the fact is emitted again with each change of the partition's metadata.  A follower that has
+    missed expired tombstones emits it too, until the controller knows that its log will be emptied.
     """
 
     partition: TopicPartition

@@ -200,9 +200,9 @@ AlterIsr(l, k, isr) ==
         /\ LET since == [f \in Brokers |-> IF f \in isr \ then.isr THEN then.reg[f] ELSE now.since[f]]
            IN  \E s \in Becomes([now EXCEPT !.risky = FALSE, !.since = since], isr, gone, Live(now) \ gone) : Decide(s)
 
-(* The log of b is damaged, and another replica has everything. *)
+(* b is about to delete its log, and another replica has everything.  If b is not eligible, it only becomes fresh. *)
 GiveUp(b) ==
-    /\ b \in Draft.isr \union Draft.elr     \* defensive: else nothing changes
+    /\ b \in Draft.isr \union Draft.elr \/ (Draft.leader # None /\ b \in Draft.replicas \ Draft.fresh)     \* defensive: else nothing changes
     /\ (Draft.isr \union Draft.elr) \ {b} # {}     \* defensive: it would come back as the last leader
     /\ \E s \in UNION {Becomes(w, Draft.isr \ {b}, {b}, Live(Draft) \ {b}) : w \in Forgets(Draft, b)} : Decide(s)
 

@@ -5,7 +5,11 @@ than `min.insync.replicas`, the removed replica stays eligible (KIP-966), and on
 damaged.  So the node sends AssignReplicasToDirs, which assigns the replica to the directory `LOST`.  The controller's
 side is in `quorum.damage`, and the repair of the log is in `replica`.
 
-Invariant: a log is reported as lost only while it is quarantined, and only if another replica is eligible.
+A replica that is not eligible is reported too, before it empties its log.  The controller then marks it as catching up,
+and does not elect it as the last resort while another replica may have records.
+
+Invariant: a log is reported as lost only while it is quarantined or lacks expired tombstones, and only if another
+replica is eligible.
 """
 
 from __future__ import annotations
@@ -18,7 +22,8 @@ from odradek.core.facts import ReplicaDamaged
 from odradek.core.log.store import log_name
 from odradek.core.machine import Out
 from odradek.core.quorum.damage import LOST, can_do_without
-from odradek.core.types import MS, NodeId, Now, TopicPartition
+from odradek.core.replica.follower import Follower
+from odradek.core.types import MS, NodeId, Now, TopicId, TopicPartition
 from odradek.core.wire.log_dirs import (
     AssignReplicasToDirsRequest,
     AssignReplicasToDirsRequestDirectoryData,
@@ -90,7 +95,7 @@ class DamagedReplicas:
         """Notify the operator once for each generation of a log; if no other broker has the records, say what to do."""
         logs, image = self._broker.store.logs, self._broker.metadata.image
         log, state = logs.get(log_name(partition)), image.partition(partition)
-        if log is None or state is None or self._noted.get(partition) == log.generation:
+        if log is None or not log.quarantined or state is None or self._noted.get(partition) == log.generation:
             return
         self._noted = {noted: generation for noted, generation in self._noted.items() if log_name(noted) in logs}
         self._noted[partition] = log.generation
@@ -99,12 +104,17 @@ class DamagedReplicas:
         out.note(text, level="error", topic=topic, partition=partition.partition, log=log.name, why=log.quarantined)
 
     def _needs_report(self, partition: TopicPartition) -> bool:
-        """Return whether the replica needs a report: its log is still quarantined, the controller could still elect it,
-        and the partition can do without it."""
+        """Return whether the replica needs a report: it waits to empty its log; or its log is still quarantined, the
+        controller could still elect it, and the partition can do without it."""
         log = self._broker.store.logs.get(log_name(partition))
         state = self._broker.metadata.image.partition(partition)
         me = NodeId(self._broker.config.node_id)
-        if log is None or not log.quarantined or state is None:
+        if log is None or state is None:
+            return False
+        replica = self._broker.replicas.by_partition.get(partition)
+        if isinstance(replica, Follower) and replica.waits_for_controller:
+            return True
+        if not log.quarantined:
             return False
         return can_do_without(state, me) and (me in state.elr or state.isr == (me,))
 
@@ -114,6 +124,13 @@ class DamagedReplicas:
             out.note("damaged replicas not given up yet", code=ErrorCode(body.error_code).name)
             self._again(now)
             return
+        for directory in body.directories:
+            for topic in directory.topics:
+                for result in topic.partitions:
+                    if not result.error_code:
+                        partition = TopicPartition(TopicId(bytes(topic.topic_id)), result.partition_index)
+                        self._broker.replicas.emptying_announced(partition, now, out)
+        self._broker.replicas.following.settle(now, out)
         self._told = {}
         if self._waiting:
             self._broker.timers.set(self, now.mono)

@@ -10,7 +10,7 @@ from typing import Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.brokers import known
-from odradek.core.quorum.image import PartitionImage
+from odradek.core.quorum.image import NO_LEADER, PartitionImage, TopicImage
 from odradek.core.quorum.partitions import Changes
 from odradek.core.quorum.view import Decision, View
 from odradek.core.types import NodeId, TopicPartition
@@ -32,6 +32,25 @@ def can_do_without(partition: PartitionImage, node: NodeId) -> bool:
     return node in eligible and any(one != node for one in eligible)
 
 
+def _give_up(changes: Changes, topic: TopicImage, number: int, node: NodeId, live: frozenset[NodeId]) -> ErrorCode:
+    """Mark a replica that is about to delete its log as catching up, so that it is not the last resort of an election.
+
+    A replica that is not eligible is marked only while there is a leader.  Without one it has nothing to copy from, and
+    its damaged log may be the best that is left.
+    """
+    partition = changes.partition(topic, number)
+    if node in (*partition.isr, *partition.elr):
+        changes_state = can_do_without(partition, node)
+    elif partition.leader == NO_LEADER:
+        return ErrorCode.LEADER_NOT_AVAILABLE
+    else:
+        changes_state = node in partition.replicas and node not in partition.catching_up
+    if changes_state:
+        changes.label(topic, number, "GiveUp", node)
+        changes.damaged(topic, number, node, live)
+    return ErrorCode.NONE
+
+
 def assign(view: View, request: AssignReplicasToDirsRequest) -> Decision[AssignReplicasToDirsResponse]:
     """Decide AssignReplicasToDirs v0; see `Controller.assign_directories`."""
     image = view.image
@@ -48,9 +67,8 @@ def assign(view: View, request: AssignReplicasToDirsRequest) -> Decision[AssignR
                 number, code = one.partition_index, ErrorCode.NONE
                 if topic is None or image.partition(TopicPartition(topic.topic_id, number)) is None:
                     code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-                elif bytes(directory.id) == LOST and can_do_without(changes.partition(topic, number), node):
-                    changes.label(topic, number, "GiveUp", node)
-                    changes.damaged(topic, number, node, live)
+                elif bytes(directory.id) == LOST:
+                    code = _give_up(changes, topic, number, node, live)
                 answers.append(AssignReplicasToDirsResponsePartitionData(partition_index=number, error_code=code))
             topics.append(AssignReplicasToDirsResponseTopicData(topic_id=wanted.topic_id, partitions=tuple(answers)))
         directories.append(AssignReplicasToDirsResponseDirectoryData(id=directory.id, topics=tuple(topics)))

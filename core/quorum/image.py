@@ -58,6 +58,8 @@ class PartitionImage(NamedTuple):
     """Those of `catching_up` that certainly have no record, because there has been no leader to copy from."""
     unclean_epoch: int = -1
     """The newest leader epoch whose leader may have lacked committed records of earlier epochs; -1 if there is none."""
+    last_leader_returned: bool = False
+    """The leader of `unclean_epoch` was the last leader, back from a power cut, and no replica had lost its log."""
 
 
 class TopicImage:
@@ -362,6 +364,7 @@ class Image:
                 catching_up=_nodes(record.catching_up or ()),
                 empty=_nodes(record.empty or ()),
                 unclean_epoch=record.unclean_epoch,
+                last_leader_returned=record.last_leader_returned,
             )
         )
         self.partition_count += 1
@@ -494,6 +497,7 @@ def changed(old: PartitionImage, record: r.PartitionChangeRecord) -> PartitionIm
         catching_up,
         empty,
         max(old.unclean_epoch, record.unclean_epoch),
+        old.last_leader_returned if record.unclean_epoch < 0 else record.last_leader_returned,
     )
 
 
@@ -515,6 +519,7 @@ def partition_record(topic_id: TopicId, number: int, partition: PartitionImage) 
         catching_up=partition.catching_up or None,
         empty=partition.empty or None,
         unclean_epoch=partition.unclean_epoch,
+        last_leader_returned=partition.last_leader_returned,
     )
 
 

@@ -183,6 +183,7 @@ def settled(
     new = new._replace(last_known_elr=_last_resort(new))
     leader, clean = _elected(old.leader, new, live, election)
 
+    returned = new.last_known_elr == (leader,) and not (isr or elr or catching_up)
     recovering = wanted.recovering
     if leader != NO_LEADER and leader not in isr:
         isr = (leader,)
@@ -203,6 +204,7 @@ def settled(
         catching_up=tuple([node for node in catching_up if node != leader]),
         empty=empty if leader == NO_LEADER else (),
         unclean_epoch=old.unclean_epoch if clean else old.leader_epoch + again,
+        last_leader_returned=old.last_leader_returned if clean else returned,
     )
 
 
@@ -277,4 +279,5 @@ def _difference(topic_id: TopicId, number: int, old: PartitionImage, new: Partit
         catching_up=None if new.catching_up == old.catching_up else new.catching_up,
         empty=None if new.empty == old.empty else new.empty,
         unclean_epoch=-1 if new.unclean_epoch == old.unclean_epoch else new.unclean_epoch,
+        last_leader_returned=new.unclean_epoch != old.unclean_epoch and new.last_leader_returned,
     )

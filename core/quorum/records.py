@@ -117,6 +117,7 @@ class PartitionRecord:
     catching_up: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=1000)
     empty: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=1001)
     unclean_epoch: int = int32(since=2, default=-1, tag=1002)
+    last_leader_returned: bool = boolean(since=2, tag=1003)
 
 
 @record(versions=(0, 0), flexible=0)
@@ -147,6 +148,7 @@ class PartitionChangeRecord:
     catching_up: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=1000)
     empty: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=1001)
     unclean_epoch: int = int32(since=2, default=-1, tag=1002)
+    last_leader_returned: bool = boolean(since=2, tag=1003)
 
 
 @record(versions=(0, 0), flexible=0)

@@ -11,6 +11,7 @@ from typing import Any, Protocol
 
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.facts import ReplicaDamaged
 from odradek.core.log.log import Log, Probe
 from odradek.core.log.tier import continues, may_restart_at, may_restart_at_tiered_end
 from odradek.core.machine import FileReader, Out
@@ -52,6 +53,7 @@ class Follower:
         "copied_before",
         "cut_to",
         "electable",
+        "emptying_announced",
         "epoch",
         "failure",
         "fenced",
@@ -61,6 +63,7 @@ class Follower:
         "listeners",
         "log",
         "member",
+        "missed_tombstones",
         "name",
         "partition",
         "rests_until",
@@ -87,6 +90,11 @@ class Follower:
         """The leader has a newer epoch: nothing more is fetched in this one."""
         self.electable = True
         """Whether the metadata has this replica in the ISR or the ELR."""
+        self.emptying_announced = not member.announces_emptying
+        """The controller knows that this log is about to be deleted and copied again, so the replica will not win an
+        election against one that has kept its log."""
+        self.missed_tombstones = False
+        """The log must be copied again for that reason, and waits for `emptying_announced`."""
         self.unanswered = True
         """The leader has not answered a report of damage in this epoch.  It may have asked for an ISR with this
         replica, or may never serve: a broker that has lost its disk stays eligible until it registers."""
@@ -233,8 +241,7 @@ class Follower:
             buffer = compacted.continuing(buffer, log.end)
             buffer = buffer if self._copying else compacted.affordable(buffer)
             if not self._copying and compacted.lacks_deletions(buffer):
-                out.note("replica missed expired tombstones, it is copied again", topic=self.name, log=log.name)
-                self._begin_at(data.log_start_offset, now, out)
+                self._copy_again(data.log_start_offset, now, out)
                 return False
         try:
             if log.end <= data.log_start_offset and len(buffer) >= HEADER_BYTES:
@@ -256,6 +263,16 @@ class Follower:
             self.undone(now, out)
             return False
         return True
+
+    def _copy_again(self, start: Offset, now: Now, out: Out) -> None:
+        """The log lacks tombstones that have expired at the leader: empty it, once the controller knows."""
+        self.missed_tombstones = not self.emptying_announced
+        if self.missed_tombstones:
+            out.tell(ReplicaDamaged(self.partition))
+            self._rest(now)
+            return
+        out.note("replica missed expired tombstones, it is copied again", topic=self.name, log=self.log.name)
+        self._begin_at(start, now, out)
 
     def undone(self, now: Now, out: Out) -> None:
         """Records of the leader were not written, and are fetched again.  If the log was emptied for a batch in whose
@@ -298,6 +315,7 @@ class Follower:
         start = start if self.log.tier is None else max(start, self.log.tier.end)
         out.note("log of a replica reset", log=self.log.name, end=self.log.end, start=start)
         self.log.reset(start, now, out)
+        self.missed_tombstones = False
         self.high = self.leader_high = start
         if self.log.remote is not None:
             self.log.remote.want_producers(self.log)
@@ -307,7 +325,13 @@ class Follower:
     @property
     def may_mend(self) -> bool:
         """Whether the log is damaged, and neither the controller nor the leader counts on it."""
-        return bool(self.log.quarantined) and not self.electable and not self.unanswered
+        return self.emptying_announced and bool(self.log.quarantined) and not self.electable and not self.unanswered
+
+    @property
+    def waits_for_controller(self) -> bool:
+        """Whether the log must be emptied, and the controller does not know that yet."""
+        damaged = bool(self.log.quarantined) and not self.electable
+        return (damaged or self.missed_tombstones) and not self.emptying_announced
 
     @property
     def waits_for_tier(self) -> bool:

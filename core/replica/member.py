@@ -40,12 +40,24 @@ class ReplicaContext:
     copied.
     """
 
-    __slots__ = ("brokers", "config", "epoch", "full", "id", "isr_expands", "isr_shrinks", "promised")
+    __slots__ = (
+        "announces_emptying",
+        "brokers",
+        "config",
+        "epoch",
+        "full",
+        "id",
+        "isr_expands",
+        "isr_shrinks",
+        "promised",
+    )
 
     def __init__(self, node: NodeId, brokers: Mapping[NodeId, Registration], config: ReplicaConfig) -> None:
         self.id = node
         self.epoch = NO_BROKER_EPOCH
         self.full = False
+        self.announces_emptying = False
+        """The node passes `ReplicaDamaged` on to a controller, and followers wait for that before they empty a log."""
         self.brokers = brokers
         self.config = config
         self.isr_shrinks = 0

@@ -145,6 +145,8 @@ class Replicas:
         """Replicate a damaged log again as soon as the controller would elect only other replicas.  If an empty log
         led, everything committed would be lost."""
         follower.electable = self.member.id in (*state.isr, *state.elr)
+        if follower.electable and self.member.announces_emptying:
+            follower.emptying_announced = False  # The controller unmarks a replica that joins the ISR.
         if state.leader >= 0:
             self.recopy_if_ready(follower, now, out)
 
@@ -153,6 +155,15 @@ class Replicas:
         if follower.is_ready_to_recopy(now):
             follower.mend(now, out)
             self.following.moved(follower, now, out)
+
+    def emptying_announced(self, partition: TopicPartition, now: Now, out: Out) -> None:
+        """The controller has answered the report that this replica will delete its log.  A replica that is still
+        electable here is reported again when the metadata has changed."""
+        follower = self.by_partition.get(partition)
+        if isinstance(follower, Follower) and not follower.electable:
+            follower.emptying_announced = True
+            if not follower.log.closed:
+                self.recopy_if_ready(follower, now, out)
 
     def damaged(self, log: str, now: Now, out: Out) -> Leader | Follower | None:
         """Handle `LogQuarantined`: returns the replica of the log.  It stops serving, and requests its removal from the

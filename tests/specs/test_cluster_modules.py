@@ -18,7 +18,7 @@ HOME = Path(specs.__path__[0])
 
 COUNTS = {
     "Controller": (11_092, 1839, 11),
-    "Controller_damage": (34_234, 4783, 7),
+    "Controller_damage": (43_182, 5553, 7),
     "Controller_ease": (1705, 314, 9),
     "Controller_failover": (6755, 1063, 11),
     "Controller_leave": (925, 255, 13),

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from odradek.core.errors import Refused
+from odradek.core.log.losses import SET_ASIDE_FOLDER
 from odradek.core.records.batch import CODEC_NAMES
 from odradek.io.tools.offline import bookkeeping
 from odradek.io.tools.offline.batches import Remainder, StoredBatch, batches
@@ -87,6 +88,8 @@ class Dump:
         wanted, directory, file, end = self._wanted, path.resolve().parent, segment_file(path), 0
         logs = self._logs(directory.parent)
         topic = logs.topic(directory.name) or DECODED_TOPICS.get(wanted.decoder or "")
+        if f"{directory.name}/" == SET_ASIDE_FOLDER:
+            topic = topic or path.stem.partition("-")[2].rpartition("-")[0]  # The name is NUMBER-TOPIC-PARTITION.
         named = {} if file is None else {"base_offset": file.base, "revision": file.revision}
         yield {"kind": "file", "file": str(path), **logs.place(directory.name), **named, "bytes": path.stat().st_size}
         for batch in batches(path):

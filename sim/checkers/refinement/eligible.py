@@ -151,7 +151,7 @@ class Eligible:
                 walk.stand({"seen": known, "mute": frozenset()})
                 late = self._late(asks)
                 return [("AlterIsr", (asks, frozenset([one.broker_id for one in isr]), leader)), *late]
-            case "GiveUp", (broker,):
+            case "GiveUp", (broker,) if broker in walk["ctl"]["isr"] | walk["ctl"]["elr"]:
                 walk.stand({"rot": frozenset([broker])})
                 return [("GiveUp", (broker, leader))]
         return None

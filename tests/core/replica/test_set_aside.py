@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from odradek.core.log.losses import SET_ASIDE_FOLDER, UNKNOWN_END
 from odradek.core.records.batch import scan
 from odradek.core.requests.node_state import _state
@@ -131,3 +133,87 @@ def test_a_full_disk_deletes_the_files():
 
     assert kept_offsets(town, 2) == []
     assert len(state(town, 2).losses) == 1
+
+
+def test_a_damaged_replica_outside_the_isr_is_marked_before_it_is_emptied_and_loses_the_last_resort():
+    town = one_holder()
+    start(town, 2)
+    town.cut = {(3, 2)}
+    start(town, 3)
+    assert partition(town).isr == (2,)
+    town.labs[3].act(lambda now, out: log(town, 3).quarantine("rot", out))
+    town.run(1_000)
+    assert partition(town).catching_up == (3,)
+
+    kill(town, 2)
+    start(town, 2, wiped=True)
+    assert (partition(town).leader, partition(town).last_known_elr) == (-1, (4,))
+
+
+def test_a_damaged_replica_keeps_its_log_while_it_cannot_reach_the_controller():
+    town = one_holder()
+    start(town, 2)
+    town.cut = {(3, 2)}
+    start(town, 3)
+    town.cut = {(3, 1)}
+    town.labs[3].act(lambda now, out: log(town, 3).quarantine("rot", out))
+    town.part(3)
+    town.run(3_000)
+    assert log(town, 3).quarantined
+
+    town.cut = set()
+    town.part(3)
+    assert town.run(60_000, lambda: 3 in partition(town).isr)
+    assert (log(town, 3).end, partition(town).catching_up) == (5, ())
+
+
+def test_a_replica_that_missed_tombstones_is_marked_before_it_is_emptied():
+    town = one_holder()
+    start(town, 2)
+    town.cut = {(3, 2)}
+    start(town, 3)
+    (follower,) = town.labs[3].node.broker.replicas.by_partition.values()
+    town.labs[3].act(lambda now, out: follower._copy_again(0, now, out))
+    assert follower.log.end == 2
+
+    town.run(1_000)
+    town.labs[3].act(lambda now, out: follower._copy_again(0, now, out))
+    assert (partition(town).catching_up, follower.log.end) == ((3,), 0)
+
+
+def after_a_crash(nodes, replicas, durability, power_cut):
+    """All nodes end at once, and start again.  Only partition 0 has a record.  Returns the partitions with losses."""
+    town = Town(nodes, boot_id="boot", durability=durability)
+    assert town.run(20_000, lambda: town.ready)
+    topic = CreatableTopic(name="t", num_partitions=4, replication_factor=replicas)
+    town.ask(1, CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
+    town.ask(partition(town).leader, production("t", batch(b"record")), 9)
+    town.labs.clear()
+    town.pairs.clear()
+    town.boot_id = "next boot" if power_cut else "boot"
+    for node in town.roles:
+        town.up(node)
+    assert town.run(30_000, lambda: town.ready)
+    town.run(5_000)
+    partitions = town.labs[1].node.broker.metadata.image.topics["t"].partitions
+    assert [len(partition.isr) for partition in partitions] == [replicas] * 4
+    return [loss.partition for node in town.roles for loss in state(town, node).losses]
+
+
+@pytest.mark.parametrize(("nodes", "replicas"), [(1, 1), (3, 1), (3, 3)])
+@pytest.mark.parametrize(("durability", "power_cut"), [("sync", False), ("sync", True), ("replicated", False)])
+def test_a_crash_that_cannot_lose_records_is_no_loss(nodes, replicas, durability, power_cut):
+    assert after_a_crash(nodes, replicas, durability, power_cut) == []
+
+
+@pytest.mark.parametrize(("nodes", "replicas", "lost"), [(1, 1, []), (3, 1, [0]), (3, 3, [0])])
+def test_a_power_cut_without_sync_is_a_loss_only_for_a_cluster_s_partitions_with_records(nodes, replicas, lost):
+    assert after_a_crash(nodes, replicas, "replicated", power_cut=True) == lost
+
+
+def test_an_empty_disk_that_leads_is_a_loss():
+    town = one_holder()
+    for node in (2, 3, 4):
+        start(town, node, wiped=True)
+
+    assert [loss.first for loss in state(town, partition(town).leader).losses] == [0]

@@ -10,7 +10,7 @@ from odradek.io.tools.offline.durable import DurableFiles
 from odradek.io.tools.offline.quorum import QuorumRecovery
 from odradek.io.tools.offline.survey import Survey
 from tests.support.talk import batch, production
-from tests.support.town import Town, settings
+from tests.support.town import BOTH, Town, settings
 
 
 def recover(town, node, root):
@@ -56,3 +56,37 @@ def test_the_survivor_leads_all_that_it_had_in_sync(tmp_path, power_cut, others_
     assert town.run(30_000, lambda: all(len(partition.isr) == 3 for partition in partitions(town)))
     for lab in town.labs.values():
         assert [replica.log.end for replica in lab.node.broker.replicas.by_partition.values()] == [1, 1, 1]
+
+
+@pytest.mark.parametrize(
+    ("roles", "lost"),
+    [
+        pytest.param(dict.fromkeys((1, 2, 3, 4, 5), BOTH), (3, 4, 5), id="two survivors"),
+        pytest.param({1: "controller", 2: "controller", 3: "controller", 4: "broker", 5: "broker"}, (2, 3), id="apart"),
+    ],
+)
+@pytest.mark.parametrize("power_cut", [False, True])
+def test_the_other_survivors_start_as_they_are_and_serve_all_records(tmp_path, roles, lost, power_cut):
+    town = Town(5, roles, boot_id="an earlier boot" if power_cut else system.boot_id(), durability="replicated")
+    assert town.run(20_000, lambda: town.ready)
+    brokers = [node for node, role in roles.items() if "broker" in role]
+    topic = CreatableTopic(name="t", num_partitions=len(brokers), replication_factor=len(brokers))
+    town.ask(brokers[0], CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
+    town.run(1_000)
+    for number, partition in enumerate(partitions(town)):
+        town.ask(partition.leader, production("t", batch(b"record"), number), 9)
+    for node in roles:
+        town.kill(node)
+
+    recover(town, 1, tmp_path)
+    town.boot_id, town.dynamic = system.boot_id(), True
+    town.up(1)
+    town.dynamic = False
+    for node in sorted(roles.keys() - {1, *lost}):
+        town.up(node)
+
+    survivors = [node for node in brokers if node not in lost]
+    assert town.run(30_000, lambda: town.ready and all(sorted(state.isr) == survivors for state in partitions(town)))
+    for node in survivors:
+        replicas = town.labs[node].node.broker.replicas.by_partition.values()
+        assert [replica.log.end for replica in replicas] == [1] * len(brokers)
