@@ -190,6 +190,7 @@ def after_a_crash(nodes, replicas, durability, power_cut):
     town.ask(partition(town).leader, production("t", batch(b"record")), 9)
     town.labs.clear()
     town.pairs.clear()
+    town.mono += 1_000  # The time is the seed of a process: the new ones must get other incarnation ids.
     town.boot_id = "next boot" if power_cut else "boot"
     for node in town.roles:
         town.up(node)
@@ -206,9 +207,9 @@ def test_a_crash_that_cannot_lose_records_is_no_loss(nodes, replicas, durability
     assert after_a_crash(nodes, replicas, durability, power_cut) == []
 
 
-@pytest.mark.parametrize(("nodes", "replicas", "lost"), [(1, 1, []), (3, 1, [0]), (3, 3, [0])])
-def test_a_power_cut_without_sync_is_a_loss_only_for_a_cluster_s_partitions_with_records(nodes, replicas, lost):
-    assert after_a_crash(nodes, replicas, "replicated", power_cut=True) == lost
+@pytest.mark.parametrize(("nodes", "replicas"), [(1, 1), (3, 1), (3, 3)])
+def test_a_power_cut_without_sync_is_a_loss_only_for_partitions_with_records(nodes, replicas):
+    assert after_a_crash(nodes, replicas, "replicated", power_cut=True) == [0]
 
 
 def test_an_empty_disk_that_leads_is_a_loss():
