@@ -24,6 +24,8 @@ COURSES = {"librdkafka": "sync", "kafka-python": "interval", "aiokafka": "replic
 SLICE = ("--seconds=0", "--rounds=1", "--every=0.7", "--json")
 ATTEMPTS = 2
 RELEASES = sorted(ROOT.glob("tests/released/format-*/release.tar.xz"))
+UPGRADED = (RELEASES[0], RELEASES[-1])
+"""The oldest and the newest release.  `tests/released` takes the data of every release to this one and back."""
 
 
 def faults(client: str) -> tuple[str, ...]:
@@ -101,7 +103,7 @@ def test_three_nodes_keep_what_was_acked_when_they_die_hang_and_lose_one_another
     assert_clean(ordered(tmp_path / "history.jsonl", *kind), struck)
 
 
-@pytest.mark.parametrize("older", [str(one) for one in RELEASES], ids=[one.parent.name for one in RELEASES])
+@pytest.mark.parametrize("older", [str(path) for path in UPGRADED], ids=[path.parent.name for path in UPGRADED])
 def test_no_operation_of_a_client_fails_when_a_cluster_is_upgraded_node_by_node_and_back(
     tmp_path: Path, older: str
 ) -> None:
