@@ -1,9 +1,9 @@
-"""The comparison of mirrored topics with their source, which `promote` and `verify` share.
+"""This module compares mirrored topics with their source, for both `promote` and `verify`.
 
 It covers what a client can observe, except the contents of old records: partitions, log start, end and last stable
-offset, the last batch, settings, the offsets of groups, and topics that stay behind.  So its time does not depend on
-the size of a topic.  It changes nothing.  The target is always read before the source, so that a source that still
-grows makes a copy look behind, never ahead.
+offset, the last batch, settings, the offsets of groups, and the selected topics of the source that are not mirrored.
+So its time does not depend on the size of a topic.  It changes nothing.  The target is always read before the source,
+so that a source that still grows makes a copy look behind, never ahead.
 """
 
 from collections.abc import Iterator, Mapping
@@ -26,7 +26,8 @@ LANE = "promotion"
 RETRY_MS = 200
 NAMED_MAX = 5
 CATCH_UP_MS = 5000
-"""For how long a difference that no mirror removes must last before a promotion gives up."""
+"""For how long a promotion must see a difference that no mirror removes before it gives up. The two clusters are not
+read at the same instant, and a leader may just have changed, so one sighting proves nothing."""
 
 ROUND_WAIT_MS = 8000
 """For how long `Verification` waits for the next round of a running mirror, which has one every 5 s."""
@@ -37,7 +38,7 @@ class DifferenceKind(Enum):
     HEAD_MISSING = "the copy begins later than its source"
     STALE = "the copy has an old log start, number of partitions or setting, which a running mirror corrects"
     BEHIND = "records or offsets of a group are not copied yet, or a transaction is open"
-    GROUP = "a group would go on elsewhere than at the source, and no mirror will change that"
+    GROUP = "a group would resume at another offset than at the source, and no mirror will change that"
     NOT_COPIED = "the mirror leaves this out"
 
 
@@ -50,13 +51,17 @@ class Difference(NamedTuple):
 
 
 def named(items: list[str] | list[NamedPartition]) -> str:
-    """The first few."""
+    """Join the first `NAMED_MAX` items with commas, and say how many more there are."""
     more = f" and {len(items) - NAMED_MAX:,} more" if len(items) > NAMED_MAX else ""
     return ", ".join(map(str, items[:NAMED_MAX])) + more
 
 
 class ComparingMachine(AskingMachine):
-    """A machine that can compare both clusters.  Its scripts raise `MirrorSetback` if a side cannot be read."""
+    """The base class of the machines that compare the source with the target.
+
+    Its methods that return a `Script` are generators which yield requests.  They raise `MirrorSetback`, a retriable
+    error, if one of the clusters cannot be read.
+    """
 
     def __init__(self, topic_choice: NameChoice, group_choice: NameChoice) -> None:
         super().__init__()
@@ -67,7 +72,8 @@ class ComparingMachine(AskingMachine):
         self.topics: dict[str, wire.DescribedMirror] = {}
         """The chosen topics that are or were mirrored."""
         self.statuses: dict[NamedPartition, wire.MirrorStatus] = {}
-        """The copies at the last look.  One whose leader did not answer is missing."""
+        """The status of each partition at the target, as last read. A partition whose leader did not respond is
+        absent."""
         self._first_reports: dict[NamedPartition, int] = {}
         """The time of the mirror's last report about each partition, when this machine first saw the partition."""
 
@@ -98,7 +104,8 @@ class ComparingMachine(AskingMachine):
                     self._first_reports.setdefault(partition, row.reported_ms)
 
     def read_source(self, ends: Mapping[NamedPartition, tuple[Offset, int]]) -> Script[dict[NamedPartition, SourceLog]]:
-        """See `read_logs`."""
+        """Read the offsets of each partition at the source, and whether its log diverges from the copy. `ends` has the
+        end offset of each copy, and the source's leader epoch of its last batch."""
         found = {}
         for node, partitions in self.source.by_leader(ends).items():
             for portion in in_portions(partitions, wire.PARTITIONS_MAX):
@@ -208,8 +215,8 @@ class ComparingMachine(AskingMachine):
         return found
 
     def _compacted_copies(self, name: str) -> Iterator[Difference]:
-        """For a topic that the source does not compact.  If it once did, it may have removed the same records, and
-        only reading them shows that."""
+        """Report the partitions that the target has compacted, of a topic that the source does not compact. If the
+        source once did, it may have removed the same records, and only reading them shows that."""
         statuses = {partition: self.statuses[partition] for partition in self.partitions_of(name)}
         if compacted := [key for key, status in statuses.items() if status.compacted_end > status.log_start_offset]:
             text = (
@@ -248,7 +255,8 @@ def _compare_log(partition: NamedPartition, log: SourceLog, copy: wire.MirrorSta
 def _compare_group(
     name: str, original: SeenGroup | None, copy: SeenGroup | None, ends: Mapping[NamedPartition, Offset]
 ) -> Iterator[Difference]:
-    """At most one difference of each kind, which names the partitions."""
+    """Compare the committed offsets of one group at the source (`original`) and at the target (`copy`). Yields at most
+    one difference of each kind, which names the partitions."""
     there = {} if original is None else original.marks
     here = {} if copy is None else copy.marks
     writable = {} if original is None or (copy is not None and copy.active) else due(original, copy, ends)

@@ -48,7 +48,8 @@ class EffectFailed:
 
 
 class _Completion:
-    """Passes the result of one disk effect to its continuation (see `FileReader`)."""
+    """Passes the result of one read or write of the disk to its continuation. A write that fails for another reason
+    than a full disk fails the whole data directory, as it does for a log."""
 
     def __init__(self, broker: Broker, then: Continuation, writes: bool) -> None:
         self._store = broker.store
@@ -79,7 +80,7 @@ class SetAside:
         self._saving = False
         self._unsaved = False
         self._after_save: list[Continuation] = []
-        """Those that wait for the next write of `LOSSES_FILE`."""
+        """The continuations to run when the next write of `LOSSES_FILE` has ended."""
 
     def _token(self, then: Continuation, writes: bool = True) -> Any:
         return self._broker.expect_read(_Completion(self._broker, then, writes))
@@ -161,7 +162,11 @@ class SetAside:
             self._save(out)
 
     def dismiss(self, numbers: Collection[int], unlisted: bool, then: Continuation, out: Out) -> None:
-        """Stop reporting these losses; their files stay until they expire.  `then` runs when that is durable."""
+        """Stop reporting the losses with these numbers; their files stay until they expire.
+
+        With `unlisted`, also clear the count of the losses that did not fit into the list.  `then` runs when the list
+        is durable, or with an `EffectFailed` if the disk is full.
+        """
         for loss in self.losses.undismissed:
             if loss.number in numbers and loss.file:
                 self.losses.by_number[loss.number] = loss._replace(dismissed=True)
@@ -268,7 +273,7 @@ class SetAside:
     # Deleting ----------------------------------------------------------------------------------------------------
 
     def disk_full(self, out: Out) -> None:
-        """Delete all files."""
+        """Delete every file with records that were set aside. Their losses are still reported."""
         for loss in list(self.losses.by_number.values()):
             if loss.file:
                 self._delete(loss, "the disk is full", out)

@@ -1,15 +1,17 @@
-"""What this broker has seen with its own requests of the objects of its tiered replicas.
+"""This module tracks which uploaded records this broker has itself read from its bucket.
 
-The metadata says that some leader once uploaded a range of offsets.  It does not say that this broker has the same
-bucket, that its keys may read, or that the objects are still there.  So a replica gives up local records only after it
-has read them from its own bucket, with the right checksums, shortly before.  Until then it keeps them.
+The metadata has a tier for each tiered partition: the range of offsets that its leaders have uploaded.  That does not
+prove that this broker has the same bucket, that its credentials allow reading, or that the objects are still there.  So
+a replica gives up local records only after it has read them from its own bucket, with the right checksums, shortly
+before.  Until then it keeps them.
 
 Four kinds of inspection (`inspections.py`) gather the evidence:
 
-* a `Confirmation` reads what local retention wants to delete, or what a short or damaged log gives up when emptied;
-* an `Audit` compares listings with the manifest, a few in each periodic check;
-* an `Investigation` follows a read that has failed;
-* a `Recheck` reads the known losses again in each periodic check, and repairs those that the local log can.
+* A `Confirmation` reads the records that local retention wants to delete.  It also reads those of a log that is about
+  to be emptied, because it is damaged or ends before the tier does.
+* An `Audit` compares listings of the bucket with the manifest, a few in each periodic check.
+* An `Investigation` follows a read that has failed.
+* A `Recheck` reads the known losses again in each periodic check, and uploads those again that the local log still has.
 
 Nothing here is stored.  After a restart the audit finds missing objects again, and a reader finds damaged ones.
 """
@@ -38,7 +40,7 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 RUNNING_MAX: Final[dict[type[Inspection], int]] = {Investigation: 2, Recheck: 2, Confirmation: 4, Audit: 1}
-"""So many inspections of each kind run at a time.  Each kind has its own queue, so that none starves another."""
+"""How many inspections of each kind may run at a time. Each kind has its own queue, so that none starves another."""
 
 AUDITS_PER_CHECK: Final = 10
 """So many audits, each with one listing, begin in one periodic check.  Clouds charge for listings."""
@@ -62,7 +64,7 @@ class UnreadableRange(NamedTuple):
     end: Offset
     """The offset after the last one."""
     why: str
-    """That of a `LostRange`, or of the failed request that keeps the replica from deleting these records."""
+    """The reason: either `LostRange.why`, or the error of the request that should have confirmed these records."""
     name: str
     """The first object concerned; empty if a request has failed."""
     is_local: bool
@@ -70,7 +72,10 @@ class UnreadableRange(NamedTuple):
 
 
 class ReplicaEvidence:
-    """What one replica knows about one generation of its tier."""
+    """What one replica has verified about the uploaded records of its partition.
+
+    It holds for one generation of the tier.  A new generation begins when tiering is switched off and on again.
+    """
 
     def __init__(self, checks: BucketChecks, partition: TopicPartition, log: Log, generation: int) -> None:
         self.checks = checks
@@ -122,13 +127,15 @@ class ReplicaEvidence:
 
     @property
     def _unconfirmed_from(self) -> Offset:
-        """The first offset that needs evidence.  Those before the tier's start are deleted by a decision."""
+        """The first local offset that is not confirmed. Offsets before the tier's start need no confirmation, because
+        retention or DeleteRecords has deleted them for all replicas."""
         return max(self.confirmed, local_range(self.log)[0], self.tier.start)
 
     # Deleting local records --------------------------------------------------------------------------------------
 
     def deletable_until(self, wanted: Offset, now: Now) -> Offset:
-        """See `RemoteRecords.confirmed_until`."""
+        """Return the offset, at most `wanted`, before which the local records may be deleted now, and queue a
+        confirmation for the rest."""
         if now.mono - self._confirmed_at > EVIDENCE_MS * MS and Confirmation not in self.running:
             self.confirmed = 0
         self.wanted = max(self.wanted, wanted)
@@ -145,7 +152,8 @@ class ReplicaEvidence:
         self._failure = ""
 
     def expire(self, now: Now, out: Out) -> None:
-        """Let the replica do what has waited for evidence.  A follower that waits to restart its log asks by itself."""
+        """Retry, when the timer fires, all that has waited for a confirmation: becoming the leader, copying a damaged
+        follower again, and local retention. A follower that waits to restart its log retries by itself."""
         broker = self.checks.broker
         if broker.ready and self.partition in broker.replicas.by_partition and not self.log.closed:
             broker.use_tiering().lead_if_waiting(self.partition, now, out)
@@ -161,7 +169,8 @@ class ReplicaEvidence:
     # Inspections -------------------------------------------------------------------------------------------------
 
     def visit(self, now: Now, out: Out) -> None:
-        """The periodic check."""
+        """Do this replica's part of the periodic check: queue a recheck of known losses and an audit that is due, and
+        have local retention evaluated again."""
         self.forget_deleted(out)
         if self.losses.ranges:
             self.checks.enqueue(Recheck, self)
@@ -174,7 +183,7 @@ class ReplicaEvidence:
             self.checks.broker.timers.set(self, now.mono)
 
     def forget_deleted(self, out: Out) -> None:
-        """Records before the start of the tier are no loss."""
+        """Forget the lost ranges before the start of the tier, which are deleted anyway, and log when none remains."""
         self.losses.remove(0, self.tier.start)
         if self._has_logged_loss and not self.losses.ranges:
             self._has_logged_loss = False
@@ -188,7 +197,7 @@ class ReplicaEvidence:
         self.checks.enqueue(Audit, self)
 
     def new_inspection(self, kind: type[Inspection]) -> Inspection | None:
-        """It is this replica's turn.  Returns None if it needs no such inspection any more."""
+        """Create an inspection of this kind, now that it may run. Returns None if it is not needed any more."""
         if not self.is_current or not self.tier.manifest:
             return None
         tier = self.tier
@@ -222,7 +231,7 @@ class ReplicaEvidence:
     def inspection_ended(self, inspection: Inspection, now: Now, out: Out) -> None:
         """An inspection is over, with or without a result."""
         self.running.remove(type(inspection))
-        self.checks.turn_ended(type(inspection))
+        self.checks.free_slot(type(inspection))
         if not self.is_current:
             return
         self.forget_deleted(out)
@@ -283,13 +292,14 @@ class BucketChecks:
         return evidence
 
     def begin_check(self) -> None:
-        """The periodic check begins."""
+        """Count a new periodic check, renew its budget of audits, and schedule the queued inspections."""
         self.check_number += 1
         self._audits_left = AUDITS_PER_CHECK
         self.broker.timers.set(self, 0)
 
     def read_failed(self, key: Range) -> None:
-        """The store has answered a download without the bytes that were put."""
+        """Queue an investigation of a download that found its object missing or damaged. `key` begins with the name of
+        the object and the position of the first byte."""
         name = names.parse_name(key[0])
         replica = None if name is None else self.broker.replicas.by_partition.get(name.partition)
         if name is None or replica is None:
@@ -305,8 +315,8 @@ class BucketChecks:
             self._queues[kind][evidence.partition] = None
             self.broker.timers.set(self, 0)
 
-    def turn_ended(self, kind: type[Inspection]) -> None:
-        """An inspection has ended."""
+    def free_slot(self, kind: type[Inspection]) -> None:
+        """Free the slot of an inspection of this kind that has ended, and schedule the next one."""
         self._running[kind] -= 1
         self.broker.timers.set(self, 0)
 
