@@ -1,8 +1,9 @@
-"""The settings of a broker and of a topic as typed values, made from text.
+"""This module turns the text of broker and topic settings into typed, validated values.
 
-Knows: the tables (`config.broker`, `config.topic`), which settings replace others, and which must agree.  Does not
-know: files, environment variables, or who asked.
-Invariant: every `BrokerConfig` and `TopicConfig` is valid; for text that is not, `ConfigError` is raised.
+The definitions are in `config.broker` and `config.topic`.  Here synonyms are applied, and settings are checked against
+each other.  Reading files and environment variables is left to the caller.
+
+Invariant: every `BrokerConfig` and `TopicConfig` is valid; invalid text raises `ConfigError`.
 """
 
 from collections.abc import Mapping
@@ -55,31 +56,30 @@ __all__ = [
 class BrokerConfig(NamedTuple):
     """All settings of a broker, each under its name with dots turned into underscores; units are in the names.
 
-    Settings that only replace others (`log.retention.hours`, `broker.id`) are already applied.  `properties` is the
-    text with which the broker was started, implemented settings only; `without_effect` names the settings that were
-    accepted and have no effect here, in order.  `ignored` is the text of those that are not implemented, and `warnings`
-    has a name and a reason for each setting that its user should look at.
-
-    `listeners` are those for clients, `controller_listeners` those for the quorum.  The advertised ones are only those
-    that were set.  `inter_broker_listener_name` is never empty on a broker.  `alone`: this node is a quorum of its own.
-    `secured` has the protocol of each listener with TLS or SASL; their settings are read from `properties`.
+    Synonyms such as `log.retention.hours` and `broker.id` are already applied, and have no field.
     """
 
     node_id: int
     alone: bool
+    """Whether this node is the only member of its quorum."""
     secured: Mapping[str, str]
+    """The protocol of each listener with TLS or SASL, by name. Their settings are read from `properties`."""
     process_roles: tuple[str, ...]
     broker_machine: int | None
     broker_rack: str | None
     log_dirs: tuple[str, ...]
     listeners: tuple[Listener, ...]
+    """The listeners for clients."""
     advertised_listeners: tuple[Listener, ...]
+    """Only the addresses that were set explicitly, as in `advertised_controller_listeners`."""
     inter_broker_listener_name: str
+    """Never empty on a broker."""
     broker_heartbeat_interval_ms: int
     broker_session_timeout_ms: int
     controlled_shutdown_enable: bool
     controller_listener_names: tuple[str, ...]
     controller_listeners: tuple[Listener, ...]
+    """The listeners for the quorum."""
     advertised_controller_listeners: tuple[Listener, ...]
     controller_quorum_voters: tuple[QuorumVoter, ...]
     controller_quorum_bootstrap_servers: tuple[tuple[str, int], ...]
@@ -274,9 +274,13 @@ class BrokerConfig(NamedTuple):
     logger_format: str
     testing_faults_enable: bool
     properties: Mapping[str, str]
+    """The text of the implemented settings with which the broker was started."""
     without_effect: tuple[str, ...]
+    """The sorted names of the settings that were accepted and have no effect here."""
     ignored: Mapping[str, str]
+    """The text of the accepted settings that are not implemented."""
     warnings: tuple[tuple[str, str], ...]
+    """A name and a reason for each setting that the operator should look at."""
 
 
 class TopicConfig(NamedTuple):
@@ -328,19 +332,19 @@ def parse_broker(properties: Mapping[str, str]) -> BrokerConfig:
     own = {name: properties[name] for name in sorted(properties) if name in BROKER or row_of(name)}
     others = {name: properties[name] for name in sorted(properties) if name not in own}
     own = {name: text for name, text in own.items() if text.strip() or not row_of(name) or name.endswith(HOST_CHECK)}
-    wrong: list[ConfigError] = []
+    errors: list[ConfigError] = []
     warnings = access_warnings(own) + assignor_warnings(properties)
     if others:
         from odradek.core.config import foreign  # noqa: PLC0415 - start-up time
 
         verdicts = {name: foreign.verdict(name, properties) for name in others}
-        wrong += [foreign.refusal(name, why) for name, (why, refused) in verdicts.items() if refused]
+        errors += [foreign.refusal(name, why) for name, (why, refused) in verdicts.items() if refused]
         warnings += [(name, why) for name, (why, _) in verdicts.items() if why]
         if others.get("metadata.log.dir", "").strip():
             own["log.dirs"] = foreign.data_directory(properties)
-    wrong += _unreadable(own)
-    if wrong:
-        raise all_of(wrong)
+    errors += _unreadable(own)
+    if errors:
+        raise all_of(errors)
 
     config = _broker(own, own)._replace(without_effect=tuple(others), ignored=others, warnings=tuple(warnings))
     if config.secured or any(map(row_of, own)):
@@ -352,20 +356,21 @@ def parse_broker(properties: Mapping[str, str]) -> BrokerConfig:
 
 
 def with_dynamic(static: BrokerConfig, cluster: Mapping[str, str], broker: Mapping[str, str]) -> BrokerConfig:
-    """The configuration in force: the settings from the start, overridden by the cluster's defaults, and these by the
+    """The configuration in force: the static settings, overridden by the cluster's dynamic defaults, and these by the
     broker's own dynamic settings (KIP-226).
 
-    The node's place in the cluster stays as it is, with the free ports that were chosen at the start.
+    The node's topology stays as it is, with the free ports that were chosen at startup.
     """
     config = _broker({**static.properties, **_in_effect(cluster), **_in_effect(broker)}, static.properties)
-    return config._replace(**{field: getattr(static, field) for field in _FROM_THE_START})
+    return config._replace(**{field: getattr(static, field) for field in _STATIC_FIELDS})
 
 
 def _in_effect(stored: Mapping[str, str]) -> dict[str, str]:
-    """Earlier releases stored any text under a name that they did not know.  Such text stays without effect."""
+    """The stored settings that are dynamic and valid. Earlier releases stored any text under a name that they did not
+    know; such text is ignored."""
     known = {name: text for name, text in stored.items() if name in BROKER and BROKER[name].dynamic}
-    wrong = [error.name for error in _unreadable(known)]
-    return {name: text for name, text in known.items() if name not in wrong}
+    errors = [error.name for error in _unreadable(known)]
+    return {name: text for name, text in known.items() if name not in errors}
 
 
 def topic_config(overrides: Mapping[str, str], broker: BrokerConfig) -> TopicConfig:
@@ -374,7 +379,7 @@ def topic_config(overrides: Mapping[str, str], broker: BrokerConfig) -> TopicCon
     This includes durability: the topic's value is used, the broker's is the default.  Raises `ConfigError`.
     """
     own: dict[str, Any] = {}
-    wrong: list[ConfigError] = []
+    errors: list[ConfigError] = []
     for name, text in overrides.items():
         setting = ACCEPTED.get(name)
         try:
@@ -382,39 +387,42 @@ def topic_config(overrides: Mapping[str, str], broker: BrokerConfig) -> TopicCon
                 raise _unknown_topic_setting(name)
             own[name] = read(setting, text)
         except ConfigError as error:
-            wrong.append(error)
-    if wrong:
-        raise all_of(wrong)
+            errors.append(error)
+    if errors:
+        raise all_of(errors)
 
     if SMALL_SEGMENTS.name in own:
         own["segment.bytes"] = own[SMALL_SEGMENTS.name]
     values: list[Any] = [
-        own[name] if name in own else getattr(broker, behind) if behind else _UNSET[name] for name, behind in _BEHIND
+        own[name] if name in own else getattr(broker, behind) if behind else _UNSET[name]
+        for name, behind in _BROKER_DEFAULT_FIELDS
     ]
     config = TopicConfig(*values)
     if config.remote_storage_enable:  # The brokers' default may have become `compact` since.
-        config = config._replace(cleanup_policy=tuple(one for one in config.cleanup_policy if one != "compact"))
+        config = config._replace(
+            cleanup_policy=tuple(policy for policy in config.cleanup_policy if policy != "compact")
+        )
     _check_replicas("leader.replication.throttled.replicas", config.leader_replication_throttled_replicas)
     _check_replicas("follower.replication.throttled.replicas", config.follower_replication_throttled_replicas)
     return config
 
 
-def _check_replicas(name: str, named: tuple[str, ...]) -> None:
-    if named in ((), ("*",)):
+def _check_replicas(name: str, replicas: tuple[str, ...]) -> None:
+    if replicas in ((), ("*",)):
         return
-    for one in named:
-        partition, _, node = one.partition(":")
+    for replica in replicas:
+        partition, _, node = replica.partition(":")
         if not all(number.isascii() and number.isdecimal() and len(number) <= 10 for number in (partition, node)):
             raise ConfigError(
                 name,
-                f"Invalid value {shown(one)} for configuration {name}: {name} must be the literal '*' or a list of "
+                f"Invalid value {shown(replica)} for configuration {name}: {name} must be the literal '*' or a list of "
                 "replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],...",
             )
 
 
 def check_topic_settings(overrides: Mapping[str, str], broker: BrokerConfig, internal: bool) -> TopicConfig:
-    """The result of `topic_config`, if a client may request it.  The records of an `internal` topic need segments of
-    the usual minimum.  Raises `ConfigError`."""
+    """Build a topic's configuration like `topic_config`, with the further checks for a client's request. An `internal`
+    topic must keep the usual minimum segment size. Raises `ConfigError`."""
     config = topic_config(overrides, broker)
     _check_gzip_level(overrides)
     if internal and config.segment_bytes < SEGMENT_BYTES_MIN:
@@ -430,14 +438,14 @@ def check_topic_settings(overrides: Mapping[str, str], broker: BrokerConfig, int
 
 
 def _check_gzip_level(texts: Mapping[str, str]) -> None:
-    """Kafka's range has a gap at 0.  Earlier releases stored that value, so the row still has it."""
+    """Reject level 0, as Kafka does. Earlier releases stored that value, so the setting's range includes it."""
     name = "compression.gzip.level"
     if name in texts and read(BROKER[name], texts[name]) == 0:
         raise ConfigError(name, f"Invalid value 0 for configuration {name}: Value must be between 1 and 9, or -1")
 
 
 def check_broker_setting(name: str, text: str | None = None) -> Setting:
-    """The row of a broker setting that may be changed while the broker runs, to `text` if that is given.  Raises
+    """The definition of a broker setting that may be changed while the broker runs, to `text` if that is given. Raises
     `ConfigError` for every other name."""
     setting = BROKER.get(name) or row_of(name)
     if setting is None:
@@ -456,7 +464,7 @@ def check_broker_setting(name: str, text: str | None = None) -> Setting:
 def check_broker_settings(texts: Mapping[str, str], for_all: bool = False) -> None:
     """Raise `ConfigError` with the names of all settings that a client may not set to these values: for one broker, or
     `for_all`."""
-    wrong = []
+    errors = []
     for name, text in texts.items():
         try:
             setting = STRICTER.get(name) or check_broker_setting(name, text)
@@ -466,12 +474,12 @@ def check_broker_settings(texts: Mapping[str, str], for_all: bool = False) -> No
                 why = "Cannot update these configs at default cluster level, broker id must be specified"
                 raise ConfigError(name, f"{why}: {shown(name)}")
         except ConfigError as error:
-            wrong.append(error)
-    if wrong:
-        raise all_of(wrong)
+            errors.append(error)
+    if errors:
+        raise all_of(errors)
 
 
-_FROM_THE_START = (*NodeTopology._fields, "without_effect", "ignored", "warnings")
+_STATIC_FIELDS = (*NodeTopology._fields, "without_effect", "ignored", "warnings")
 
 _ABSORBED = frozenset(name for row in BROKER.values() for name, _ in row.synonyms) | {
     *AUTHENTICATION,
@@ -481,7 +489,9 @@ _ABSORBED = frozenset(name for row in BROKER.values() for name, _ in row.synonym
 }
 """Settings without a field of their own: each is applied to another one, or only checked."""
 
-_BEHIND = tuple((row.name, row.synonyms[0][0].replace(".", "_") if row.synonyms else "") for row in TOPIC.values())
+_BROKER_DEFAULT_FIELDS = tuple(
+    (row.name, row.synonyms[0][0].replace(".", "_") if row.synonyms else "") for row in TOPIC.values()
+)
 _UNSET = {row.name: default(row) for row in TOPIC.values() if not row.synonyms}
 _FIELDS = tuple((row.name, row.field) for row in BROKER.values() if row.name not in _ABSORBED)
 _DEFAULTS = {name: default(row) for name, row in BROKER.items()}
@@ -494,15 +504,15 @@ def _broker(texts: Mapping[str, str], properties: Mapping[str, str]) -> BrokerCo
     for name in filter(texts.__contains__, BROKER):
         values[name] = read(BROKER[name], texts[name])
     node_id = _node_id(values, texts)
-    where = place(node_id, values)
+    topology = place(node_id, values)
     for name, text in ALONE.items():
-        if where.alone and name not in texts:
+        if topology.alone and name not in texts:
             values[name] = read(BROKER[name], text)
-    for row in _WITH_SYNONYMS:
-        values[row.name] = strongest(row, values[row.name], values)
+    for setting in _WITH_SYNONYMS:
+        values[setting.name] = strongest(setting, values[setting.name], values)
 
     fields: dict[str, Any] = {field: values[name] for name, field in _FIELDS}
-    fields |= {"node_id": node_id, **where._asdict()}
+    fields |= {"node_id": node_id, **topology._asdict()}
     log_dirs = values["log.dirs"]
     fields["log_dirs"] = log_dirs if isinstance(log_dirs, tuple) else (log_dirs,)
     fields |= {"properties": dict(properties), "without_effect": (), "ignored": {}, "warnings": ()}
@@ -553,13 +563,13 @@ _ORDERED = (
 
 def _unreadable(texts: Mapping[str, str]) -> list[ConfigError]:
     """What is wrong with the values of settings, each checked alone."""
-    wrong = []
+    errors = []
     for name, text in texts.items():
         try:
             read(row_of(name) or BROKER[name], text)
         except ConfigError as error:
-            wrong.append(error)
-    return wrong
+            errors.append(error)
+    return errors
 
 
 def _unknown_topic_setting(name: str) -> ConfigError:

@@ -1,6 +1,6 @@
-"""Every bound of the broker in one place.  They are passed in at construction, so that the simulator can use tiny ones.
+"""This module holds every bound of the broker. They are passed in, so that the simulator can use tiny ones.
 
-Invariant: a table, buffer or queue in core is bounded by a field of this class or by a Kafka config of its own.
+Invariant: a table, buffer or queue in core is bounded by a field of `Limits` or by a Kafka config of its own.
 """
 
 from __future__ import annotations
@@ -49,16 +49,19 @@ class Limits:
     """Largest request frame: Kafka's `socket.request.max.bytes`."""
 
     decoded_bytes_factor: int = 8
-    """Decoding may cost this many times the frame's bytes ..."""
+    """Decoding a frame may take this many times its size in memory, plus `decoded_bytes_floor`."""
 
     decoded_bytes_floor: int = 4 * MIB
-    """... plus this much: a fetch of 20,000 partitions is small on the wire, but not in memory."""
+    """Memory for decoding that every frame gets: a fetch of 20,000 partitions is small on the wire, but not in
+    memory."""
 
     decoded_bytes_max: int = 16 * MIB
-    """A client's request is decoded in one step, so a frame of more than 1 MiB may cost at most this much ..."""
+    """Memory for decoding a client's frame of more than 1 MiB. It is capped because a request is decoded in one
+    step."""
 
     decoded_bytes_per_partition: int = 640
-    """... plus this much for each partition of the cluster: a request may name them all, each in a topic of its own."""
+    """Bytes added to `decoded_bytes_max` for each partition of the cluster: a request may name them all, each in a
+    topic of its own."""
 
     tags_per_field_set: int = 64
     """Tagged fields in one tag section.  KIP-482 sets no bound; this one is for CVE-2026-111115."""
@@ -100,39 +103,39 @@ class Limits:
     """SCRAM credentials: a user has one for each mechanism."""
 
     tokens_max: int = 10_000
-    """Valid delegation tokens ..."""
+    """Valid delegation tokens of the cluster."""
 
     tokens_per_user: int = 1_000
-    """... and those that one user has requested."""
+    """Valid delegation tokens that one user has requested."""
 
     # Records -----------------------------------------------------------------------------------------------------
     decompressed_bytes_factor: int = 10
-    """A compressed batch may unpack to at most this many times `max.message.bytes` ..."""
+    """A batch may decompress to at most this many times `max.message.bytes`."""
 
     decompressed_bytes_max: int = 64 * MIB
-    """... and never to more than this."""
+    """Largest decompressed batch, whatever `max.message.bytes` is."""
 
     zstd_window_log_max: int = 23
     """zstd frames that ask for a larger window (2^23 = 8 MiB) are refused."""
 
     walked_records_max: int = 100_000
-    """Records of a produced batch in which each must be read ..."""
+    """Records of a produced batch that has to be read record by record."""
 
     walked_headers_max: int = 1_000_000
-    """... and the headers of all its records."""
+    """Headers of all records of a produced batch that has to be read record by record."""
 
     # Work, in units of about a microsecond (see `work`) ------------------------------------------------------------
     work_per_turn: int = 10_000
     """Work for long requests after which the other clients are served."""
 
     request_work_floor: int = 2_000_000
-    """Unpacking, walking and compressing the records of one request may take this much work ..."""
+    """The base budget of one request for decompressing, reading and compressing records."""
 
     request_work_per_byte: int = 8
-    """... plus this much for each byte of a Produce, which is enough for records that were compressed to a tenth ..."""
+    """Work added to that budget for each byte of a Produce; enough for records that were compressed to a tenth."""
 
     request_work_per_lookup: int = 50_000
-    """... or this much for each partition in which a ListOffsets looks for a timestamp."""
+    """Work added to that budget for each partition in which a ListOffsets looks for a timestamp."""
 
     computations_max: int = 4
     """Unpacked batches that are kept from one turn to the next."""
@@ -228,9 +231,9 @@ class Limits:
     tier_uploads: int = 4
     """Partitions that upload at a time."""
     tier_downloads: int = 8
-    """Chunks that are downloaded at a time, and the same number of manifests and indexes ..."""
+    """Chunks that are downloaded at a time, and the same number of manifests and indexes."""
     tier_downloads_waiting: int = 10_000
-    """... and those that wait for it."""
+    """Downloads that wait to start."""
     tier_memory_bytes: int = 32 * MIB
     """Memory for manifests and indexes, and the same amount for the batch boundaries of cached chunks."""
     tier_page_entries: int = 64
@@ -363,7 +366,7 @@ class Limits:
     which versions it supports."""
 
     answer_bytes_max: int = 100 * MIB
-    """Largest frame in which another node may answer; it holds at least one batch, however large."""
+    """Largest response frame from another node; it holds at least one batch, however large."""
 
     links_max: int = 4_000
     """Lanes to other nodes (see `cluster.links`), connected or not."""
@@ -375,11 +378,11 @@ class Limits:
     """Requests of one lane that wait to be sent."""
 
     link_retry_ms_first: int = 50
-    """An address is tried again this long after the first failure, and after twice the time at each further one ..."""
+    """The backoff after the first failure of an address. It doubles with each further failure."""
 
     link_retry_ms_max: int = 500
-    """... up to this; a random part of at most a fifth is added or removed.  (Kafka's inter-broker clients use the same
-    two.)"""
+    """The longest backoff, before a jitter of at most a fifth. Kafka's inter-broker clients use the same two
+    backoffs."""
 
     link_idle_ms_max: int = 300_000
     """An unused lane is closed after this time, before the other node closes it."""
@@ -396,10 +399,11 @@ class Limits:
     """Bytes for incomplete frames of all connections together; beyond it only the oldest of them may grow."""
 
     partial_grace_ms: int = 30_000
-    """An incomplete frame may take this long, plus the time that its received bytes take at ..."""
+    """The connection of an incomplete frame is closed after this time, plus the time that the received bytes take at
+    `partial_bytes_per_s_min`."""
 
     partial_bytes_per_s_min: int = 8 * KIB
-    """... this rate; then its connection is closed."""
+    """The slowest rate at which a frame may arrive, beyond `partial_grace_ms`."""
 
     send_pause_bytes: int = 64 * KIB
     """A connection with more unsent bytes than this is not read from."""

@@ -1,6 +1,7 @@
-"""Settings of the authorizer, of quotas, and of other limits on clients.
+"""This module defines the settings of the authorizer, of quotas, and of other limits on clients.
 
-Knows: the rows, and which of them need another.  Does not know: ACLs and quotas, which are in the metadata.
+The ACLs and quotas themselves are in the cluster metadata.
+
 Invariant: no setting that promises protection is accepted while nothing is protected.
 """
 
@@ -46,7 +47,8 @@ ACCESS: Final = (
 
 
 def rated_listener(name: str) -> str:
-    """The listener whose rate of connections a setting is, in upper case; empty for other settings."""
+    """The upper-case name of the listener whose connection rate the setting `name` limits; empty for any other
+    setting."""
     if not name.startswith("listener.name."):
         return ""
     listener, _, rest = name.removeprefix("listener.name.").partition(".")
@@ -54,8 +56,11 @@ def rated_listener(name: str) -> str:
 
 
 def connection_rates(layers: Iterable[Mapping[str, str]]) -> dict[str, int]:
-    """The rates that limit, by listener; that of the node is under "".  A later layer of settings overrides an earlier
-    one.  Text that is no rate was stored by an earlier release, and stays without effect."""
+    """The connection rate limits by listener name; the limit of the whole node has the key "".
+
+    A later layer of settings overrides an earlier one.  An invalid value, which an earlier release may have stored, is
+    ignored.
+    """
     rates: dict[str, int] = {}
     for layer in layers:
         for name, text in layer.items():
@@ -68,9 +73,9 @@ def connection_rates(layers: Iterable[Mapping[str, str]]) -> dict[str, int]:
 def check_access(properties: Mapping[str, str]) -> None:
     """Raise `ConfigError` for super users that Kafka's authorizer refuses, and for a default denial without an
     authorizer."""
-    for one in _super_users(properties):
-        if ":" not in one and properties.get("authorizer.class.name", "").strip():
-            raise ConfigError("super.users", _not_a_principal(one))
+    for principal in _super_users(properties):
+        if ":" not in principal and properties.get("authorizer.class.name", "").strip():
+            raise ConfigError("super.users", _not_a_principal(principal))
     name = "allow.everyone.if.no.acl.found"
     if properties.get(name, "").strip().lower() == "false" and not properties.get("authorizer.class.name", "").strip():
         raise ConfigError(name, f"{name}=false protects nothing without authorizer.class.name={STANDARD_AUTHORIZER}")
@@ -78,12 +83,16 @@ def check_access(properties: Mapping[str, str]) -> None:
 
 def access_warnings(properties: Mapping[str, str]) -> list[tuple[str, str]]:
     """Super users that never match, as (setting, reason).  They grant nothing, so the node may start."""
-    wrong = [one for one in _super_users(properties) if ":" not in one or ",User:" in one.replace(" ", "")]
-    return [("super.users", _not_a_principal(one)) for one in wrong]
+    wrong = [
+        principal
+        for principal in _super_users(properties)
+        if ":" not in principal or ",User:" in principal.replace(" ", "")
+    ]
+    return [("super.users", _not_a_principal(principal)) for principal in wrong]
 
 
 def _super_users(properties: Mapping[str, str]) -> list[str]:
-    return [one for one in map(str.strip, properties.get("super.users", "").split(";")) if one]
+    return [principal for principal in map(str.strip, properties.get("super.users", "").split(";")) if principal]
 
 
 def _not_a_principal(text: str) -> str:

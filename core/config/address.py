@@ -1,6 +1,7 @@
-"""HOST:PORT, wherever a user writes it: in a setting, an option or a list of brokers.
+"""This module parses HOST:PORT in the forms that Kafka accepts: in a setting, an option or a list of brokers.
 
-Knows: the forms that Kafka's parsers take.  Does not know: whether a host exists, or what an empty host means.
+Hosts are not looked up, and the caller decides what an empty host means.
+
 Invariant: `parse_address(str(address)) == address`.
 """
 
@@ -28,10 +29,10 @@ def parse_address(text: str, default_port: int | None = None) -> Address | None:
     and the port 0.  With `default_port`, a host alone is an address too."""
     if default_port is not None and _lacks_port(text):
         text = f"{text}:{default_port}"
-    found = _FORM.fullmatch(text)
-    if found is None:
+    match = _FORM.fullmatch(text)
+    if match is None:
         return None
-    host, port = found[1] or found[2] or "", int(found[3])
+    host, port = match[1] or match[2] or "", int(match[3])
     return Address(host, port) if port <= PORT_MAX and host.count(":") != 1 else None
 
 

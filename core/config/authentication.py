@@ -1,8 +1,9 @@
-"""The settings of TLS, SASL and delegation tokens, of a node or of a client.
+"""This module defines the settings of TLS, SASL and delegation tokens, and how a listener prefix overrides them.
 
-Knows: the rows, and how a listener overrides them.  Does not know: whether they agree (`config.secured`), the files and
-addresses that they name.
-Invariant: no row can be changed while a node runs, so no client can make it read a file or an address (CVE-2025-27817).
+Nodes and clients both use these settings.  `config.secured` checks that they agree with the listeners.
+
+Invariant: none of these settings can be changed while a node runs, so no client can make a node read a file or an
+address (CVE-2025-27817).
 """
 
 from collections.abc import Mapping
@@ -29,7 +30,7 @@ RETRIEVER: Final = "sasl.oauthbearer.jwt.retriever.class"
 ASSERTION: Final = "sasl.oauthbearer.assertion."
 EXPECTED: Final = "sasl.oauthbearer.expected."
 UNVERIFIED: Final = "sasl.oauthbearer.allow.unverified."
-"""Both are followed by `issuer` or `audience`."""
+"""This prefix, like `EXPECTED`, is followed by `issuer` or `audience`."""
 
 
 def _text(name: str, value: str | None, doc: str, *choices: str) -> Setting:
@@ -49,7 +50,7 @@ def _handler(name: str, kind: str) -> Setting:
 
 
 def _built_in(name: str, doc: str, ending: str, *kinds: str) -> Setting:
-    return _text(name, None, doc, *(f"org.apache.kafka.common.security.oauthbearer.{one}{ending}" for one in kinds))
+    return _text(name, None, doc, *(f"org.apache.kafka.common.security.oauthbearer.{kind}{ending}" for kind in kinds))
 
 
 _BOOLEAN, _INT, _LONG, _LIST = ConfigType.BOOLEAN, ConfigType.INT, ConfigType.LONG, ConfigType.LIST
@@ -156,14 +157,18 @@ def unprefixed(name: str) -> str:
 
 
 def row_of(name: str) -> Setting | None:
-    """The row of one of these settings, also with the prefix of a listener, or of a listener's rate; else None."""
-    row = CONNECTION_RATE if rated_listener(name) else OF_A_LISTENER.get(unprefixed(name))
-    return AUTHENTICATION.get(name) if row is None else row._replace(name=name)
+    """The definition of an authentication setting, with or without a listener prefix, or of a listener's connection
+    rate; None for any other name."""
+    setting = CONNECTION_RATE if rated_listener(name) else OF_A_LISTENER.get(unprefixed(name))
+    return AUTHENTICATION.get(name) if setting is None else setting._replace(name=name)
 
 
 class ListenerSettings:
-    """The settings in force for one listener, and one mechanism on it; without a listener, for a client or a whole
-    node.  The case of a prefix does not matter."""
+    """A view of the settings in force for one listener and one SASL mechanism on it.
+
+    The name with the longest prefix wins, and the case of a prefix does not matter.  Without a listener, this is the
+    view of a client or of a whole node.
+    """
 
     __slots__ = ("_prefixes", "_texts", "listener", "mechanism")
 
@@ -183,21 +188,21 @@ class ListenerSettings:
         return next((prefix + name for prefix in self._prefixes if prefix + name in self._texts), "")
 
     def __getitem__(self, name: str) -> Any:
-        """The value of a setting, of the type in its row.  Raises `ConfigError`."""
-        row, source = AUTHENTICATION[name], self.source(name)
+        """The value of a setting, parsed to its declared type. Raises `ConfigError`."""
+        setting, source = AUTHENTICATION[name], self.source(name)
         if not source:
-            return default(row)
-        return self._texts[source] if row.sensitive else read(row._replace(name=source), self._texts[source])
+            return default(setting)
+        return self._texts[source] if setting.sensitive else read(setting._replace(name=source), self._texts[source])
 
     def chosen(self, *names: str) -> str:
-        """The one of several alternatives that is set, where the listener's own wins; empty if none is.  Raises
-        `ConfigError` if two are."""
+        """The name that is set among several alternative settings; empty if none is. A name with a longer prefix wins.
+        Raises `ConfigError` if two are set with the same prefix."""
         for prefix in self._prefixes:
-            found = [name for name in names if prefix + name in self._texts]
-            if len(found) > 1:
-                raise self.error(found[0], f"{prefix}{found[1]} is set too: remove one of them")
-            if found:
-                return found[0]
+            present = [name for name in names if prefix + name in self._texts]
+            if len(present) > 1:
+                raise self.error(present[0], f"{prefix}{present[1]} is set too: remove one of them")
+            if present:
+                return present[0]
         return ""
 
     def error(self, name: str, message: str) -> ConfigError:

@@ -1,8 +1,8 @@
-"""The table of broker settings that this broker implements, with Kafka's defaults unless the text says otherwise.
+"""This module is the table of the broker settings that are implemented here.
 
-Knows: names, types, ranges, which settings may change while the broker runs, and which are used in place of others.
-Does not know: any node.
-Invariant: every row is implemented; settings that Kafka has and this broker does not are in `kafka`.
+A default is Kafka's unless the help text says otherwise.
+
+Invariant: every setting in the table is implemented; Kafka's other settings are in `config.kafka`.
 """
 
 from odradek.core.config.access import ACCESS

@@ -1,6 +1,5 @@
-"""The broker settings of compaction, with Kafka's names and defaults.
+"""This module defines the broker settings of log compaction, with Kafka's names and defaults.
 
-Knows: names, types and ranges.  Does not know: any node.
 Invariant: every value that an earlier release accepted and stored is still in range.
 """
 

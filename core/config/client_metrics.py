@@ -1,6 +1,5 @@
-"""The settings of a subscription to the metrics of clients (KIP-714).
+"""This module defines and validates the settings of a client metrics subscription (KIP-714).
 
-Knows: the rows, and the properties of a client that `match` can name.  Does not know: any client.
 Invariant: every `MetricsSubscription` is valid.
 """
 
@@ -30,21 +29,24 @@ SUBSCRIPTION: Final = {
 
 
 class MetricsSubscription(NamedTuple):
-    """`match` has a pattern for some of `SELECTORS`."""
+    """A subscription says which clients push which metrics, and how often."""
 
     interval_ms: int
     match: dict[str, Pattern]
+    """The patterns that a client must match, by the name of a client property in `SELECTORS`."""
     metrics: tuple[str, ...]
 
 
 def subscription(texts: Mapping[str, str]) -> MetricsSubscription:
-    """Raises `ConfigError`."""
+    """Parse the settings of a subscription. Raises `ConfigError`."""
     for name, text in texts.items():
         if name not in SUBSCRIPTION:
             raise ConfigError(name, f"Unknown client metrics configuration: {shown(name)}")
         if len(text) > CHARS_MAX[name]:
             raise ConfigError(name, f"{name} has at most {CHARS_MAX[name]} characters: use several subscriptions.")
-    values: dict[str, Any] = {name: read(row, texts.get(name, row.default or "")) for name, row in SUBSCRIPTION.items()}
+    values: dict[str, Any] = {
+        name: read(setting, texts.get(name, setting.default or "")) for name, setting in SUBSCRIPTION.items()
+    }
     return MetricsSubscription(values["interval.ms"], dict(map(_selector, values["match"])), values["metrics"])
 
 

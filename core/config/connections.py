@@ -1,7 +1,6 @@
-"""The limits of connections for single addresses: `max.connections.per.ip.overrides`.
+"""This module parses `max.connections.per.ip.overrides`, the connection limits of single addresses.
 
-Knows: the syntax of that setting.  Does not know: any connection.
-Invariant: the keys are addresses as the driver writes those of its peers; no name is looked up.
+Invariant: addresses are normalized to the form in which the driver reports its peers; no host name is looked up.
 """
 
 from collections.abc import Mapping
@@ -24,11 +23,11 @@ _NUMBER: Final = Setting(OVERRIDES.name, ConfigType.INT, None, "One limit.", 0, 
 @lru_cache(maxsize=4)
 def limits_by_address(text: str) -> Mapping[str, int]:
     """The limits in a value of the setting.  Raises `ConfigError`."""
-    found: dict[str, int] = {}
+    limits: dict[str, int] = {}
     for entry in filter(str.strip, text.split(",")):
         host, _, number = entry.rpartition(":")
-        found |= dict.fromkeys(_addresses(host.strip()), int(str(read(_NUMBER, number))))
-    return found
+        limits |= dict.fromkeys(_addresses(host.strip()), int(str(read(_NUMBER, number))))
+    return limits
 
 
 def _addresses(host: str) -> tuple[str, ...]:

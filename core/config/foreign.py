@@ -1,9 +1,10 @@
-"""What becomes of a broker setting that this broker does not implement.  Imported only when one is named.
+"""This module decides whether a broker setting that is not implemented here is rejected or ignored.
 
-Knows: which settings promise security or durability, and which a client would miss.  Does not know: where a setting
-came from: the rules are the same for a file, a variable and an option.
-Invariant: a setting is refused only if ignoring it would break a promise of security or durability.  Every other one is
-ignored: with a warning, unless it tunes a part that this broker does not have.
+It is imported only when such a setting occurs.  The rules are the same for a file, an environment variable and an
+option.
+
+Invariant: a setting is rejected only if ignoring it would break a guarantee of security or durability.  Every other
+setting is ignored: with a warning, unless it tunes a part that this broker does not have.
 """
 
 import re
@@ -92,21 +93,22 @@ _BITNAMI: Final = "cfg."
 
 
 class SettingVerdict(NamedTuple):
-    """`why` is the reason for a refusal or for a warning; it is empty for a setting that is ignored silently."""
+    """The decision about one setting that is not implemented: reject it, warn about it, or ignore it."""
 
     why: str = ""
+    """The reason for the rejection or the warning; empty for a setting that is ignored silently."""
     refused: bool = False
 
 
 def verdict(name: str, properties: Mapping[str, str]) -> SettingVerdict:
-    """What becomes of one of the settings with which a node starts.  An empty value asks for nothing."""
-    text, row = properties[name].strip(), kafkas_row(name)
-    if not text or (row is not None and _is_default(row, text)):
+    """Decide about one unimplemented setting with which a node starts. An empty value is ignored silently."""
+    text, setting = properties[name].strip(), kafkas_row(name)
+    if not text or (setting is not None and _is_default(setting, text)):
         return SettingVerdict()
     if name == _TIERING and text.lower() == "true" and properties.get(URL, "").strip():
         return SettingVerdict()
-    if row is not None:
-        return _of_kafka(row, text, properties)
+    if setting is not None:
+        return _of_kafka(setting, text, properties)
     if name in REMOVED:
         # Without roles, each broker of a cluster with ZooKeeper would become a cluster of its own.
         return SettingVerdict(REMOVED[name], name == "zookeeper.connect" and "process.roles" not in properties)
@@ -121,17 +123,17 @@ def refusal(name: str, why: str) -> ConfigError:
 
 
 def changeable(name: str, text: str | None = None) -> Setting | None:
-    """The row with which a client's value of this setting is checked and stored; None if the setting is read-only.
+    """The definition against which a client's value of this setting is checked; None if the setting is read-only.
 
-    A response has no place for a warning, so what would be one at the start raises `ConfigError` here; but a name that
-    is unlike all others is a custom setting, as in Kafka.
+    A response cannot carry a warning, so a value that would cause a warning at startup raises `ConfigError` here.  A
+    name that resembles no known setting is a custom setting, as in Kafka.
     """
-    row, base = kafkas_row(name), unprefixed(name)
-    if row is not None:
-        why = REFUSED.get(base) or MISSED.get(base) or (_PLUGIN if row.type is ConfigType.CLASS else "")
-        if row.dynamic and why and (text is None or (text.strip() and not _is_default(row, text.strip()))):
+    setting, base = kafkas_row(name), unprefixed(name)
+    if setting is not None:
+        why = REFUSED.get(base) or MISSED.get(base) or (_PLUGIN if setting.type is ConfigType.CLASS else "")
+        if setting.dynamic and why and (text is None or (text.strip() and not _is_default(setting, text.strip()))):
             raise refusal(name, why)
-        return row if row.dynamic else None
+        return setting if setting.dynamic else None
     if name in REMOVED or name.startswith((PREFIX, "ssl.", "sasl.", "delegation.token.")):
         raise refusal(name, REMOVED.get(name, _SECURITY))
     meant = similar(name, BROKER)
@@ -141,38 +143,38 @@ def changeable(name: str, text: str | None = None) -> Setting | None:
 
 
 def kafkas_row(name: str) -> Setting | None:
-    """The row of a setting that only Kafka implements, also with the prefix of a listener."""
-    row = UNIMPLEMENTED.get(unprefixed(name))
-    return row if row is None or row.name == name else row._replace(name=name)
+    """The definition of a setting that only Kafka implements, with or without a listener prefix; else None."""
+    setting = UNIMPLEMENTED.get(unprefixed(name))
+    return setting if setting is None or setting.name == name else setting._replace(name=name)
 
 
 def custom(name: str) -> Setting:
-    """The row of a setting that only its user knows.  Its value may be a secret, so it is never shown (as in Kafka)."""
+    """The definition of a custom setting. Its value may be a secret, so it is never shown (as in Kafka)."""
     return Setting(name, ConfigType.UNKNOWN, None, "A custom setting.", dynamic=True, sensitive=True)
 
 
 def has_no_effect(name: str) -> bool:
     """Whether Kafka has the setting, and every value of it may be ignored."""
-    row, base = kafkas_row(name), unprefixed(name)
-    return row is not None and base not in REFUSED and not (_layer(base) and _CHECKS.search(base))
+    setting, base = kafkas_row(name), unprefixed(name)
+    return setting is not None and base not in REFUSED and not (_layer(base) and _CHECKS.search(base))
 
 
-def _is_default(row: Setting, text: str) -> bool:
-    return row.default == (text.lower() if row.type is ConfigType.BOOLEAN else text)
+def _is_default(setting: Setting, text: str) -> bool:
+    return setting.default == (text.lower() if setting.type is ConfigType.BOOLEAN else text)
 
 
-def _of_kafka(row: Setting, text: str, properties: Mapping[str, str]) -> SettingVerdict:
-    base = unprefixed(row.name)
+def _of_kafka(setting: Setting, text: str, properties: Mapping[str, str]) -> SettingVerdict:
+    base = unprefixed(setting.name)
     if base in REFUSED:
         return SettingVerdict(REFUSED[base], True)
     if base == "config.providers":  # The driver removes this setting when it has replaced the references.
-        return SettingVerdict("its references were not resolved", any("${" in one for one in properties.values()))
+        return SettingVerdict("its references were not resolved", any("${" in value for value in properties.values()))
     if not has_no_effect(base):
-        return SettingVerdict(_PLUGIN if row.type is ConfigType.CLASS else _SECURITY, _is_used(base, properties))
+        return SettingVerdict(_PLUGIN if setting.type is ConfigType.CLASS else _SECURITY, _is_used(base, properties))
     if base == "metadata.log.dir" and text == data_directory(properties):
         return SettingVerdict()
     try:
-        read(row, text)
+        read(setting, text)
     except ConfigError as error:
         return SettingVerdict(error.message)
     return SettingVerdict(MISSED.get(base) or MISSED_AT_START.get(base, ""))
@@ -186,7 +188,7 @@ def data_directory(properties: Mapping[str, str]) -> str:
 
 
 def _unknown(name: str, text: str, properties: Mapping[str, str]) -> SettingVerdict:
-    """A name that Kafka ignores.  It may be a mistyped one, or one for the variables of Bitnami's image."""
+    """Decide about a name that Kafka ignores. It may be mistyped, or have the prefix of Bitnami's image."""
     plain = name.removeprefix(_BITNAMI)
     base = unprefixed(plain)
     meant = base if base in BROKER else similar(base, BROKER)
@@ -201,7 +203,9 @@ def _unknown(name: str, text: str, properties: Mapping[str, str]) -> SettingVerd
         why = f"neither Kafka nor this broker knows it; did you mean {meant}?"
     if text == BROKER[meant].default or plain.removesuffix(base) + meant in properties:
         return SettingVerdict(why)
-    secures = meant == "listeners" and any("SSL" in one or "SASL" in one for one in _meant_protocols(text, properties))
+    secures = meant == "listeners" and any(
+        "SSL" in protocol or "SASL" in protocol for protocol in _meant_protocols(text, properties)
+    )
     return SettingVerdict(why, meant in PROMISES or secures or _is_used(meant, properties))
 
 
@@ -217,4 +221,4 @@ def _layer(name: str) -> str:
 
 def _is_used(name: str, properties: Mapping[str, str]) -> bool:
     """Whether the setting belongs to TLS or SASL, and a listener has that layer."""
-    return bool(layer := _layer(name)) and any(layer in one for one in protocols_named(properties).values())
+    return bool(layer := _layer(name)) and any(layer in protocol for protocol in protocols_named(properties).values())

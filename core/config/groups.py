@@ -1,6 +1,4 @@
-"""The settings of groups with epochs: those of the broker, and those that one group can have of its own.
-
-Knows: names, types and ranges.  Does not know: any group.
+"""This module defines the settings of consumer, share and streams groups, for the broker and for a single group.
 
 A setting `NAME` of a group replaces the broker's `group.NAME`.  If the broker has bounds for it, they are named like
 `group.consumer.min.session.timeout.ms`.

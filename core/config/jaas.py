@@ -1,7 +1,7 @@
-"""The credentials in the settings of SASL: `sasl.jaas.config`, and the plain settings that replace its options.
+"""This module reads SASL credentials from `sasl.jaas.config`, and from the plain settings that replace its options.
 
-Knows: the syntax of one JAAS module, and the names of Kafka's modules.  Does not know: how a mechanism works.
-Invariant: a module is a name to compare, never a class to load (CVE-2023-25194).  No error contains a part of the text.
+Invariant: a login module is a name to compare, never a class to load (CVE-2023-25194).  No error contains a part of the
+JAAS text.
 """
 
 import re
@@ -43,13 +43,13 @@ def parse(text: str) -> tuple[tuple[str, ...], dict[str, str]]:
     module = head[1].rpartition(".")[2]
     if module not in _MODULES:
         raise ValueError(NO_KERBEROS if module == "Krb5LoginModule" else f"use one of {', '.join(_MODULES)}")
-    found, at = {}, head.end()
-    while option := _OPTION.match(text, at):
-        found[_unquoted(option[1])] = _unquoted(option[2])
-        at = option.end()
-    if text[at:].strip() != ";":
-        raise ValueError(f'expected NAME="VALUE" or the final ; after character {at}')
-    return _MODULES[module], found
+    module_options, position = {}, head.end()
+    while option := _OPTION.match(text, position):
+        module_options[_unquoted(option[1])] = _unquoted(option[2])
+        position = option.end()
+    if text[position:].strip() != ";":
+        raise ValueError(f'expected NAME="VALUE" or the final ; after character {position}')
+    return _MODULES[module], module_options
 
 
 def _unquoted(word: str) -> str:
@@ -57,7 +57,8 @@ def _unquoted(word: str) -> str:
 
 
 def module_of(settings: ListenerSettings) -> tuple[tuple[str, ...], dict[str, str]]:
-    """`parse` of the setting; nothing if it is not set.  Raises `ConfigError`."""
+    """The mechanisms and options of the login module in `sasl.jaas.config`; both are empty if it is not set. Raises
+    `ConfigError`."""
     try:
         return parse(settings[JAAS]) if settings[JAAS] else ((), {})
     except ValueError as error:
@@ -67,18 +68,18 @@ def module_of(settings: ListenerSettings) -> tuple[tuple[str, ...], dict[str, st
 def options(settings: ListenerSettings) -> dict[str, str]:
     """The options for the mechanism of these settings.  A plain setting replaces an option, unless the module has the
     longer prefix.  Raises `ConfigError`."""
-    found = module_of(settings)[1]
+    module_options = module_of(settings)[1]
     prefix = settings.source(JAAS).removesuffix(JAAS)
     for name, option in _AS_OPTION.items():
-        if settings[name] and (option not in found or settings.source(name).startswith(prefix)):
-            found[option] = settings[name]
-    return found
+        if settings[name] and (option not in module_options or settings.source(name).startswith(prefix)):
+            module_options[option] = settings[name]
+    return module_options
 
 
 def plain_users(settings: ListenerSettings) -> dict[str, str]:
     """The passwords of the users that PLAIN accepts, by name."""
-    found = options(settings.of(PLAIN))
-    return {name.removeprefix("user_"): found[name] for name in found if name.startswith("user_")}
+    module_options = options(settings.of(PLAIN))
+    return {name.removeprefix("user_"): module_options[name] for name in module_options if name.startswith("user_")}
 
 
 def known_mechanism(setting: str, text: str) -> str:

@@ -1,8 +1,9 @@
-"""The broker settings of Apache Kafka 4.4 that this broker does not implement.  Imported only when one is named.
+"""This module lists the broker settings of Apache Kafka 4.4 that this broker does not implement.
 
-Knows: their names, types, ranges and defaults, and whether a client may change them.  Does not know: which of them may
-be ignored (`foreign`).
-Invariant: every line agrees with Kafka's `ConfigDef`; a test compares them.  A row of `BROKER` replaces its line here.
+It is imported only when such a setting occurs.  `config.foreign` decides which of them may be ignored.
+
+Invariant: every line agrees with Kafka's `ConfigDef`; a test compares them.  A setting in `BROKER` replaces its line
+here.
 """
 
 from typing import Final

@@ -1,8 +1,9 @@
-"""A node's place in its cluster: its roles, its listeners, and the quorum.
+"""This module parses and validates the topology of a node: its roles, its listeners, and the quorum.
 
-Knows: Kafka's rules for roles, listeners and voters, as its `KafkaConfig` checks them.  Does not know: whether these
-addresses answer.
-Invariant: what `place` returns is consistent: every role has its listener, and every node has a quorum.
+The rules are those of Kafka's `KafkaConfig`.  Whether an address can be reached is not checked.
+
+Invariant: the `NodeTopology` that `place` returns is consistent: every role has its listener, and every node has a
+quorum.
 """
 
 from collections.abc import Iterable, Mapping
@@ -38,7 +39,7 @@ class QuorumVoter(NamedTuple):
 
 
 class NodeTopology(NamedTuple):
-    """See the fields of the same names in `BrokerConfig`."""
+    """The listeners of a node and its way to the quorum. `BrokerConfig` explains the fields."""
 
     listeners: tuple[Listener, ...]
     advertised_listeners: tuple[Listener, ...]
@@ -53,11 +54,11 @@ class NodeTopology(NamedTuple):
 
 
 def place(node_id: int, values: Mapping[str, Value]) -> NodeTopology:
-    """Read the settings of a node's place, and check that they agree.  Raises `ConfigError`."""
+    """Read the settings of roles, listeners and the quorum, and check that they agree. Raises `ConfigError`."""
     roles = _texts(values["process.roles"])
     names = tuple(name.upper() for name in _texts(values["controller.listener.names"]))
     opened = _listeners("listeners", values)
-    told = _listeners("advertised.listeners", values)
+    advertised = _listeners("advertised.listeners", values)
     voters = _voters(values)
     servers = tuple(
         _address("controller.quorum.bootstrap.servers", text, text, "host:port")
@@ -65,16 +66,20 @@ def place(node_id: int, values: Mapping[str, Value]) -> NodeTopology:
     )
     secured = _secured(values, opened, names)
     # As in Kafka, a node with one role may have the advertised listeners of both: its peers share the file.
-    mine = [one.name for one in opened]
-    told = [one for one in told if one.name in mine or (BROKER_ROLE in roles and one.name not in names)]
-    _check_advertised(told, opened)
+    opened_names = [listener.name for listener in opened]
+    advertised = [
+        listener
+        for listener in advertised
+        if listener.name in opened_names or (BROKER_ROLE in roles and listener.name not in names)
+    ]
+    _check_advertised(advertised, opened)
     if not roles:
         raise ConfigError("process.roles", "set it to broker, controller, or both")
 
-    clients = tuple(one for one in opened if one.name not in names)
-    quorum = tuple(one for name in names for one in opened if one.name == name)
-    quorum_told = tuple(one for name in names for one in told if one.name == name)
-    alone = CONTROLLER_ROLE in roles and _alone(node_id, voters, servers, (*quorum, *quorum_told))
+    clients = tuple(listener for listener in opened if listener.name not in names)
+    quorum = tuple(listener for name in names for listener in opened if listener.name == name)
+    quorum_advertised = tuple(listener for name in names for listener in advertised if listener.name == name)
+    alone = CONTROLLER_ROLE in roles and _alone(node_id, voters, servers, (*quorum, *quorum_advertised))
     if BROKER_ROLE not in roles:
         _check_controller_only(clients)
     elif not clients:
@@ -91,7 +96,7 @@ def place(node_id: int, values: Mapping[str, Value]) -> NodeTopology:
         _check_broker_only(node_id, voters, names, quorum)
     between = _between(values, clients, alone, secured) if BROKER_ROLE in roles else ""
     return NodeTopology(
-        clients, tuple(one for one in told if one.name not in names), quorum, quorum_told, names, between, voters,
+        clients, tuple(listener for listener in advertised if listener.name not in names), quorum, quorum_advertised, names, between, voters,
         servers, alone, secured,
     )  # fmt: skip
 
@@ -107,15 +112,18 @@ def listener_name(text: str) -> str:
 
 
 def protocols_named(properties: Mapping[str, str]) -> dict[str, str]:
-    """In settings that are not checked yet: the protocol of each listener that the node opens or connects to."""
+    """The security protocol of each listener that the node opens or connects to. `properties` need not be validated
+    yet."""
     mapped = dict(_pairs(properties.get("listener.security.protocol.map", "")))
     names = (*_names(properties, "listeners"), *_names(properties, "controller.listener.names"))
     return {name: mapped.get(name, name if name in PROTOCOLS else "PLAINTEXT") for name in names}
 
 
 def first_beside_secured(properties: Mapping[str, str]) -> str:
-    """In settings that are not checked yet: the name of the first listener for clients, if any of these has TLS or
-    SASL; else empty.  The one among brokers comes last."""
+    """The name of the first client listener, if any client listener has TLS or SASL; else empty.
+
+    The inter-broker listener counts as the last.  `properties` need not be validated yet.
+    """
     protocols, quorum = protocols_named(properties), _names(properties, "controller.listener.names")
     names = [name for name in protocols if name not in quorum]
     if not any(protocols[name] in PROTOCOLS[1:] for name in names):
@@ -127,7 +135,7 @@ def first_beside_secured(properties: Mapping[str, str]) -> str:
 
 
 def _names(properties: Mapping[str, str], setting: str) -> list[str]:
-    return [listener_name(one) for one in properties.get(setting, "").split(",") if one.strip()]
+    return [listener_name(entry) for entry in properties.get(setting, "").split(",") if entry.strip()]
 
 
 def _pairs(text: str) -> list[tuple[str, str]]:
@@ -142,39 +150,39 @@ def _texts(value: Value) -> tuple[str, ...]:
 
 def _address(setting: str, text: str, whole: str, form: str) -> Address:
     """An address to connect to; `whole` is the list element that contains it.  Without a host it is this machine."""
-    found = parse_address(without_protocol(text))
-    if found is None or not found.port or (found.host and found.host in EVERYWHERE):
+    address = parse_address(without_protocol(text))
+    if address is None or not address.port or (address.host and address.host in EVERYWHERE):
         raise ConfigError(setting, f"'{shown(whole)}' is not {form} of a node that can be connected to")
-    return Address(found.host or "localhost", found.port)
+    return Address(address.host or "localhost", address.port)
 
 
 def _voters(values: Mapping[str, Value]) -> tuple[QuorumVoter, ...]:
     name = "controller.quorum.voters"
-    found: dict[int, QuorumVoter] = {}
+    voters: dict[int, QuorumVoter] = {}
     for text in _texts(values[name]):
         number, at, address = text.partition("@")
         if not (at and number.isascii() and number.isdigit() and int(number[:11]) <= INT_MAX):
             raise ConfigError(name, f"'{shown(text)}' is not id@host:port")
-        if int(number) in found:
+        if int(number) in voters:
             raise ConfigError(name, f"node {int(number)} is listed twice")
-        found[int(number)] = QuorumVoter(int(number), *_address(name, address, text, "id@host:port"))
-    return tuple(found[number] for number in sorted(found))
+        voters[int(number)] = QuorumVoter(int(number), *_address(name, address, text, "id@host:port"))
+    return tuple(voters[number] for number in sorted(voters))
 
 
 def _listeners(setting: str, values: Mapping[str, Value]) -> list[Listener]:
-    found: list[Listener] = []
+    listeners: list[Listener] = []
     for text in _texts(values[setting]):
         name, slashes, address = text.partition("://")
         parsed = parse_address(address)
         if not (slashes and name and parsed):
             raise ConfigError(setting, f"'{shown(text)}' is not NAME://host:port")
-        one = Listener(name.upper(), *parsed)
-        if any(other.name == one.name for other in found):
-            raise ConfigError(setting, f"each listener needs its own name; {one.name} is used twice")
-        if setting == "listeners" and one.port and any(other[1:] == one[1:] for other in found):
-            raise ConfigError(setting, f"each listener needs its own port; {one.port} is used twice")
-        found.append(one)
-    return found
+        listener = Listener(name.upper(), *parsed)
+        if any(other.name == listener.name for other in listeners):
+            raise ConfigError(setting, f"each listener needs its own name; {listener.name} is used twice")
+        if setting == "listeners" and listener.port and any(other[1:] == listener[1:] for other in listeners):
+            raise ConfigError(setting, f"each listener needs its own port; {listener.port} is used twice")
+        listeners.append(listener)
+    return listeners
 
 
 # Checking -------------------------------------------------------------------------------------------------------------
@@ -211,9 +219,9 @@ def _secured(values: Mapping[str, Value], opened: list[Listener], quorum: tuple[
     return secured
 
 
-def _check_advertised(told: Iterable[Listener], opened: Iterable[Listener]) -> None:
+def _check_advertised(advertised: Iterable[Listener], opened: Iterable[Listener]) -> None:
     known = [one.name for one in opened]
-    for one in told:
+    for one in advertised:
         if one.name not in known:
             raise ConfigError("advertised.listeners", f"{one.name} is not one of the listeners ({', '.join(known)})")
         if one.host and one.host in EVERYWHERE:
@@ -224,7 +232,11 @@ def _alone(
     node_id: int, voters: Iterable[QuorumVoter], servers: Iterable[tuple[str, int]], quorum: Iterable[Listener]
 ) -> bool:
     """Whether the settings of the quorum name only this node."""
-    own = [(host, one.port) for one in quorum for host in (one.host, *(_LOOPBACK if one.host in _OPEN_HERE else ()))]
+    own = [
+        (host, listener.port)
+        for listener in quorum
+        for host in (listener.host, *(_LOOPBACK if listener.host in _OPEN_HERE else ()))
+    ]
     return all(voter.id == node_id for voter in voters) and all(server in own for server in servers)
 
 
@@ -241,7 +253,7 @@ def _check_controller(
             f"this node ({node_id}) is a controller, but not among the voters ({', '.join(map(str, ids))}): add it, or "
             "set process.roles=broker",
         )
-    opened = [one.name for one in quorum]
+    opened = [listener.name for listener in quorum]
     missing = [name for name in names if name not in opened]
     if missing:
         raise ConfigError("controller.listener.names", f"{missing[0]} is not one of the listeners; add it there")
@@ -284,8 +296,8 @@ def _check_broker_only(
 def _between(
     values: Mapping[str, Value], clients: tuple[Listener, ...], alone: bool, secured: Mapping[str, str]
 ) -> str:
-    """The listener that brokers use among themselves."""
-    known = [one.name for one in clients]
+    """The name of the inter-broker listener."""
+    known = [listener.name for listener in clients]
     setting = "inter.broker.listener.name"
     named, protocol = values[setting], str(values["security.inter.broker.protocol"] or "").upper()
     if protocol:

@@ -1,7 +1,6 @@
-"""Settings for observing a node: its HTTP listener, the names of its metrics, its log.
+"""This module defines the settings for observing a node: its HTTP listener, the names of its metrics, and its log.
 
-Knows: the rows, and the syntax of the listener's address.  Does not know: HTTP, or how lines are written.
-Invariant: the listener is off unless it is set, and on the loopback address unless a host is named.
+Invariant: the HTTP listener is off unless it is set, and on the loopback address unless a host is named.
 """
 
 from typing import Final

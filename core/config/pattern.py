@@ -1,7 +1,8 @@
-"""Regular expressions that clients supply: of topics, of transactional ids, of the properties of clients.
+"""This module matches the regular expressions that clients supply for topics, transactional ids and client properties.
 
-Knows: RE2, whose syntax Kafka uses for topics and ids too.  Does not know: what is matched.
-Invariant: the time of a match is linear in the text.  `re` may backtrack for hours, and would stop the node.
+It uses RE2, whose syntax Kafka uses for topics and ids too.
+
+Invariant: the time of a match is linear in the text.  Python's `re` may backtrack for hours, and would stop the node.
 """
 
 from typing import Final
@@ -35,7 +36,7 @@ class Pattern:
         return self._program.fullmatch(text.encode(errors="replace")) is not None
 
     def steps(self, text: str) -> int:
-        """At most about so many microseconds `matches` takes."""
+        """An approximate upper bound for the time that `matches` takes on this text, in microseconds."""
         return 3 + self._size * len(text) // 64
 
 
@@ -44,7 +45,7 @@ class OutOfSteps(Exception):
 
 
 class Matcher:
-    """Matches any number of texts, in `steps` steps in all."""
+    """A matcher matches any number of texts within one budget of `steps` (see `Pattern.steps`)."""
 
     def __init__(self, steps: int) -> None:
         self.steps = steps

@@ -1,7 +1,7 @@
-"""`ssl.principal.mapping.rules`: how the subject of a certificate becomes the name of a user (KIP-371).
+"""This module implements `ssl.principal.mapping.rules`, which map the subject of a certificate to a user name
+(KIP-371).
 
-Knows: the syntax of the rules.  Does not know: certificates.
-Invariant: the first rule whose pattern covers the whole subject decides; without one there is no user.
+Invariant: the first rule whose pattern matches the whole subject decides; if no rule matches, there is no user.
 """
 
 import re
@@ -17,25 +17,27 @@ _REFERENCE: Final = re.compile(r"\\(.)|\$([0-9])|\$\{(\w+)\}")
 
 
 class PrincipalRule(NamedTuple):
-    """`replacement` names groups as Java does: `$1`, `${name}`.  `case` is L, U or empty."""
+    """One mapping rule, written as `RULE:pattern/replacement/[LU]`."""
 
     pattern: re.Pattern[str]
     replacement: str
+    """The user name, with references to groups as in Java: `$1`, `${name}`."""
     case: str
+    """"L" converts the name to lower case, "U" to upper case, and "" leaves it."""
 
 
 def rules_of(settings: ListenerSettings) -> tuple[PrincipalRule, ...]:
     """The rules of a listener.  Raises `ConfigError`."""
-    text, at, rules = settings[RULES], 0, []
-    while at < len(text):
-        found = _RULE.match(text, at)
-        if found is None:
-            raise settings.error(RULES, f"'{shown(text[at:])}' is not DEFAULT or RULE:pattern/replacement/[LU]")
+    text, position, rules = settings[RULES], 0, []
+    while position < len(text):
+        match = _RULE.match(text, position)
+        if match is None:
+            raise settings.error(RULES, f"'{shown(text[position:])}' is not DEFAULT or RULE:pattern/replacement/[LU]")
         try:
-            rules.append(_rule("(?s).*", "$0", "") if found[1] is None else _rule(*found.groups()))
+            rules.append(_rule("(?s).*", "$0", "") if match[1] is None else _rule(*match.groups()))
         except (re.error, OverflowError) as error:
-            raise settings.error(RULES, f"'{shown(found[0])}' is invalid: {error}") from None
-        at = found.end()
+            raise settings.error(RULES, f"'{shown(match[0])}' is invalid: {error}") from None
+        position = match.end()
     return tuple(rules)
 
 
@@ -50,11 +52,13 @@ def _rule(pattern: str, replacement: str, case: str) -> PrincipalRule:
 def user_of(rules: tuple[PrincipalRule, ...], subject: str) -> str | None:
     """The user for a subject in the form of RFC 2253; None if no rule matches."""
     for rule in rules:
-        if found := rule.pattern.fullmatch(subject):
-            return _replaced(rule, found)
+        if match := rule.pattern.fullmatch(subject):
+            return _replaced(rule, match)
     return None
 
 
-def _replaced(rule: PrincipalRule, found: re.Match[str]) -> str:
-    name = _REFERENCE.sub(lambda one: one[1] or found[one[3] or int(one[2])] or "", rule.replacement)
+def _replaced(rule: PrincipalRule, match: re.Match[str]) -> str:
+    name = _REFERENCE.sub(
+        lambda reference: reference[1] or match[reference[3] or int(reference[2])] or "", rule.replacement
+    )
     return {"L": name.lower(), "U": name.upper()}.get(rule.case, name)

@@ -1,6 +1,5 @@
-"""Settings of the object store for tiered storage: where it is, and the keys for it.
+"""This module defines and validates the settings of the object store for tiered storage: its address and credentials.
 
-Knows: the rows, and the syntax of a bucket's URL.  Does not know: any protocol of a store.
 Invariant: a store in a cloud has keys, or the explicit permission to use the machine's role.  No error shows a key, or
 a URL that may contain one.
 """
@@ -147,12 +146,14 @@ REMOTE: Final = (
 
 
 class BucketAddress(NamedTuple):
-    """`scheme` is s3, gs, az or file.  For a directory `bucket` is its absolute path.  `prefix` may be empty, and has
-    no slash at its ends."""
+    """The parts of the URL of an object store."""
 
     scheme: str
+    """One of s3, gs, az and file."""
     bucket: str
+    """The name of the bucket, or the absolute path of a directory."""
     prefix: str
+    """The prefix of all object names. It may be empty, and has no slash at either end."""
 
 
 def bucket_address(url: str) -> BucketAddress:

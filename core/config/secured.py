@@ -1,6 +1,7 @@
-"""Checks that the settings of TLS and SASL agree with the listeners of a node.
+"""This module checks that the settings of TLS and SASL agree with the listeners of a node.
 
-Knows: what each protocol and mechanism needs.  Does not know: whether the files that are named can be read.
+It does not open the files that the settings name.
+
 Invariant: a missing setting stops the start; it never switches a check off (CVE-2026-110985).  The exception is the
 issuer and the audience of tokens, without which earlier releases started: see `unverified`.
 """
@@ -34,12 +35,14 @@ ENABLED = "sasl.enabled.mechanisms"
 
 def accepting(config: BrokerConfig, layer: str) -> list[ListenerSettings]:
     """The listeners of this node whose protocol has this layer: "SSL" or "SASL"."""
-    return _having(config, layer, [one.name for one in (*config.listeners, *config.controller_listeners)])
+    return _having(config, layer, [listener.name for listener in (*config.listeners, *config.controller_listeners)])
 
 
 def dialled(config: BrokerConfig, layer: str) -> list[ListenerSettings]:
-    """The same for the listeners of other nodes that this one connects to.  No node can join one that has no listener
-    for the quorum."""
+    """The listeners of other nodes that this node connects to, and whose protocol has this layer: "SSL" or "SASL".
+
+    The list is empty for a node without a controller listener, because no other node can join it.
+    """
     names = config.controller_listener_names
     return _having(config, layer, [config.inter_broker_listener_name, names[0]] if names else [])
 
@@ -50,34 +53,34 @@ def _having(config: BrokerConfig, layer: str, names: list[str]) -> list[Listener
 
 def mechanisms(settings: ListenerSettings) -> tuple[str, ...]:
     """The mechanisms of a listener.  Raises `ConfigError`."""
-    return tuple(known_mechanism(settings.source(ENABLED), one) for one in settings[ENABLED])
+    return tuple(known_mechanism(settings.source(ENABLED), name) for name in settings[ENABLED])
 
 
 def own_logins(config: BrokerConfig) -> list[ListenerSettings]:
     """The settings, with their mechanisms, with which this node logs in to others.  A single node need not have any.
     Raises `ConfigError`."""
-    found = []
+    logins = []
     for settings in dialled(config, "SASL"):
         to = "inter.broker" if settings.listener == config.inter_broker_listener_name else "controller"
         name = f"sasl.mechanism.{to}.protocol"
         login = settings.of(known_mechanism(name, settings[name] or mechanisms(settings)[0]))
-        opened = any(one.listener == login.listener for one in accepting(config, "SASL"))
+        opened = any(listener.listener == login.listener for listener in accepting(config, "SASL"))
         if opened and login.mechanism not in mechanisms(settings):
             raise ConfigError(name, f"{login.mechanism} is not in {ENABLED} of listener {login.listener}: add it")
         missing = missing_for_login(login)
         if missing and not config.alone:
             raise ConfigError(name, f"this node logs in to listener {login.listener} of other nodes, and {missing}")
         if not missing:
-            found.append(login)
-    return found
+            logins.append(login)
+    return logins
 
 
 def missing_for_login(settings: ListenerSettings) -> str:
     """What a client lacks to log in with the mechanism of these settings; empty if nothing."""
-    found = options(settings)
+    login_options = options(settings)
     if settings.mechanism == OAUTHBEARER:
-        return "" if settings[TOKEN_URL] or UNSIGNED_USER in found else f"{OAUTHBEARER} needs {TOKEN_URL}"
-    if found.get("username") and found.get("password"):
+        return "" if settings[TOKEN_URL] or UNSIGNED_USER in login_options else f"{OAUTHBEARER} needs {TOKEN_URL}"
+    if login_options.get("username") and login_options.get("password"):
         return ""
     return f"{settings.mechanism} needs sasl.username and sasl.password, or {JAAS}"
 
@@ -110,14 +113,17 @@ def check(config: BrokerConfig) -> None:
 
 
 def unverified(settings: ListenerSettings) -> list[str]:
-    """Of "issuer" and "audience", those that a listener with signed tokens does not expect.  Kafka 4.4 does not start
-    then; this node warns, unless a setting forbids it."""
+    """The claims, of "issuer" and "audience", for which a listener with signed tokens has no expected value.
+
+    Kafka 4.4 does not start in that case.  This node only warns, unless `sasl.oauthbearer.allow.unverified.*` is set to
+    false.
+    """
     return [claim for claim in ("issuer", "audience") if settings[KEYS_URL] and not settings[EXPECTED + claim]]
 
 
 def unused(config: BrokerConfig) -> list[str]:
     """The settings that no listener of this node uses."""
-    found = []
+    names = []
     for name in filter(row_of, config.properties):
         own = name.removeprefix(PREFIX).partition(".")[0].upper() if name.startswith(PREFIX) else ""
         protocols = config.secured.get(own, "") if own else " ".join(config.secured.values())
@@ -125,5 +131,5 @@ def unused(config: BrokerConfig) -> list[str]:
             unprefixed(name).partition(".")[0], "SASL"
         )
         if layer not in protocols:
-            found.append(name)
-    return found
+            names.append(name)
+    return names

@@ -1,6 +1,5 @@
-"""What one setting is, and how its text becomes a value.
+"""This module defines what a setting is, and parses its text with Kafka's types and Kafka's error messages.
 
-Knows: Kafka's types of settings and the wording of its errors.  Does not know: which settings exist, or what they mean.
 Invariant: `read` returns a value in the setting's range, or raises `ConfigError` with the setting's name.  No value
 that a client can set names a class, a file or a URL to load (CVE-2025-27818, CVE-2025-27819).
 """
@@ -35,14 +34,14 @@ class ConfigType(IntEnum):
 
 
 class ConfigError(Exception):
-    """A setting that is refused: its name, and what is wrong with it, for people.  `reason` is the part of the message
-    that several settings can share."""
+    """A setting is rejected. The error has the name of the setting and a message for the user."""
 
     def __init__(self, name: str, message: str, reason: str = "") -> None:
         super().__init__(message)
         self.name = name
         self.message = message
         self.reason = reason
+        """The part of the message that several settings can share; `all_of` groups errors by it."""
 
 
 def all_of(errors: Sequence[ConfigError]) -> ConfigError:
@@ -60,30 +59,30 @@ def all_of(errors: Sequence[ConfigError]) -> ConfigError:
 
 
 class Setting(NamedTuple):
-    """One row of a table.
-
-    `minimum` and `maximum` are inclusive.  `choices` are the only texts allowed, if there are any (for a list, of each
-    element).  `dynamic` settings may be changed while the broker runs.  `synonyms` are the broker's settings that are
-    used if this one is not set, the strongest first, each with the factor from its unit to this one's.
-
-    `loose`: Kafka checks less than the row says.  A number below the minimum then counts as the minimum, and a list may
-    have empty elements, which are dropped.  `per_broker`: a client cannot set it for all brokers at once.  A setting
-    that is not `listed` is in DescribeConfigs only while it is set.
-    """
+    """The definition of one setting, like an entry of Kafka's `ConfigDef`."""
 
     name: str
     type: ConfigType
     default: str | None
     documentation: str
     minimum: int | None = None
+    """The smallest value allowed. Like `maximum`, it is inclusive."""
     maximum: int | None = None
     choices: tuple[str, ...] = ()
+    """If not empty, the only texts allowed; for a list, the only elements allowed."""
     dynamic: bool = False
+    """Whether the setting may be changed while the broker runs."""
     sensitive: bool = False
     synonyms: tuple[tuple[str, int], ...] = ()
+    """The broker settings that are used if this setting is not set, in order of precedence. Each comes with the factor
+    that converts its unit to the unit of this setting."""
     loose: bool = False
+    """Whether Kafka checks less than this definition does. A number below the minimum then counts as the minimum, and
+    empty elements of a list are dropped."""
     per_broker: bool = False
+    """If true, a client cannot set it for all brokers at once."""
     listed: bool = True
+    """If false, DescribeConfigs shows the setting only while it is set."""
 
     @property
     def field(self) -> str:

@@ -1,7 +1,4 @@
-"""The settings of share groups that are not numbers with bounds (`groups` has those).
-
-Knows: names, types, ranges, and the form of a duration.  Does not know: any group.
-"""
+"""This module defines the share group settings other than the bounded numbers, which are in `config.groups`."""
 
 import re
 from typing import Final
@@ -86,8 +83,8 @@ _DURATION: Final = (
 
 def duration_ms(reset: str) -> int | None:
     """The age in a value of `share.auto.offset.reset`, in the form of ISO 8601; None if it has none."""
-    found = re.fullmatch(_DURATION, reset, re.IGNORECASE | re.ASCII)
-    if found is None:
+    match = re.fullmatch(_DURATION, reset, re.IGNORECASE | re.ASCII)
+    if match is None:
         return None
     units = (86_400_000, 3_600_000, 60_000, 1_000)
-    return sum([round(float(count or 0) * unit) for count, unit in zip(found.groups(), units, strict=True)])
+    return sum([round(float(count or 0) * unit) for count, unit in zip(match.groups(), units, strict=True)])

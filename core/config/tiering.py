@@ -1,6 +1,6 @@
-"""Settings of tiered topics (KIP-405, KIP-950, KIP-1241), and the rules among them.
+"""This module defines and validates the settings of tiered topics (KIP-405, KIP-950, KIP-1241).
 
-Knows: the rows, and Kafka's errors.  Does not know: the store (`remote`).
+The error messages are Kafka's.  The settings of the object store are in `config.remote`.
 """
 
 from __future__ import annotations

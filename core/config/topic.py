@@ -1,8 +1,7 @@
-"""The table of topic settings that have an effect here, with Kafka's defaults unless a row says otherwise.
+"""This module is the table of topic settings, with Kafka's defaults unless a help text says otherwise.
 
-Knows: names, types, ranges, and the broker setting that is the default of each.  Does not know: any topic.
-Invariant: the default of a row is either a broker setting, which always has a value, or given in the row.  So a topic's
-setting always has a value.
+Invariant: the default of a setting in `TOPIC` is either a broker setting, which always has a value, or part of its
+definition.  So each of these settings always has a value.
 """
 
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
@@ -28,17 +27,17 @@ def _topic(
     name: str,
     kind: ConfigType,
     documentation: str,
-    behind: str,
+    broker_setting: str,
     *,
     minimum: int | None = None,
     maximum: int | None = None,
     choices: tuple[str, ...] = (),
 ) -> Setting:
-    return Setting(name, kind, None, documentation, minimum, maximum, choices, True, False, ((behind, 1),))
+    return Setting(name, kind, None, documentation, minimum, maximum, choices, True, False, ((broker_setting, 1),))
 
 
 def _replicas(name: str, side: str) -> Setting:
-    """Replicas to throttle.  No broker setting is the default."""
+    """Define a setting that lists the replicas to throttle. No broker setting is its default."""
     text = f"Replicas that are throttled as {side} while they are not in sync: PARTITION:BROKER each, or * for all."
     return Setting(name, _LIST, "", text, dynamic=True, loose=True)
 

@@ -1,7 +1,6 @@
-"""The settings of totals: how much of something a node or a cluster holds for all its clients together.
+"""This module defines the `limits.*` settings, which bound what a node or a cluster holds for all clients together.
 
-Knows: the rows.  Does not know: what happens at a bound.
-Invariant: the default of a row is the default of its field of `Limits`.
+Invariant: the default of each setting is the default of its field in `Limits`.
 """
 
 from typing import Final

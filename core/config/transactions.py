@@ -1,7 +1,4 @@
-"""The broker settings of transactions.
-
-Knows: names, types and ranges.  Does not know: any node.
-"""
+"""This module defines the broker settings of transactions."""
 
 from typing import Final
 
