@@ -96,8 +96,8 @@ def place(node_id: int, values: Mapping[str, Value]) -> NodeTopology:
         _check_broker_only(node_id, voters, names, quorum)
     between = _between(values, clients, alone, secured) if BROKER_ROLE in roles else ""
     return NodeTopology(
-        clients, tuple(listener for listener in advertised if listener.name not in names), quorum, quorum_advertised, names, between, voters,
-        servers, alone, secured,
+        clients, tuple(listener for listener in advertised if listener.name not in names), quorum, quorum_advertised,
+        names, between, voters, servers, alone, secured,
     )  # fmt: skip
 
 
@@ -197,7 +197,7 @@ def _secured(values: Mapping[str, Value], opened: list[Listener], quorum: tuple[
         if not name or protocol not in PROTOCOLS:
             raise ConfigError(setting, f"'{shown(f'{name}:{protocol}'.lstrip(':'))}' is not NAME:PROTOCOL")
         protocols[name] = protocol
-    used = [*(one.name for one in opened), *quorum]
+    used = [*(entry.name for entry in opened), *quorum]
     if not protocols:
         protocols = {} if any(name in PROTOCOLS[1:] for name in used) else dict.fromkeys(quorum, "PLAINTEXT")
         protocols |= {name: name for name in PROTOCOLS}
@@ -210,22 +210,22 @@ def _secured(values: Mapping[str, Value], opened: list[Listener], quorum: tuple[
                 setting, f"listener {name} has no protocol: add {name}:PLAINTEXT (or SSL, SASL_SSL){quorum_too}"
             )
     secured = {name: protocols[name] for name in used if protocols[name] != "PLAINTEXT"}
-    ports = [one.port for one in opened]
-    for one in opened:
-        if one.name in secured and one.port and ports.count(one.port) > 1:
+    ports = [entry.port for entry in opened]
+    for listener in opened:
+        if listener.name in secured and listener.port and ports.count(listener.port) > 1:
             raise ConfigError(
-                "listeners", f"{one.name} has TLS or SASL, and needs its own port; {one.port} is used twice"
+                "listeners", f"{listener.name} has TLS or SASL, and needs its own port; {listener.port} is used twice"
             )
     return secured
 
 
 def _check_advertised(advertised: Iterable[Listener], opened: Iterable[Listener]) -> None:
-    known = [one.name for one in opened]
-    for one in advertised:
-        if one.name not in known:
-            raise ConfigError("advertised.listeners", f"{one.name} is not one of the listeners ({', '.join(known)})")
-        if one.host and one.host in EVERYWHERE:
-            raise ConfigError("advertised.listeners", f"{one.name} must name an address that clients can connect to")
+    known = [listener.name for listener in opened]
+    for entry in advertised:
+        if entry.name not in known:
+            raise ConfigError("advertised.listeners", f"{entry.name} is not one of the listeners ({', '.join(known)})")
+        if entry.host and entry.host in EVERYWHERE:
+            raise ConfigError("advertised.listeners", f"{entry.name} must name an address that clients can connect to")
 
 
 def _alone(

@@ -49,13 +49,13 @@ def all_of(errors: Sequence[ConfigError]) -> ConfigError:
     if len(errors) == 1:
         return errors[0]
     messages: dict[str, str] = {}
-    for one in errors:
-        shared = [other.name for other in errors if one.reason and other.reason == one.reason]
+    for error in errors:
+        shared = [other.name for other in errors if error.reason and other.reason == error.reason]
         if len(shared) > 1:
-            messages[one.reason] = f"{', '.join(shared)} are not supported: {one.reason}"
+            messages[error.reason] = f"{', '.join(shared)} are not supported: {error.reason}"
         else:
-            messages[one.message] = one.message
-    return ConfigError(", ".join(one.name for one in errors), "; ".join(messages.values()))
+            messages[error.message] = error.message
+    return ConfigError(", ".join(rejected.name for rejected in errors), "; ".join(messages.values()))
 
 
 class Setting(NamedTuple):

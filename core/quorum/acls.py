@@ -1,7 +1,6 @@
-"""The rules of CreateAcls and DeleteAcls.
+"""This module has the controller's rules for CreateAcls and DeleteAcls. `security` decides what an ACL allows.
 
-Knows: which records a request becomes, and its bounds.  Does not know: what an entry allows (`security`).
-Invariant: an entry is created once and removed once, however often a request names it (KAFKA-13892).
+Invariant: an ACL is created once and removed once, however often a request names it (KAFKA-13892).
 """
 
 from typing import Final
@@ -26,24 +25,24 @@ RECORDS_MAX: Final = 10_000
 """Entries that one request creates or deletes, as in Kafka."""
 
 CHARS_MAX: Final = 2**20
-"""Names and principals in the records of one request."""
+"""The most characters of resource names, principals and hosts in one request."""
 
 COMPARISONS_MAX: Final = 1_000_000
 """Filters times entries in one request: the controller does nothing else meanwhile."""
 
 
 def create(view: View, request: CreateAclsRequest) -> Decision[CreateAclsResponse]:
-    """Each entry succeeds or is refused on its own; one that exists is a success."""
+    """Decide CreateAcls. Each ACL succeeds or is rejected on its own; an ACL that already exists is a success."""
     level.require(view.image, level.SECURITY, "An ACL")
     rules = view.image.access
-    chars = sum(len(one.resource_name) + len(one.principal) + len(one.host) for one in request.creations)
+    chars = sum(len(entry.resource_name) + len(entry.principal) + len(entry.host) for entry in request.creations)
     if len(request.creations) > RECORDS_MAX or chars > CHARS_MAX:
         raise too_large("ACLs")
 
     new: dict[Acl, bytes] = {}
     results = []
-    for one in request.creations:
-        acl = Acl(*of_fields(one, CREATION))
+    for creation in request.creations:
+        acl = Acl(*of_fields(creation, CREATION))
         try:
             acl.check()
             if "/" in acl.host:
@@ -56,17 +55,17 @@ def create(view: View, request: CreateAclsRequest) -> Decision[CreateAclsRespons
             results.append(AclCreationResult(error_message=None))
         except Refused as refused:
             results.append(AclCreationResult(error_code=refused.code, error_message=refused.message))
-    return Decision(tuple(acl_record(*one) for one in new.items()), CreateAclsResponse(results=tuple(results)))
+    return Decision(tuple(acl_record(*item) for item in new.items()), CreateAclsResponse(results=tuple(results)))
 
 
 def delete(view: View, request: DeleteAclsRequest) -> Decision[DeleteAclsResponse]:
-    """Each filter is answered with all entries that it finds."""
+    """Decide DeleteAcls. The result of each filter lists all ACLs that it matches."""
     rules = view.image.access
-    filters = [AclFilter(*of_fields(one, FILTER)) for one in request.filters]
-    if sum(len(rules.candidates(one)) for one in filters) > COMPARISONS_MAX:
+    filters = [AclFilter(*of_fields(entry, FILTER)) for entry in request.filters]
+    if sum(len(rules.candidates(acl_filter)) for acl_filter in filters) > COMPARISONS_MAX:
         raise too_large("filters")
 
-    gone: list[Acl] = []
+    deleted: list[Acl] = []
     results = []
     for wanted in filters:
         try:
@@ -74,13 +73,13 @@ def delete(view: View, request: DeleteAclsRequest) -> Decision[DeleteAclsRespons
         except Refused as refused:
             results.append(DeleteAclsFilterResult(error_code=refused.code, error_message=refused.message))
             continue
-        found = wanted.found_in(rules.candidates(wanted))
-        gone += found
-        if len(gone) > RECORDS_MAX:
+        matched = wanted.found_in(rules.candidates(wanted))
+        deleted += matched
+        if len(deleted) > RECORDS_MAX:
             raise too_large("matching ACLs")
-        matching = tuple(DeleteAclsMatchingAcl(error_message=None, **as_fields(acl, ENTRY)) for acl in found)
+        matching = tuple(DeleteAclsMatchingAcl(error_message=None, **as_fields(acl, ENTRY)) for acl in matched)
         results.append(DeleteAclsFilterResult(error_message=None, matching_acls=matching))
-    records = tuple(RemoveAccessControlEntryRecord(id=rules.acls[acl]) for acl in dict.fromkeys(gone))
+    records = tuple(RemoveAccessControlEntryRecord(id=rules.acls[acl]) for acl in dict.fromkeys(deleted))
     return Decision(records, DeleteAclsResponse(filter_results=tuple(results)))
 
 

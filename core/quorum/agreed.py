@@ -1,13 +1,12 @@
-"""Settings that must have the same value on all brokers of a cluster; otherwise acknowledged records could be lost.
-
-Knows: which settings these are.  Does not know: what they do.
-Invariant: from the registration of the second broker on, each has one value for the cluster and no value for a single
-broker.
+"""This module keeps `durability` and `min.insync.replicas` equal on all brokers, or acknowledged records could be lost.
 
 The controller keeps a replica eligible while the ISR is smaller than min.insync.replicas, because the leader's high
 watermark does not move then.  It also assumes that a broker that died has a complete log where durability is 'sync'.
 Both are wrong if the leader has another value in its own configuration file (KIP-966 does the same for
 min.insync.replicas).
+
+Invariant: from the registration of the second broker on, each of these settings has one value for the cluster and no
+value for a single broker.
 """
 
 from collections.abc import Mapping
@@ -32,10 +31,10 @@ def agree(view: View, newcomer: NodeId) -> list[r.Metadata]:
     others = [node_id for node_id in sorted(image.brokers) if node_id != newcomer]
     if not others:
         return []
-    made = image.settings(BROKER_RESOURCE, "")
+    cluster_settings = image.settings(BROKER_RESOURCE, "")
     records: list[r.Metadata] = []
     for name in AGREED:
-        if name not in made:
+        if name not in cluster_settings:
             value = as_text(getattr(view.config, BROKER[name].field))
             records.append(r.ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name=name, value=value))
         records += [
@@ -48,12 +47,13 @@ def agree(view: View, newcomer: NodeId) -> list[r.Metadata]:
 
 def kept_when_replaced(view: View) -> dict[str, str]:
     """The cluster's settings that stay if AlterConfigs does not name them: a program for Kafka does not know them."""
-    made = view.image.settings(BROKER_RESOURCE, "")
-    return {name: made[name] for name in OWN if name in made and len(view.image.brokers) > 1}
+    cluster_settings = view.image.settings(BROKER_RESOURCE, "")
+    return {name: cluster_settings[name] for name in OWN if name in cluster_settings and len(view.image.brokers) > 1}
 
 
 def check_agreed(view: View, broker: str, overrides: Mapping[str, str]) -> None:
-    """Raise INVALID_CONFIG if settings of one broker, or of all ('' for `broker`), would end this."""
+    """Raise INVALID_CONFIG if `overrides` would let brokers differ in one of these settings. `broker` is a node id, or
+    '' for the defaults of the cluster."""
     if len(view.image.brokers) < 2:
         return
     old = view.image.settings(BROKER_RESOURCE, broker)

@@ -1,12 +1,11 @@
-"""The controller of a cluster: every change of the metadata is decided here.
+"""The controller decides every change of the cluster metadata.
 
-Knows: the metadata image, and the rules for changing it.  Does not know: the log that the records are written to, its
-replicas, when a record is committed.
+It is a set of rules over the metadata image, and neither writes the log nor sees when a record is committed.  The
+caller (`metadata_log`) provides a draft: the image with everything that was appended, committed or not.  The caller
+appends `Decision.records` as one batch, applies them to the draft before the next decision, and sends the reply when
+they are committed.
+
 Invariant: a decision changes only the state of `rng`, so a decision that is never committed has no effect.
-
-The caller (`metadata_log`) provides a draft: the image with everything that was appended, committed or not.  It appends
-`Decision.records` as one batch, applies them to the draft before the next decision, and sends the reply when they are
-committed.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -64,8 +63,11 @@ class ProducerIdBlock(NamedTuple):
 
 
 class Controller:
-    """`image` is read, never written; `config` has the settings that this node was started with.  If `labels` is a
-    list, it gets the actions of the last decision.  `voters` returns the node ids of the quorum's current voters."""
+    """The controller turns a request into a `Decision`: the metadata records to append, and the reply.
+
+    `config` has the settings that this node was started with.  `voters` returns the node ids of the quorum's current
+    voters.
+    """
 
     __slots__ = ("_config", "_layers", "_limits", "_rng", "_static", "_voters", "image", "labels")
 
@@ -80,7 +82,9 @@ class Controller:
     ) -> None:
         self._voters = voters
         self.image = image
+        """The draft of the metadata. The controller reads it, and never writes it."""
         self.labels = labels
+        """If this is a list, it receives the actions of the last decision, for a checker."""
         self._static = config
         self._config = config
         self._layers: tuple[dict[str, str], dict[str, str]] = ({}, {})
@@ -142,7 +146,7 @@ class Controller:
         return settings.describe(self._view(), resources, synonyms, documentation)
 
     def decide(self, rule: Callable[[View, Any], Decision[Any]], request: Any) -> Decision[Any]:
-        """A request whose rules are one function, as those of `acls` and `quotas`."""
+        """Decide a request with `rule`, a function such as those in `acls` and `quotas`."""
         return rule(self._view(), request)
 
     def allocate_producer_ids(self, node_id: NodeId, broker_epoch: int) -> Decision[ProducerIdBlock]:
@@ -161,10 +165,10 @@ class Controller:
         first = 0 if image.producer_ids is None else image.producer_ids.next_id
         if first > PRODUCER_ID_MAX - PRODUCER_ID_BLOCK:
             raise Refused(ErrorCode.UNKNOWN_SERVER_ERROR, "All producer ids have been used.")
-        made = r.ProducerIdsRecord(
+        record = r.ProducerIdsRecord(
             broker_id=node_id, broker_epoch=broker_epoch, next_producer_id=first + PRODUCER_ID_BLOCK
         )
-        return Decision((made,), ProducerIdBlock(first, PRODUCER_ID_BLOCK))
+        return Decision((record,), ProducerIdBlock(first, PRODUCER_ID_BLOCK))
 
     def bootstrap(self, newcomer: BrokerRegistrationRequest | None = None) -> Decision[None]:
         """The first records of a new cluster: its feature levels, which `newcomer`, its first broker, supports.  None

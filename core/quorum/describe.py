@@ -1,8 +1,9 @@
-"""Settings as DescribeConfigs shows them: the value in force, its source, and the values that it overrides (KIP-133,
-KIP-226).
+"""This module computes settings as DescribeConfigs shows them (KIP-133, KIP-226).
 
-Knows: the tables and the layers of settings.  Does not know: which clients may see them.
-Invariant: the value of a sensitive setting is never shown, also not in a synonym.
+For each setting that is the value in force, its source, and the values that it overrides.  The caller authorizes the
+request.
+
+Invariant: the value of a sensitive setting is never shown, not even in a synonym.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -68,18 +69,20 @@ def effective_topic(
     only these."""
     layers, entries = _layers(image, config), []
     waiting = () if level.reached(image, level.RANGES_OF_KAFKA) else NEW_FOR_TOPICS  # Tools write back what they read.
-    for row in _chosen(ACCEPTED, names):
-        if (not row.listed or row.name in waiting) and row.name not in overrides:
+    for setting in _chosen(ACCEPTED, names):
+        if (not setting.listed or setting.name in waiting) and setting.name not in overrides:
             continue
-        behind = row.synonyms[0][0] if row.synonyms else ""
-        synonyms = _synonyms(layers, behind) if behind else []
-        if row.name in overrides:
-            synonyms.insert(0, Synonym(row.name, canonical(row, overrides[row.name]), TOPIC_CONFIG))
+        broker_setting = setting.synonyms[0][0] if setting.synonyms else ""
+        synonyms = _synonyms(layers, broker_setting) if broker_setting else []
+        if setting.name in overrides:
+            synonyms.insert(0, Synonym(setting.name, canonical(setting, overrides[setting.name]), TOPIC_CONFIG))
         if synonyms and (text := synonyms[0].value) is not None:
-            value: str | None = text if synonyms[0].source in (TOPIC_CONFIG, DEFAULT_CONFIG) else canonical(row, text)
+            value: str | None = (
+                text if synonyms[0].source in (TOPIC_CONFIG, DEFAULT_CONFIG) else canonical(setting, text)
+            )
         else:
-            value = as_text(getattr(config, BROKER[behind].field)) if behind else row.default
-        entries.append(_entry(row, value, synonyms, read_only=row.name in OWN))
+            value = as_text(getattr(config, BROKER[broker_setting].field)) if broker_setting else setting.default
+        entries.append(_entry(setting, value, synonyms, read_only=setting.name in OWN))
     return entries
 
 
@@ -89,8 +92,8 @@ def effective_broker(
     """All settings of this broker, by name: its own, those that only Kafka implements, and all others that are set."""
     layers, entries = _layers(image, config), []
     listed = {name: row for name, row in _rows().items() if row.listed}
-    made = {name: broker_row(name) for _, layer in layers[:-1] for name in layer}
-    for row in _chosen(listed | made, names):
+    configured = {name: broker_row(name) for _, layer in layers[:-1] for name in layer}
+    for row in _chosen(listed | configured, names):
         synonyms = _synonyms(layers, row.name)
         text = synonyms[0].value if synonyms else None
         value = None if text is None else canonical(row, text)
@@ -100,15 +103,20 @@ def effective_broker(
 
 def cluster_default(image: Image, names: Collection[str] | None = None) -> list[DescribedSetting]:
     """The dynamic settings for all brokers; only those that are set, and as they were typed."""
-    made, source = image.settings(BROKER_RESOURCE, ""), DYNAMIC_DEFAULT_BROKER_CONFIG
+    configured, source = image.settings(BROKER_RESOURCE, ""), DYNAMIC_DEFAULT_BROKER_CONFIG
     return [
-        _entry(row, made[row.name], [Synonym(row.name, made[row.name], source)], _is_read_only(row))
-        for row in _chosen({name: broker_row(name) for name in made}, names)
+        _entry(
+            setting,
+            configured[setting.name],
+            [Synonym(setting.name, configured[setting.name], source)],
+            _is_read_only(setting),
+        )
+        for setting in _chosen({name: broker_row(name) for name in configured}, names)
     ]
 
 
 def broker_row(name: str) -> Setting:
-    """The row that describes any broker setting."""
+    """The definition of any broker setting; an unknown name is a custom setting."""
     from odradek.core.config.foreign import custom, kafkas_row  # noqa: PLC0415 - start-up time
 
     return _rows().get(name) or row_of(name) or kafkas_row(name) or custom(name)
@@ -118,23 +126,25 @@ def broker_row(name: str) -> Setting:
 def _rows() -> dict[str, Setting]:
     from odradek.core.config.kafka import DESCRIBED_AS, UNIMPLEMENTED  # noqa: PLC0415 - start-up time
 
-    retold = {name: BROKER[name]._replace(type=kind, default=text) for name, (kind, text) in DESCRIBED_AS.items()}
-    return UNIMPLEMENTED | BROKER | retold
+    redefined = {name: BROKER[name]._replace(type=kind, default=text) for name, (kind, text) in DESCRIBED_AS.items()}
+    return UNIMPLEMENTED | BROKER | redefined
 
 
 @cache
 def _defaults(alone: bool) -> dict[str, str]:
     from odradek.core.config.kafka import UNIMPLEMENTED  # noqa: PLC0415 - start-up time
 
-    rows = [row for name, row in _rows().items() if row.listed or (name in UNIMPLEMENTED and name != _DIRS_RATE)]
-    found = {row.name: row.default for row in rows if row.default is not None}
-    found |= ALONE if alone else {}
-    return found | {"transaction.state.log.replication.factor": found["offsets.topic.replication.factor"]}
+    rows = [
+        setting for name, setting in _rows().items() if setting.listed or (name in UNIMPLEMENTED and name != _DIRS_RATE)
+    ]
+    defaults = {setting.name: setting.default for setting in rows if setting.default is not None}
+    defaults |= ALONE if alone else {}
+    return defaults | {"transaction.state.log.replication.factor": defaults["offsets.topic.replication.factor"]}
 
 
-def _is_read_only(row: Setting) -> bool:
+def _is_read_only(setting: Setting) -> bool:
     """Kafka also calls custom settings and those of a single listener read-only."""
-    return not row.dynamic or row.name not in _rows()
+    return not setting.dynamic or setting.name not in _rows()
 
 
 def _chosen(table: Mapping[str, Setting], names: Collection[str] | None) -> Iterable[Setting]:
@@ -166,21 +176,26 @@ def _synonyms(layers: Layers, name: str) -> list[Synonym]:
     """The values that a broker setting may come from, the strongest first.  As in Kafka, the list begins with the
     setting itself, and is empty if that has no value."""
     family = _FAMILIES.get(name) or dict.fromkeys((name, unprefixed(name)))
-    found = [Synonym(one, layer[one], source) for source, layer in layers for one in family if one in layer]
-    return list(dropwhile(lambda one: one.name != name, found))
+    synonyms = [
+        Synonym(synonym_name, layer[synonym_name], source)
+        for source, layer in layers
+        for synonym_name in family
+        if synonym_name in layer
+    ]
+    return list(dropwhile(lambda synonym: synonym.name != name, synonyms))
 
 
-def _entry(row: Setting, value: str | None, synonyms: list[Synonym], read_only: bool) -> DescribedSetting:
-    if row.sensitive:
+def _entry(setting: Setting, value: str | None, synonyms: list[Synonym], read_only: bool) -> DescribedSetting:
+    if setting.sensitive:
         value = None
-        synonyms = [one._replace(value=None) for one in synonyms]
+        synonyms = [synonym._replace(value=None) for synonym in synonyms]
     return DescribedSetting(
-        name=row.name,
+        name=setting.name,
         value=value,
         source=synonyms[0].source if synonyms else DEFAULT_CONFIG,
         read_only=read_only,
-        is_sensitive=row.sensitive,
-        type=row.type,
-        documentation=row.documentation,
+        is_sensitive=setting.sensitive,
+        type=setting.type,
+        documentation=setting.documentation,
         synonyms=tuple(synonyms),
     )

@@ -1,6 +1,5 @@
-"""Groups as resources of the APIs for settings.
+"""This module validates and describes the settings of groups, for the config APIs. A group need not exist for that.
 
-Knows: which settings of groups may be stored, and how they are described.  Does not know: which groups exist.
 Invariant: a stored value is valid, and was within the broker's bounds when it was set.
 """
 
@@ -88,19 +87,21 @@ def _of_broker(view: View, name: str) -> Any:
 
 
 def describe(view: View, name: str, wanted: Collection[str] | None) -> list[DescribedSetting]:
-    """A group without settings has those of the broker, whether it exists or not."""
+    """Describe the settings of a group. A group without settings has the broker's, whether it exists or not."""
     check_name(name)
-    texts, found = view.image.settings(GROUP_RESOURCE, name), []
-    for key, row in sorted(GROUP.items()):
+    texts, entries = view.image.settings(GROUP_RESOURCE, name), []
+    for key, setting in sorted(GROUP.items()):
         if wanted is None or key in wanted:
             below = effective_broker(view.image, view.config, (f"group.{key}",))  # Empty for an unlisted default.
-            value, source, synonyms = row.default, DEFAULT_CONFIG, below[0].synonyms if below else ()
+            value, source, synonyms = setting.default, DEFAULT_CONFIG, below[0].synonyms if below else ()
             if key in SHARE_TEXTS and not key.endswith(".offload.enable"):  # The broker has no such setting.
-                synonyms = (Synonym(key, row.default, DEFAULT_CONFIG),)
+                synonyms = (Synonym(key, setting.default, DEFAULT_CONFIG),)
             if key in texts:
-                own = Synonym(key, canonical(row, texts[key]), DYNAMIC_GROUP_CONFIG)
+                own = Synonym(key, canonical(setting, texts[key]), DYNAMIC_GROUP_CONFIG)
                 value, source, synonyms = own.value, own.source, (own, *synonyms)
             elif below:
                 value, source = below[0].value, below[0].source
-            found.append(DescribedSetting(key, value, source, False, False, row.type, row.documentation, synonyms))
-    return found
+            entries.append(
+                DescribedSetting(key, value, source, False, False, setting.type, setting.documentation, synonyms)
+            )
+    return entries

@@ -1,6 +1,5 @@
-"""Random ids of topics, clusters and directories.
+"""This module generates and formats the random ids of topics, clusters and directories, as Kafka does.
 
-Knows: the format that Kafka expects.  Does not know: what the ids are used for.
 Invariant: an id is a version-4 UUID.  Its text does not begin with '-', which command lines would take for an option.
 """
 
@@ -19,9 +18,9 @@ class Identity(NamedTuple):
     cluster_id: str
     directory_id: bytes
     users: tuple[UserScramCredentialRecord, ...] = ()
-    """The users that a new cluster begins with (KIP-900) ..."""
+    """The SCRAM users that a new cluster begins with (KIP-900)."""
     users_at_any_start: bool = False
-    """... and an old one too, if it has none."""
+    """Whether an existing cluster also gets `users`, if it has no users."""
 
 
 def new_topic_id(rng: Random, taken: Container[TopicId]) -> TopicId:
@@ -53,7 +52,7 @@ def id_text(topic_id: TopicId) -> str:
 def id_bytes(text: str) -> bytes | None:
     """The id whose text this is; None if the text is not an id."""
     try:
-        found = urlsafe_b64decode(text + "==")
+        decoded = urlsafe_b64decode(text + "==")
     except ValueError:
         return None
-    return found if len(found) == 16 and id_text(found) == text else None
+    return decoded if len(decoded) == 16 and id_text(decoded) == text else None

@@ -1,7 +1,4 @@
-"""How far `log recover-quorum` moves the numbers that the lost voters may have used.
-
-Knows: the distances.  Does not know: the recovery.
-"""
+"""These constants say how far `log recover-quorum` skips ahead, past the numbers that lost voters may have used."""
 
 from typing import Final
 

@@ -1,10 +1,9 @@
-"""Which brokers are alive: the sessions of registered brokers.
-
-Knows: sessions, on the active controller only.  Does not know: what happens to a broker whose session has expired.
-Invariant: sessions are in the order in which they expire, so the first one determines when to check again.
+"""The active controller tracks here which brokers are alive, with one session for each broker.
 
 Sessions are not in the metadata log.  A new active controller gives every broker that is not fenced a full session,
 because it cannot know when they last sent a heartbeat.
+
+Invariant: sessions are in the order in which they expire, so the first one determines when to check again.
 """
 
 from typing import NamedTuple
@@ -20,7 +19,8 @@ class BrokerSession(NamedTuple):
 
 
 class Liveness:
-    """Sessions of `timeout_ms` (`broker.session.timeout.ms`)."""
+    """The table of broker sessions. A session expires `timeout_ms` (`broker.session.timeout.ms`) after the last
+    heartbeat."""
 
     __slots__ = ("_sessions", "_timeout")
 
@@ -52,7 +52,7 @@ class Liveness:
 
     def overdue(self, now: Instant) -> list[tuple[NodeId, int]]:
         """The brokers whose sessions have expired, with their epochs.  Each is returned once, and must be fenced."""
-        over = [(node_id, session.epoch) for node_id, session in self._sessions.items() if session.ends <= now]
-        for node_id, _ in over:
+        expired = [(node_id, session.epoch) for node_id, session in self._sessions.items() if session.ends <= now]
+        for node_id, _ in expired:
             del self._sessions[node_id]
-        return over
+        return expired

@@ -1,6 +1,5 @@
-"""Which names a topic may have, and which topics are internal.
+"""This module has Kafka's rules for topic names, and the names of the internal topics.
 
-Knows: Kafka's rules for names.  Does not know: which topics exist.
 Invariant: a valid name is ASCII without separators, so it can be shown and logged unchanged.
 """
 

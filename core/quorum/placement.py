@@ -1,13 +1,12 @@
-"""Chooses the brokers of new partitions.
+"""This module assigns the replicas of new partitions to brokers.
 
-Knows: the brokers, their racks, and how many replicas each has.  Does not know: topics, requests, settings.
+The partitions of a topic are assigned round-robin, so that each broker leads and holds as many of them as any other.
+The followers of one leader differ, so that its load is shared when it fails.  The first broker of a topic is random,
+weighted by load: of two brokers, the one with fewer replicas comes first.  This keeps many small topics balanced, and
+still does not put all of them on a new broker.
+
 Invariant: the replicas of a partition are on different machines and on as many racks as possible, and the first is on a
 live broker.  A broker without `broker.machine` is a machine of its own.
-
-The partitions of a topic are assigned to the brokers in turn, so that each broker leads and has as many of them as any
-other.  The followers of one leader differ, so that its load is shared when it fails.  The first broker of a topic is
-random, weighted by load: of two brokers, the one with fewer replicas comes first.  This keeps many small topics
-balanced, and still does not put all of them on a new broker.
 """
 
 from collections import deque
@@ -31,7 +30,7 @@ def machine_feature(machine: int | None) -> tuple[tuple[str, int, int], ...]:
 
 def machine_count(image: Image) -> int:
     """The most replicas that a partition can have on the registered brokers."""
-    return len({_machine(one) for one in image.brokers.values()})
+    return len({_machine(broker) for broker in image.brokers.values()})
 
 
 def _machine(broker: RegisteredBroker) -> int:
@@ -39,18 +38,22 @@ def _machine(broker: RegisteredBroker) -> int:
 
 
 class Placer:
-    """Places the partitions of one request, one after the other."""
+    """A placer assigns the new partitions of one request, and counts each of them in the load of its brokers."""
 
     __slots__ = ("_asleep", "_holds", "_leads", "_live", "_machines", "_rack_count", "_racks", "_rng")
 
     def __init__(self, image: Image, rng: Random) -> None:
         self._rng = rng
         self._live = image.live_brokers()
-        asleep = [one.node_id for one in image.brokers.values() if one.fenced and not one.in_controlled_shutdown]
-        self._asleep = frozenset(asleep)
+        fenced = [
+            broker.node_id for broker in image.brokers.values() if broker.fenced and not broker.in_controlled_shutdown
+        ]
+        self._asleep = frozenset(fenced)
+        """The fenced brokers that are not shutting down. They can become followers, but not leaders."""
         self._holds = image.holds.copy()
+        """The number of replicas on each broker."""
         self._leads = image.leads.copy()
-        self._racks = {node_id: image.brokers[node_id].rack for node_id in (*self._live, *asleep)}
+        self._racks = {node_id: image.brokers[node_id].rack for node_id in (*self._live, *fenced)}
         self._rack_count = len(set(self._racks.values()))
         self._machines = {node_id: _machine(image.brokers[node_id]) for node_id in self._racks}
 
@@ -67,10 +70,12 @@ class Placer:
         if factor > (machines := len(set(self._machines.values()))):
             raise _unplaceable(factor, f"The brokers run on {machines} machine(s), and each replica needs its own.")
 
-        own_leads = _counted([one.replicas[0] for one in beside])
-        own_holds = _counted([node_id for one in beside for node_id in one.replicas])
-        leaders = sorted(self._drawn(self._live, self._leads), key=lambda one: own_leads.get(one, 0))
-        turns = deque(sorted(self._drawn([*self._racks], self._holds), key=lambda one: own_holds.get(one, 0)))
+        own_leads = _counted([partition.replicas[0] for partition in beside])
+        own_holds = _counted([node_id for partition in beside for node_id in partition.replicas])
+        leaders = sorted(self._drawn(self._live, self._leads), key=lambda broker_id: own_leads.get(broker_id, 0))
+        turns = deque(
+            sorted(self._drawn([*self._racks], self._holds), key=lambda broker_id: own_holds.get(broker_id, 0))
+        )
         placed = []
         for number in range(count):
             if number and number % len(leaders) == 0:
@@ -78,14 +83,14 @@ class Placer:
             replicas = self._replicas(leaders[number % len(leaders)], factor, turns)
             placed.append(_new_partition(replicas, self._live))
             self._leads[replicas[0]] = self._leads.get(replicas[0], 0) + 1
-            for one in replicas:
-                self._holds[one] = self._holds.get(one, 0) + 1
+            for replica in replicas:
+                self._holds[replica] = self._holds.get(replica, 0) + 1
         return placed
 
     def _drawn(self, nodes: Sequence[NodeId], load: Mapping[NodeId, int]) -> list[NodeId]:
         """The brokers in random order, except that of each pair the one with less load is in the first half."""
         drawn = self._rng.sample(nodes, len(nodes))
-        pairs = [sorted(drawn[at : at + 2], key=lambda one: load.get(one, 0)) for at in range(0, len(drawn), 2)]
+        pairs = [sorted(drawn[at : at + 2], key=lambda node_id: load.get(node_id, 0)) for at in range(0, len(drawn), 2)]
         return [pair[0] for pair in pairs] + [pair[1] for pair in pairs if len(pair) == 2]
 
     def _replicas(self, leader: NodeId, factor: int, turns: deque[NodeId]) -> list[NodeId]:
@@ -107,18 +112,18 @@ class Placer:
         """The first broker in turn of those on a free machine and on the least used rack; a live one if possible."""
         ideal = (0 if len(used) < self._rack_count else min(used.values()), False)
         ranks = {}
-        for one in turns:
-            if self._machines[one] not in taken:
-                ranks[one] = (used.get(self._racks[one], 0), one in self._asleep)
-                if ranks[one] == ideal:
-                    return one
+        for node_id in turns:
+            if self._machines[node_id] not in taken:
+                ranks[node_id] = (used.get(self._racks[node_id], 0), node_id in self._asleep)
+                if ranks[node_id] == ideal:
+                    return node_id
         return min(ranks, key=ranks.__getitem__)
 
 
 def _counted(nodes: Sequence[NodeId]) -> dict[NodeId, int]:
     counts: dict[NodeId, int] = {}
-    for one in nodes:
-        counts[one] = counts.get(one, 0) + 1
+    for node_id in nodes:
+        counts[node_id] = counts.get(node_id, 0) + 1
     return counts
 
 
@@ -134,7 +139,7 @@ def assigned(
     for number, replicas in enumerate(assignments, first):
         check_assignment(image.brokers, replicas, factor)
         factor = len(replicas)
-        partition = _new_partition([NodeId(one) for one in replicas], live)
+        partition = _new_partition([NodeId(node_id) for node_id in replicas], live)
         if not partition.isr:
             raise Refused(
                 ErrorCode.INVALID_REPLICA_ASSIGNMENT,
@@ -147,7 +152,7 @@ def assigned(
 
 
 def _new_partition(replicas: Sequence[NodeId], live: Sequence[NodeId]) -> PartitionImage:
-    isr = tuple(one for one in replicas if one in live)
+    isr = tuple(node_id for node_id in replicas if node_id in live)
     leader = isr[0] if isr else NodeId(-1)
     absent = tuple([node for node in replicas if node not in isr])
     return PartitionImage(tuple(replicas), isr, leader, leader_epoch=0, partition_epoch=0, catching_up=absent)
@@ -162,15 +167,15 @@ def check_assignment(brokers: Mapping[NodeId, RegisteredBroker], replicas: Seque
         raise Refused(code, f"{start} an empty replica list.")
     seen: dict[int, None] = {}
     machines: dict[int, int] = {}
-    for one in replicas:
-        if one in seen:
-            raise Refused(code, f"{start} the broker {one} more than once.")
-        if NodeId(one) not in brokers:
-            raise Refused(code, f"{start} broker {one}, but no such broker is registered.")
-        other = machines.setdefault(_machine(brokers[NodeId(one)]), one)
-        if other != one:
-            raise Refused(code, f"{start} the brokers {other} and {one}, which run on one machine.")
-        seen[one] = None
+    for node_id in replicas:
+        if node_id in seen:
+            raise Refused(code, f"{start} the broker {node_id} more than once.")
+        if NodeId(node_id) not in brokers:
+            raise Refused(code, f"{start} broker {node_id}, but no such broker is registered.")
+        other = machines.setdefault(_machine(brokers[NodeId(node_id)]), node_id)
+        if other != node_id:
+            raise Refused(code, f"{start} the brokers {other} and {node_id}, which run on one machine.")
+        seen[node_id] = None
     if factor is not None and factor != len(replicas):
         raise Refused(
             code,

@@ -1,6 +1,5 @@
-"""The rules of AlterClientQuotas and DescribeClientQuotas (KIP-546).
+"""This module has the rules for AlterClientQuotas and DescribeClientQuotas (KIP-546).
 
-Knows: which records a request becomes, and which entities a filter finds.  Does not know: what clients have used.
 Invariant: the quotas of one entity change together or not at all.
 """
 
@@ -25,28 +24,28 @@ ANY: Final = 2
 
 
 def alter(view: View, request: wire.AlterClientQuotasRequest) -> Decision[wire.AlterClientQuotasResponse]:
-    """Each entity succeeds or is refused on its own."""
+    """Decide AlterClientQuotas. Each entity succeeds or is rejected on its own."""
     level.require(view.image, level.SECURITY, "A quota")
-    chars = sum(len(part.entity_name or "") * len(one.ops) for one in request.entries for part in one.entity)
+    chars = sum(len(part.entity_name or "") * len(item.ops) for item in request.entries for part in item.entity)
     if len(request.entries) > RECORDS_MAX or chars > CHARS_MAX:
         raise too_large("quotas")
-    counts = Counter(quota.entity_of(one.entity) for one in request.entries)
+    counts = Counter(quota.entity_of(item.entity) for item in request.entries)
     known = view.image.access.quotas
-    room = view.limits.quota_entities_max - len(known)
+    free_slots = view.limits.quota_entities_max - len(known)
 
     records: list[ClientQuotaRecord] = []
     results = []
-    for one in request.entries:
-        entity = quota.entity_of(one.entity)
+    for entry in request.entries:
+        entity = quota.entity_of(entry.entity)
         named = wire.AlterClientQuotasResponseEntityData
-        ordered = sorted(one.entity, key=lambda part: part.entity_type)
+        ordered = sorted(entry.entity, key=lambda part: part.entity_type)
         parts = tuple(named(entity_type=part.entity_type, entity_name=part.entity_name) for part in ordered)
         results.append(wire.AlterClientQuotasResponseEntryData(error_message=None, entity=parts))
         try:
             if counts[entity] > 1:
                 raise Refused(ErrorCode.INVALID_REQUEST, "The request names this entity twice.")
-            changes = _changes(known, entity, one.ops)
-            if changes and entity not in known and (room := room - 1) < 0:
+            changes = _changes(known, entity, entry.ops)
+            if changes and entity not in known and (free_slots := free_slots - 1) < 0:
                 why = f"At most {view.limits.quota_entities_max} entities have quotas: use a default."
                 raise Refused(ErrorCode.POLICY_VIOLATION, why)
             records += changes
@@ -69,26 +68,28 @@ def _changes(known: quota.Quotas, entity: quota.Entity, ops: Sequence[wire.OpDat
 
 def describe(known: quota.Quotas, request: wire.DescribeClientQuotasRequest) -> wire.DescribeClientQuotasResponse:
     """The entities that match all components.  Raises INVALID_REQUEST, and UNSUPPORTED_VERSION for an unknown type."""
-    for one in request.components:
-        if one.entity_type not in (quota.USER, quota.CLIENT_ID, quota.IP):
-            why = f"{one.entity_type[:80]!r} is not a type of entity: use user, client-id or ip."
+    for component in request.components:
+        if component.entity_type not in (quota.USER, quota.CLIENT_ID, quota.IP):
+            why = f"{component.entity_type[:80]!r} is not a type of entity: use user, client-id or ip."
             raise Refused(ErrorCode.UNSUPPORTED_VERSION, why)
-        if one.match_type not in (EXACT, DEFAULT, ANY) or (one.match_type == EXACT) == (one.match is None):
+        if component.match_type not in (EXACT, DEFAULT, ANY) or (component.match_type == EXACT) == (
+            component.match is None
+        ):
             raise Refused(ErrorCode.INVALID_REQUEST, "Match type 0 needs a name, and types 1 and 2 have none.")
     if request.components:
-        quota.check_types([one.entity_type for one in request.components])
+        quota.check_types([item.entity_type for item in request.components])
 
     named = wire.DescribeClientQuotasResponseEntityData
-    found = tuple(
+    entries = tuple(
         wire.DescribeClientQuotasResponseEntryData(
             entity=tuple(named(entity_type=kind, entity_name=name) for kind, name in entity),
             values=tuple(wire.ValueData(key=key, value=value) for key, value in sorted(known[entity].items())),
         )
         for entity in sorted(known, key=repr)
-        if all(_matches(one, dict(entity)) for one in request.components)
+        if all(_matches(item, dict(entity)) for item in request.components)
         and (not request.strict or len(entity) == len(request.components))
     )
-    return wire.DescribeClientQuotasResponse(error_message=None, entries=found)
+    return wire.DescribeClientQuotasResponse(error_message=None, entries=entries)
 
 
 def _matches(component: wire.ComponentData, names: dict[str, str | None]) -> bool:

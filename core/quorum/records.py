@@ -1,9 +1,10 @@
-"""The records of the metadata log, in Kafka's own KRaft schemas and type numbers (KIP-631).
+"""This module declares the records of the metadata log, in Kafka's own KRaft schemas and type numbers (KIP-631).
 
-Knows: the records that this controller writes, and the frame around each.  Does not know: what they mean together
-(`image`).
-Invariant: `decode(encode(x)) == x`.  A frame has three unsigned varints (frame version 1, record type, record version)
-and the record.  It is the value of an ordinary record of the topic `__cluster_metadata`, which has one partition.
+Each record is stored in a frame: three unsigned varints (frame version 1, record type, record version) and the record.
+The frame is the value of an ordinary record of the topic `__cluster_metadata`, which has one partition.  `image`
+applies the records.
+
+Invariant: `decode(encode(x)) == x`.
 """
 
 from collections.abc import Iterable

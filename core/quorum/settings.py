@@ -1,7 +1,7 @@
-"""What the controller decides about settings: AlterConfigs, IncrementalAlterConfigs, and the answer of DescribeConfigs.
+"""This module has the controller's rules for AlterConfigs, IncrementalAlterConfigs and DescribeConfigs.
 
-Knows: the image, the tables and the rules for changing a setting.  Does not know: which client sent a request, or
-whether it is authorized.
+The caller authorizes the requests.
+
 Invariant: a resource is changed as a whole or not at all.  A new value is written only if it is valid together with the
 settings that the resource inherits.
 """
@@ -99,43 +99,46 @@ class Altered(NamedTuple):
 
 def replace(view: View, resources: Sequence[Replacement], validate_only: bool) -> Decision[tuple[Altered, ...]]:
     """Decide AlterConfigs v0-2: settings that are not named return to their defaults."""
-    return _alter(view, [(one, partial(_replaced, view, one)) for one in resources], validate_only)
+    return _alter(view, [(resource, partial(_replaced, view, resource)) for resource in resources], validate_only)
 
 
 def change(view: View, resources: Sequence[ResourceChange], validate_only: bool) -> Decision[tuple[Altered, ...]]:
     """Decide IncrementalAlterConfigs v0-1 (KIP-339)."""
-    return _alter(view, [(one, partial(_changed, view, one)) for one in resources], validate_only)
+    return _alter(view, [(resource, partial(_changed, view, resource)) for resource in resources], validate_only)
 
 
 def _alter(
     view: View, jobs: Sequence[tuple[Replacement | ResourceChange, Callable[[], dict[str, str]]]], validate_only: bool
 ) -> Decision[tuple[Altered, ...]]:
     counts: dict[tuple[int, str], int] = {}
-    for one, _ in jobs:
-        key = (one.resource_type, one.resource_name)
+    for resource, _ in jobs:
+        key = (resource.resource_type, resource.resource_name)
         counts[key] = counts.get(key, 0) + 1
 
     records: list[r.Metadata] = []
     outcomes: dict[tuple[int, str], Altered] = {}
-    room, groups = subscriptions.SubscriptionChanges(view.image), group_settings.GroupSettingsCheck(view)
-    for one, wanted in jobs:
-        key = (one.resource_type, one.resource_name)
+    subscription_changes, groups = (
+        subscriptions.SubscriptionChanges(view.image),
+        group_settings.GroupSettingsCheck(view),
+    )
+    for resource, new_overrides in jobs:
+        key = (resource.resource_type, resource.resource_name)
         try:
             if counts[key] > 1:
                 raise Refused(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
             if key == (TOPIC_RESOURCE, ""):
                 raise Refused(ErrorCode.INVALID_REQUEST, "Default topic resources are not allowed.")
-            _check_request(one)
+            _check_request(resource)
             _check_resource(view, *key)
-            overrides = wanted()
-            if one.resource_type == CLIENT_METRICS_RESOURCE:
-                room.take(one.resource_name, overrides)
-            elif one.resource_type == GROUP_RESOURCE:
-                groups.take(one.resource_name, overrides)
+            overrides = new_overrides()
+            if resource.resource_type == CLIENT_METRICS_RESOURCE:
+                subscription_changes.take(resource.resource_name, overrides)
+            elif resource.resource_type == GROUP_RESOURCE:
+                groups.take(resource.resource_name, overrides)
             else:
                 _check_overrides(view, *key, overrides)
-            if one.resource_type == BROKER_RESOURCE:
-                check_agreed(view, one.resource_name, overrides)
+            if resource.resource_type == BROKER_RESOURCE:
+                check_agreed(view, resource.resource_name, overrides)
         except Refused as refused:
             outcomes[key] = Altered(refused.code, refused.message, *key)
             continue
@@ -149,14 +152,14 @@ def _replaced(view: View, resource: Replacement) -> dict[str, str]:
     overrides = _beneath(view, resource.resource_type, resource.resource_name)
     if (resource.resource_type, resource.resource_name) == (BROKER_RESOURCE, ""):
         overrides |= kept_when_replaced(view)
-    overrides.update((one.name, one.value) for one in resource.configs if one.value is not None)
+    overrides.update((config.name, config.value) for config in resource.configs if config.value is not None)
     return overrides
 
 
 def _changed(view: View, resource: ResourceChange) -> dict[str, str]:
     overrides = dict(view.image.settings(resource.resource_type, resource.resource_name))
-    for one in resource.configs:
-        _operate(view, resource.resource_type, overrides, one)
+    for operation in resource.configs:
+        _operate(view, resource.resource_type, overrides, operation)
     return {**_beneath(view, resource.resource_type, resource.resource_name), **overrides}
 
 
@@ -168,9 +171,11 @@ def _beneath(view: View, kind: int, name: str) -> dict[str, str]:
 
 
 def _check_request(resource: Replacement | ResourceChange) -> None:
-    names = [one.name for one in resource.configs]
+    names = [config.name for config in resource.configs]
     null = [
-        one.name for one in resource.configs if one.value is None and getattr(one, "config_operation", SET) != DELETE
+        config.name
+        for config in resource.configs
+        if config.value is None and getattr(config, "config_operation", SET) != DELETE
     ]
     if len(dict.fromkeys(names)) != len(names):
         raise Refused(ErrorCode.INVALID_REQUEST, "Error due to duplicate config keys")
@@ -203,35 +208,38 @@ def _check_resource(view: View, kind: int, name: str) -> None:
         raise Refused(ErrorCode.BROKER_ID_NOT_REGISTERED, f"No broker with id {name} found.")
 
 
-def _operate(view: View, kind: int, overrides: dict[str, str], one: SettingOperation) -> None:
+def _operate(view: View, kind: int, overrides: dict[str, str], operation: SettingOperation) -> None:
     """Apply one operation to the overrides.  APPEND and SUBTRACT start from the value in force.  DELETE of a setting
     that is not set or not known is accepted: tools delete everything that they may have set."""
-    if one.config_operation not in _OPERATIONS:
+    if operation.config_operation not in _OPERATIONS:
         raise Refused(
-            ErrorCode.INVALID_REQUEST, f"Unknown operation {one.config_operation} on config key {shown(one.name)}"
+            ErrorCode.INVALID_REQUEST,
+            f"Unknown operation {operation.config_operation} on config key {shown(operation.name)}",
         )
-    if one.config_operation == DELETE:
-        overrides.pop(one.name, None)
+    if operation.config_operation == DELETE:
+        overrides.pop(operation.name, None)
         return
-    assert one.value is not None
-    if one.config_operation == SET:
-        overrides[one.name] = one.value
+    assert operation.value is not None
+    if operation.config_operation == SET:
+        overrides[operation.name] = operation.value
         return
-    rows = subscriptions.rows() if kind == CLIENT_METRICS_RESOURCE else GROUP if kind == GROUP_RESOURCE else ACCEPTED
-    row = broker_row(one.name) if kind == BROKER_RESOURCE else rows.get(one.name)
-    if row is not None and row.type not in (ConfigType.LIST, ConfigType.UNKNOWN):
-        what = _OPERATIONS[one.config_operation]
-        raise Refused(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {one.name} because its type is not LIST.")
-    text = overrides.get(one.name)
+    definitions = (
+        subscriptions.rows() if kind == CLIENT_METRICS_RESOURCE else GROUP if kind == GROUP_RESOURCE else ACCEPTED
+    )
+    setting = broker_row(operation.name) if kind == BROKER_RESOURCE else definitions.get(operation.name)
+    if setting is not None and setting.type not in (ConfigType.LIST, ConfigType.UNKNOWN):
+        what = _OPERATIONS[operation.config_operation]
+        raise Refused(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {operation.name} because its type is not LIST.")
+    text = overrides.get(operation.name)
     if text is None:
-        text = _in_force(view, kind, one.name)
+        text = _in_force(view, kind, operation.name)
     parts = [part for part in map(str.strip, text.split(",")) if part]
-    named = [part for part in dict.fromkeys(map(str.strip, one.value.split(","))) if part]
-    if one.config_operation == APPEND:
+    named = [part for part in dict.fromkeys(map(str.strip, operation.value.split(","))) if part]
+    if operation.config_operation == APPEND:
         parts += [part for part in named if part not in parts]
     else:
         parts = [part for part in parts if part not in named]
-    overrides[one.name] = ",".join(parts)
+    overrides[operation.name] = ",".join(parts)
 
 
 def _in_force(view: View, kind: int, name: str) -> str:
@@ -284,23 +292,23 @@ def _difference(view: View, kind: int, name: str, overrides: Mapping[str, str]) 
 def describe(
     view: View, resources: Sequence[DescribeConfigsResource], synonyms: bool, documentation: bool
 ) -> tuple[DescribeConfigsResult, ...]:
-    """Answer DescribeConfigs v1-4: all settings of each resource, or the named ones.  A resource that is named twice is
-    answered once."""
+    """The results of DescribeConfigs v1-4: all settings of each resource, or the named ones. A resource that is named
+    twice has one result."""
     results = []
-    for one in {(one.resource_type, one.resource_name): one for one in resources}.values():
+    for resource in {(entry.resource_type, entry.resource_name): entry for entry in resources}.values():
         code: ErrorCode = ErrorCode.NONE
         message: str | None = None
         configs: tuple[DescribeConfigsResourceResult, ...] = ()
         try:
-            configs = tuple(_shown(entry, synonyms, documentation) for entry in _entries(view, one))
+            configs = tuple(_shown(entry, synonyms, documentation) for entry in _entries(view, resource))
         except Refused as refused:
             code, message = refused.code, refused.message
         results.append(
             DescribeConfigsResult(
                 error_code=code,
                 error_message=message,
-                resource_type=one.resource_type,
-                resource_name=one.resource_name,
+                resource_type=resource.resource_type,
+                resource_name=resource.resource_name,
                 configs=configs,
             )
         )
@@ -336,8 +344,8 @@ def _shown(entry: DescribedSetting, synonyms: bool, documentation: bool) -> Desc
         config_source=entry.source,
         is_sensitive=entry.is_sensitive,
         synonyms=tuple(
-            DescribeConfigsSynonym(name=one.name, value=one.value, source=one.source)
-            for one in (entry.synonyms if synonyms else ())
+            DescribeConfigsSynonym(name=synonym.name, value=synonym.value, source=synonym.source)
+            for synonym in (entry.synonyms if synonyms else ())
         ),
         config_type=entry.type,
         documentation=entry.documentation if documentation else None,

@@ -1,6 +1,5 @@
-"""The subscriptions to the metrics of clients, as resources of the APIs for settings (KIP-714).
+"""This module validates and describes client metrics subscriptions, for the config APIs (KIP-714).
 
-Knows: which of them may be stored, and how they are described.  Does not know: any client.
 Invariant: a subscription exists exactly while it has a setting.
 """
 
@@ -52,15 +51,15 @@ class SubscriptionChanges:
 
 
 def describe(image: Image, name: str, wanted: Collection[str] | None) -> list[DescribedSetting]:
-    """A subscription that does not exist has the defaults, as in Kafka."""
+    """Describe the settings of a subscription. A subscription that does not exist has the defaults, as in Kafka."""
     check_name(name)
-    texts, found = image.settings(CLIENT_METRICS_RESOURCE, name), []
-    for key, row in rows().items():
+    texts, entries = image.settings(CLIENT_METRICS_RESOURCE, name), []
+    for key, setting in rows().items():
         if wanted is None or key in wanted:
             own = (Synonym(key, texts[key], DYNAMIC_CLIENT_METRICS_CONFIG),) if key in texts else ()
-            _, value, source = own[0] if own else (key, row.default, DEFAULT_CONFIG)
-            found.append(DescribedSetting(key, value, source, False, False, row.type, row.documentation, own))
-    return found
+            _, value, source = own[0] if own else (key, setting.default, DEFAULT_CONFIG)
+            entries.append(DescribedSetting(key, value, source, False, False, setting.type, setting.documentation, own))
+    return entries
 
 
 def check_name(name: str) -> None:

@@ -1,7 +1,4 @@
-"""The metadata records of tiered storage.  They are Odradek's own.
-
-Knows: their fields.  Does not know: the rules (`tiers`).
-"""
+"""This module declares the metadata records of tiered storage, which are Odradek's own. Their rules are in `tiers`."""
 
 from typing import Any, Final
 

@@ -1,8 +1,9 @@
-"""What the controller decides about tiers: AlterTiers.
+"""This module has the controller's rules for AlterTiers, with which a leader proposes a new tier for a partition.
 
-Knows: which proposals are current.  Does not know: objects, logs.
-Invariant: only the leader of the current epoch changes a tier.  A manifest replaces only the one that it was made from,
-and the larger start counts.
+A tier describes the part of a partition's log that is in the object store.
+
+Invariant: only the leader of the current epoch changes a tier.  A manifest replaces only the manifest that it was made
+from, and the larger start offset wins.
 """
 
 from odradek.core.config.tiering import ENABLE
@@ -26,11 +27,11 @@ def alter(offset: Offset, view: View, request: AlterTiersRequest) -> Decision[Al
     known(image, request.broker_id, request.broker_epoch)
 
     changed: dict[TopicPartition, Tier] = {}
-    for one in request.tiers:
-        partition = TopicPartition(bytes(one.topic_id), one.partition_index)
-        if partition not in changed and _may_change(image, partition, request.broker_id, one.leader_epoch):
+    for proposal in request.tiers:
+        partition = TopicPartition(bytes(proposal.topic_id), proposal.partition_index)
+        if partition not in changed and _may_change(image, partition, request.broker_id, proposal.leader_epoch):
             old = image.tiers.get(partition)
-            new = decided(old, tier_in(one), offset)
+            new = decided(old, tier_in(proposal), offset)
             if new is not None and new != old:
                 changed[partition] = new
 

@@ -1,7 +1,6 @@
-"""What the controller decides about delegation tokens (KIP-48, KIP-373).
+"""This module has the controller's rules for delegation tokens (KIP-48, KIP-373). The caller checks ACLs.
 
-Knows: the times of a token, who may change them, and how its HMAC is made.  Does not know: ACLs, connections.
-Invariant: no token is valid after its maximum time, and one that has expired never becomes valid again.
+Invariant: no token is valid after its maximum time, and a token that has expired never becomes valid again.
 """
 
 import hmac
@@ -21,7 +20,7 @@ from odradek.core.security.sasl.records import DelegationTokenRecord, RemoveDele
 
 SECRET: Final = "delegation.token.secret.key"
 PRINCIPAL_CHARS_MAX: Final = 4096
-"""Of the owner and all renewers of a token together."""
+"""The most characters in the owner and all renewers of a token together."""
 
 
 def may_change(token: DelegationTokenRecord, principal: str) -> bool:
@@ -30,7 +29,10 @@ def may_change(token: DelegationTokenRecord, principal: str) -> bool:
 
 
 class TokenRules:
-    """For a node that has the secret.  All times are milliseconds, `wall` since 1970."""
+    """These rules create, renew and expire tokens, on a node that has `delegation.token.secret.key`.
+
+    All times are milliseconds; `wall` is the current time since 1970.
+    """
 
     __slots__ = ("_entropy", "_lifetime_ms", "_limits", "_period_ms", "_secret")
 
@@ -50,13 +52,13 @@ class TokenRules:
     ) -> Decision[DelegationTokenRecord]:
         """A new token; those that have expired are removed with it.  Raises `Refused`."""
         level.require(image, level.SECURITY, "A delegation token")
-        if not all(one.startswith("User:") for one in (owner, *renewers)):
+        if not all(principal.startswith("User:") for principal in (owner, *renewers)):
             raise Refused(ErrorCode.INVALID_PRINCIPAL_TYPE)
         if sum(map(len, (owner, *renewers))) > PRINCIPAL_CHARS_MAX:
             raise Refused(ErrorCode.INVALID_REQUEST)
         tokens = image.credentials.tokens
-        expired = sorted(one.token_id for one in tokens.values() if one.expiration_timestamp <= wall)
-        live = [one.requester for one in tokens.values() if one.expiration_timestamp > wall]
+        expired = sorted(existing.token_id for existing in tokens.values() if existing.expiration_timestamp <= wall)
+        live = [existing.requester for existing in tokens.values() if existing.expiration_timestamp > wall]
         if len(live) >= self._limits.tokens_max or live.count(requester) >= self._limits.tokens_per_user:
             raise Refused(ErrorCode.POLICY_VIOLATION)
 
@@ -70,16 +72,19 @@ class TokenRules:
             expiration_timestamp=min(end, wall + self._period_ms),
             token_id=id_text(new_topic_id(self._entropy.stream(), ())),
         )
-        return Decision((*(RemoveDelegationTokenRecord(token_id=one) for one in expired), token), token)
+        return Decision((*(RemoveDelegationTokenRecord(token_id=token_id) for token_id in expired), token), token)
 
     def renew(self, image: Image, principal: str, secret: bytes, period_ms: int, wall: int) -> Decision[int]:
         """Let a token expire after a period, at most that of the settings; the reply is the time.  Raises `Refused`."""
         return self.expire(image, principal, secret, _at_most(period_ms, self._period_ms), wall)
 
     def expire(self, image: Image, principal: str, secret: bytes, period_ms: int, wall: int) -> Decision[int]:
-        """The same with any period; a negative one deletes the token."""
+        """Let the token with the HMAC `secret` expire after `period_ms`, but not after its maximum time. A negative
+        period deletes the token. The reply is the time of expiry. Raises `Refused`."""
         tokens = image.credentials.tokens
-        token = next((tokens[one] for one in tokens if hmac.compare_digest(self.hmac_of(one), secret)), None)
+        token = next(
+            (tokens[token_id] for token_id in tokens if hmac.compare_digest(self.hmac_of(token_id), secret)), None
+        )
         if token is None:
             raise Refused(ErrorCode.DELEGATION_TOKEN_NOT_FOUND)
         if not may_change(token, principal):

@@ -1,7 +1,7 @@
-"""What the controller decides about topics: creating, deleting, adding partitions.
+"""This module has the controller's rules for CreateTopics, DeleteTopics and CreatePartitions.
 
-Knows: the image, the broker's settings and the bounds.  Does not know: connections, logs, which client sent a request,
-or whether it is authorized.
+The caller authorizes the requests.
+
 Invariant: nothing here changes the image; each function returns the records that do, and the result for each topic.
 """
 
@@ -47,11 +47,7 @@ _OF_KAFKA = (*IDLE, *(row.name for row in OF_TOPICS))
 
 
 class _Batch:
-    """One CreateTopics or CreatePartitions request in progress: its records, names and number of partitions so far.
-
-    `checked` has the settings that were checked, and how the response shows them: most topics of a request have the
-    same.
-    """
+    """The state of one CreateTopics or CreatePartitions request while its topics are decided one by one."""
 
     __slots__ = ("checked", "names", "partitions", "placer", "records")
 
@@ -59,8 +55,12 @@ class _Batch:
         self.placer = Placer(view.image, view.rng)
         self.records: list[r.Metadata] = []
         self.names: dict[str, str] = {}
+        """The new topics whose names contain '.' or '_', by their name in metrics, to detect collisions."""
         self.partitions = 0
+        """The number of partitions that the request has created so far."""
         self.checked: dict[tuple[tuple[str, str], ...], tuple[CreatableTopicConfigs, ...]] = {}
+        """The overrides that were validated, each with the settings that the response shows for them. This saves work,
+        because most topics of a request have the same overrides."""
 
 
 def create(
@@ -98,7 +98,7 @@ def _create_one(view: View, topic: CreatableTopic, batch: _Batch, validate_only:
         batch.names[unified(topic.name)] = topic.name
     topic_id = new_topic_id(view.rng, view.image.topics_by_id)
     batch.records.append(r.TopicRecord(name=topic.name, topic_id=topic_id))
-    batch.records.extend(partition_record(topic_id, number, one) for number, one in enumerate(partitions))
+    batch.records.extend(partition_record(topic_id, number, partition) for number, partition in enumerate(partitions))
     for name, value in overrides.items():
         batch.records.append(
             r.ConfigRecord(resource_type=TOPIC_RESOURCE, resource_name=topic.name, name=name, value=value)
@@ -134,15 +134,15 @@ def _overrides(
 ) -> tuple[dict[str, str], tuple[CreatableTopicConfigs, ...]]:
     """The settings of the new topic, including those that an internal topic always gets; and all settings as the
     response shows them."""
-    missing = [one.name for one in topic.configs if one.value is None]
+    missing = [config.name for config in topic.configs if config.value is None]
     if missing:
         raise Refused(
             ErrorCode.INVALID_CONFIG, f"Null value not supported for topic configs: {shown(','.join(missing), 1000)}"
         )
     overrides = internal_settings(topic.name, view.config)
-    for one in topic.configs:
-        assert one.value is not None
-        overrides[one.name] = one.value
+    for entry in topic.configs:
+        assert entry.value is not None
+        overrides[entry.name] = entry.value
     key = tuple(overrides.items())
     shown_before = None if topic.name in INTERNAL_TOPICS else batch.checked.get(key)
     if shown_before is not None:
@@ -177,7 +177,7 @@ def check_overrides(view: View, name: str, overrides: dict[str, str]) -> None:
         raise Refused(ErrorCode.INVALID_CONFIG, error.message) from None
     if config.remote_storage_enable:
         level.require(view.image, level.TIERED_STORAGE, f"{ENABLE}=true")
-    new = [one for one in overrides if one in _OF_KAFKA or (one == "cleanup.policy" and not overrides[one].strip())]
+    new = [key for key in overrides if key in _OF_KAFKA or (key == "cleanup.policy" and not overrides[key].strip())]
     if new:
         level.require(view.image, level.SETTINGS_OF_KAFKA, f"{new[0]}={shown(overrides[new[0]])} of a topic")
     for setting, value in overrides.items():
@@ -261,13 +261,13 @@ def _assigned_partitions(view: View, topic: CreatableTopic) -> list[PartitionIma
             "A manual partition assignment was specified, but numPartitions was not set to -1.",
         )
     chosen: dict[int, Sequence[int]] = {}
-    for one in topic.assignments:
-        if one.partition_index in chosen:
+    for assignment in topic.assignments:
+        if assignment.partition_index in chosen:
             raise Refused(
                 ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-                f"Found multiple manual partition assignments for partition {one.partition_index}",
+                f"Found multiple manual partition assignments for partition {assignment.partition_index}",
             )
-        chosen[one.partition_index] = one.broker_ids
+        chosen[assignment.partition_index] = assignment.broker_ids
     if sorted(chosen) != list(range(len(chosen))):
         raise Refused(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT, "partitions should be a consecutive 0-based integer sequence"
@@ -276,7 +276,10 @@ def _assigned_partitions(view: View, topic: CreatableTopic) -> list[PartitionIma
 
 
 def _check_room(view: View, count: int, batch: _Batch, internal: bool = False) -> None:
-    """Other topics cannot keep groups and transactions from getting theirs."""
+    """Raise POLICY_VIOLATION if `count` more partitions exceed the limit of a request or of the cluster.
+
+    Internal topics are exempt from the cluster's limit, so that other topics cannot block groups and transactions.
+    """
     if batch.partitions + count > view.limits.partitions_per_request:
         raise _too_many(view.limits.partitions_per_request)
     if not internal and view.image.partition_count + batch.partitions + count > view.limits.partitions_max:
@@ -296,13 +299,13 @@ def _too_many(bound: int) -> Refused:
 def _shown(view: View, overrides: dict[str, str]) -> tuple[CreatableTopicConfigs, ...]:
     return tuple(
         CreatableTopicConfigs(
-            name=one.name,
-            value=one.value,
-            read_only=one.read_only,
-            config_source=one.source,
-            is_sensitive=one.is_sensitive,
+            name=entry.name,
+            value=entry.value,
+            read_only=entry.read_only,
+            config_source=entry.source,
+            is_sensitive=entry.is_sensitive,
         )
-        for one in effective_topic(view.image, view.config, overrides)
+        for entry in effective_topic(view.image, view.config, overrides)
     )
 
 
@@ -412,7 +415,9 @@ def _add_to_one(view: View, wanted: CreatePartitionsTopic, batch: _Batch) -> Non
     if wanted.assignments is None:
         partitions = batch.placer.place(added, factor, topic.partitions)
     else:
-        partitions = assigned(view.image, [one.broker_ids for one in wanted.assignments], factor, have)
+        partitions = assigned(view.image, [assignment.broker_ids for assignment in wanted.assignments], factor, have)
 
     batch.partitions += added
-    batch.records.extend(partition_record(topic.topic_id, number, one) for number, one in enumerate(partitions, have))
+    batch.records.extend(
+        partition_record(topic.topic_id, number, partition) for number, partition in enumerate(partitions, have)
+    )

@@ -1,6 +1,5 @@
-"""The input and the output of a decision.
+"""This module defines the input (`View`) and the output (`Decision`) of the controller's rules.
 
-Knows: only these types.
 Invariant: a decision reads a `View`, and changes only the state of its `rng`.
 """
 
@@ -25,14 +24,15 @@ class DecisionAction(NamedTuple):
 
 
 class View(NamedTuple):
-    """The image, the settings of this node in force (`configs.with_dynamic`), the bounds, and the random stream.
-    `labels` collects the actions that are decided, if a checker needs them."""
+    """A view is everything that a rule of the controller may read."""
 
     image: Image
     config: BrokerConfig
+    """The settings of this node in force (`configs.with_dynamic`)."""
     limits: Limits
     rng: Random
     labels: list[DecisionAction] | None = None
+    """Collects the actions that are decided, if a checker needs them."""
 
     def label(self, partition: TopicPartition | None, action: str, *witnesses: Any) -> None:
         """Report the action that is being decided."""

@@ -1,6 +1,7 @@
-"""Makes the decode and encode functions of a declared class and version, on first use, and keeps them.
+"""This module compiles and caches the decode and encode functions of a declared class and version, on first use.
 
-Knows: where generated text goes (and `linecache`, so that tracebacks show it).  Does not know: frames, API keys.
+The generated source is registered with `linecache`, so that tracebacks show it.
+
 Invariant: the same class and version always give the same functions.
 """
 
@@ -27,18 +28,18 @@ _encoders: dict[tuple[type, int], Encode] = {}
 
 def decoder(cls: type, version: int) -> Decode:
     """The decode function of a declared message or record.  The version must be one it declares."""
-    found = _decoders.get((cls, version))
-    if found is None:
-        found = _decoders[cls, version] = _make_decoder(cls, version)
-    return found
+    cached = _decoders.get((cls, version))
+    if cached is None:
+        cached = _decoders[cls, version] = _make_decoder(cls, version)
+    return cached
 
 
 def encoder(cls: type, version: int) -> Encode:
     """The encode function of a declared message or record.  The version must be one it declares."""
-    found = _encoders.get((cls, version))
-    if found is None:
-        found = _encoders[cls, version] = _make_encoder(cls, version)
-    return found
+    cached = _encoders.get((cls, version))
+    if cached is None:
+        cached = _encoders[cls, version] = _make_encoder(cls, version)
+    return cached
 
 
 def compiled() -> tuple[list[tuple[type, int]], list[tuple[type, int]]]:
@@ -50,16 +51,16 @@ def _make_decoder(cls: type, version: int) -> Decode:
     scope: dict[str, Any] = dict(reading.HELPERS)
     scope.update(struct_error=struct.error, unpack_from=struct.unpack_from, WireError=WireError)
     text = reading.Reading(version, _flexible(cls, version), scope).text(cls)
-    made: Decode = _run(text, f"<wire decode {cls.__name__} v{version}>", scope)["decode"]
-    return made
+    function: Decode = _run(text, f"<wire decode {cls.__name__} v{version}>", scope)["decode"]
+    return function
 
 
 def _make_encoder(cls: type, version: int) -> Encode:
     scope: dict[str, Any] = dict(writing.HELPERS)
     scope.update(struct_error=struct.error, pack=struct.pack, EncodeError=EncodeError)
     text = writing.Writing(version, _flexible(cls, version), scope).text(cls)
-    made: Encode = _run(text, f"<wire encode {cls.__name__} v{version}>", scope)["encode"]
-    return made
+    function: Encode = _run(text, f"<wire encode {cls.__name__} v{version}>", scope)["encode"]
+    return function
 
 
 def _flexible(cls: type, version: int) -> bool:

@@ -1,12 +1,11 @@
-"""Whole frames: headers and bodies of requests and responses.
+"""This module encodes and decodes whole frames: the header and the body of a request or a response.
 
-Knows: which header version a message has, and its exceptions.  Does not know: sockets, served APIs, what bodies mean.
-Invariant: a frame is decoded whole or refused.  Bytes after a request are ignored, as in Kafka: librdkafka 2.16 sends
+Flexible headers have two exceptions.  The client id stays an old-style nullable string even in the flexible request
+header (KIP-482).  The response to ApiVersions has the old header in every version, because the client does not know the
+broker's versions yet (KIP-511).
+
+Invariant: a frame is decoded whole or rejected.  Bytes after a request are ignored, as in Kafka: librdkafka 2.16 sends
 three with Metadata 13.  Bytes after a response are an error.
-
-Two exceptions: the client id stays an old-style nullable string even in the flexible request header (KIP-482), and the
-response to ApiVersions has the old header in every version, because the client does not know the broker's versions yet
-(KIP-511).
 """
 
 from functools import cache
@@ -49,17 +48,16 @@ class UnsupportedApi(Exception):
 
 
 class Request(NamedTuple):
-    """One decoded request.  `body` is an instance of the API's request class; records in it are slices of the frame.
-
-    `size` is the memory that it takes while it is served: the bytes of its frame and of the decoded objects.
-    """
+    """One decoded request: the fields of its header, and its body."""
 
     api_key: int
     api_version: int
     correlation_id: int
     client_id: str | None
     body: Any
+    """An instance of the API's request class. Records in it are slices of the frame."""
     size: int
+    """The memory that the request takes while it is served: the bytes of its frame and of the decoded objects."""
 
 
 def _declared(key: int, version: int) -> ApiSchema:

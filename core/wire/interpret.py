@@ -1,6 +1,7 @@
-"""A slow decoder and encoder for the same declarations: one value at a time, as the protocol describes it.
+"""This module is a slow reference codec for the declarations of `schema`: one value at a time, as the protocol says.
 
-Knows: the notation of `schema`.  Does not know: budgets, which only the compiled functions need, and frames.
+It has no memory budget, which only the compiled functions need, and handles no frames.
+
 Invariant: it agrees with the compiled functions for every class, version and value; a test compares them.
 """
 
@@ -47,19 +48,19 @@ class Reader:
 
     def struct(self, cls: Any) -> Any:
         """The next struct, with its tag section when the version has one."""
-        made = cls()
+        instance = cls()
         for field in shape(cls).fields:
             if field.carried(self.version) and not field.is_tagged(self.version):
-                setattr(made, field.name, self.value(field))
+                setattr(instance, field.name, self.value(field))
             else:
-                setattr(made, field.name, fresh_default(field))
+                setattr(instance, field.name, fresh_default(field))
         if self.flexible:
-            self.tags(made)
-        return made
+            self.tags(instance)
+        return instance
 
-    def tags(self, made: Any) -> None:
+    def tags(self, instance: Any) -> None:
         """The tag section.  Tags that are not declared are skipped."""
-        known = {f.tag: f for f in shape(made).fields if f.carried(self.version) and f.is_tagged(self.version)}
+        known = {f.tag: f for f in shape(instance).fields if f.carried(self.version) and f.is_tagged(self.version)}
         last = -1
         for _ in range(self.uvarint()):
             tag = self.uvarint()
@@ -70,7 +71,7 @@ class Reader:
             field = known.get(tag)
             if field is None:
                 continue
-            setattr(made, field.name, content.value(field))
+            setattr(instance, field.name, content.value(field))
             if content.pos != len(content.buf):
                 raise WireError("tagged field has another size than announced")
 
@@ -177,9 +178,9 @@ class Writer:
     def elements(self, field: Field, held: Any) -> list[bytes]:
         """The elements of an array."""
         if isinstance(field.of, type):
-            return [self.struct(one) for one in held]
+            return [self.struct(item) for item in held]
         element = field.of()
-        return [self.value(element, one) for one in held]
+        return [self.value(element, item) for item in held]
 
     def length(self, field: Field, size: int) -> bytes:
         """A length or count, -1 for null."""

@@ -1,7 +1,6 @@
-"""What a declaration means in one version: its fields in order, their smallest size in bytes, their cost in memory.
+"""This module computes the layout of a declared class in one version: field order, smallest size, and cost in memory.
 
-Knows: the notation of `schema`.  Does not know: how bytes are read or written.
-Invariant: `wire_bytes_min` is never more than a valid encoding takes, so that impossible counts are refused before
+Invariant: `wire_bytes_min` is never more than a valid encoding takes, so that impossible counts are rejected before
 allocation.
 """
 

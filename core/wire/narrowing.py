@@ -1,6 +1,7 @@
-"""Converts a response to an older version of its API: fields that this version does not have are left out.
+"""This module converts a response to an older version of its API, by resetting the fields that the version lacks.
 
-Knows: which fields a version has.  Does not know: whether a client needs the others; the caller must decide that.
+The caller must decide whether the client can do without those fields.
+
 Invariant: the result can be encoded in that version.
 """
 
@@ -11,11 +12,11 @@ from odradek.core.wire.schema import shape
 T = TypeVar("T")
 
 
-def narrowed(answer: T, version: int) -> T:
+def narrowed(response: T, version: int) -> T:
     """The same object, with the default of its class in every field that `version` does not carry."""
-    if version < shape(type(answer)).versions[1]:
-        _narrow(answer, version)
-    return answer
+    if version < shape(type(response)).versions[1]:
+        _narrow(response, version)
+    return response
 
 
 def _narrow(value: Any, version: int) -> None:
@@ -25,5 +26,5 @@ def _narrow(value: Any, version: int) -> None:
             setattr(value, field.name, getattr(cls(), field.name))
         elif field.kind in ("array", "nested") and isinstance(field.of, type):
             inner = getattr(value, field.name)
-            for one in inner or () if field.kind == "array" else (inner,) if inner is not None else ():
-                _narrow(one, version)
+            for child in inner or () if field.kind == "array" else (inner,) if inner is not None else ():
+                _narrow(child, version)

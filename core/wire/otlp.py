@@ -1,6 +1,5 @@
-"""Reads the gauges and sums in `MetricsData` of OpenTelemetry's protocol, which clients push (KIP-714).
+"""This module reads gauges and sums from the OpenTelemetry `MetricsData` (Protobuf) that clients push (KIP-714).
 
-Knows: Protobuf's encoding, and the numbers of these fields.  Does not know: subscriptions, names of Prometheus.
 Invariant: the work is bounded by a number of fields, whatever the bytes are.
 """
 
@@ -45,8 +44,8 @@ class MetricsReader:
 
     def points(self, data: Buffer) -> Iterator[Point]:
         """Histograms and summaries are skipped.  Raises `WireError` and `TooManyFields`."""
-        for one in self._message(memoryview(data)).get((1, DELIMITED), ()):
-            of_resource = self._message(one)
+        for encoded in self._message(memoryview(data)).get((1, DELIMITED), ()):
+            of_resource = self._message(encoded)
             resource = self._attributes(self._message(_last(of_resource, 1)), 1)
             for scope in of_resource.get((2, DELIMITED), ()):
                 for metric in self._message(scope).get((2, DELIMITED), ()):
@@ -55,8 +54,8 @@ class MetricsReader:
     def _points(self, metric: dict[tuple[int, int], list[Any]], resource: Attributes) -> Iterator[Point]:
         name, data = _text(_last(metric, 1)), self._message(_last(metric, 5) or _last(metric, 7))
         is_delta, is_monotonic = data.get((2, VARINT)) == [DELTA], data.get((3, VARINT)) == [1]
-        for one in data.get((1, DELIMITED), ()):
-            point = self._message(one)
+        for encoded in data.get((1, DELIMITED), ()):
+            point = self._message(encoded)
             for number, form in ((4, _DOUBLE), (6, _LONG)):
                 if (number, FIXED64) in point:
                     (value,) = form.unpack(point[number, FIXED64][-1])
@@ -64,8 +63,8 @@ class MetricsReader:
 
     def _attributes(self, holder: dict[tuple[int, int], list[Any]], number: int) -> Attributes:
         found = {}
-        for one in holder.get((number, DELIMITED), ()):
-            pair = self._message(one)
+        for encoded in holder.get((number, DELIMITED), ()):
+            pair = self._message(encoded)
             found[_text(_last(pair, 1))] = _any_value(self._message(_last(pair, 2)))
         return found
 

@@ -1,6 +1,5 @@
-"""The basic parts of the wire format: varints, the two errors, and the budget of a decoder.
+"""This module has the basic parts of the wire format: varints, the two errors, and the budget of a decoder.
 
-Knows: how single values look in bytes, and what may be wrong with them.  Does not know: messages, versions, sockets.
 Invariant: bytes that break a rule raise `WireError`, and nothing else.
 """
 

@@ -1,8 +1,9 @@
-"""The bytes that the Produce requests of a client for one topic have in common, and those of their responses.
+"""A form is a template of the bytes that a client's Produce requests for one topic, and their responses, have in
+common.
 
-Knows: where the correlation id, the partition and the records are.  Does not know: any other field; the fixed bytes are
-made by the general encoder.
-Invariant: a frame that fits the form decodes to the request that the form was made from, except for these three.
+Only the correlation id, the partition and the records vary.  The fixed bytes are made by the general encoder.
+
+Invariant: a frame that fits the form decodes to the request that the form was made from, except for these three fields.
 """
 
 from struct import Struct

@@ -1,11 +1,10 @@
-"""Generates the source text of flat decode functions.
-
-Knows: how to write Python that reads one (class, version) without a call per field.  Does not know: frames, caches.
-Invariant: nothing is allocated for a count or length that the remaining bytes, or the budget, cannot hold.
+"""This module generates the source of decode functions, which read one class and version without a call per field.
 
 A generated function has the signature `decode(buf, pos, end, budget) -> (object, pos)`.  `IndexError`, `struct.error`
 and `UnicodeDecodeError` inside it become `WireError`.  Consecutive fixed-size fields (a run) are read with one
 `unpack_from`, which also takes the first byte of a varint, or the whole of an old-style length, that follows the run.
+
+Invariant: nothing is allocated for a count or length that the remaining bytes, or the budget, cannot hold.
 """
 
 from struct import Struct

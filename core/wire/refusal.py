@@ -1,6 +1,8 @@
-"""Makes the response that refuses a request, or some of its entries, with one error code.
+"""This module builds the error response that rejects a request, or some of its entries, with one error code.
 
-Knows: which list of a request each list of its response answers.  Does not know: why a request is refused.
+Many responses have no top-level error code, but one for each topic, partition or group of the request.  `LISTS` says
+which list of the response corresponds to which list of the request.
+
 Invariant: the response can be encoded in the request's version, and has the code wherever a client looks for one.
 """
 
@@ -13,16 +15,17 @@ from odradek.core.wire.schema import Field, shape
 
 
 class Answered(NamedTuple):
-    """The list `told` of a response has an entry for each one of the request's list `asked`, a dotted path.
-
-    `keys` are the fields that are copied, as `name` or `asked>told`; an entry that is a plain value goes into the
-    first.  `inner` is a list inside each entry.
-    """
+    """This pairs a list of a request with the list of the response that has one entry for each of its entries."""
 
     asked: str
+    """The dotted path of the list in the request."""
     told: str
+    """The name of the list in the response."""
     keys: str
+    """The fields that are copied from entry to entry, separated by spaces: `name`, or `request_name>response_name`. A
+    request entry that is a plain value goes into the first field."""
     inner: "Answered | None" = None
+    """The pairing of a list inside each entry, such as the partitions of a topic."""
 
 
 _PARTITIONS: Final = Answered("partitions", "partitions", "partition_index")
@@ -117,23 +120,23 @@ def refusal(request: Any, version: int, code: int, message: str | None = None) -
 def lists_of(request: Any, version: int) -> list[Answered]:
     """The lists of a request, in this version, that are answered entry by entry."""
     lists = LISTS.get(request.__wire__.key, ())
-    return [one for one in lists if _field(request, one.asked.partition(".")[0]).carried(version)]
+    return [answered for answered in lists if _field(request, answered.asked.partition(".")[0]).carried(version)]
 
 
 def entries(message: Any, path: str) -> list[Any]:
     """All entries of the lists at a dotted path; the message itself for an empty path."""
-    found = [message]
+    current = [message]
     for name in filter(None, path.split(".")):
-        found = [entry for one in found for entry in getattr(one, name) or ()]
-    return found
+        current = [entry for parent in current for entry in getattr(parent, name) or ()]
+    return current
 
 
 def add_refused(
     response: Any, answered: Answered, asked: Iterable[Any], version: int, code: int, message: str | None
 ) -> None:
     """Add the refusals of some entries of a request to a response."""
-    made = map(_refuser(response, answered, version, code, message), asked)
-    setattr(response, answered.told, (*getattr(response, answered.told), *made))
+    refusals = map(_refuser(response, answered, version, code, message), asked)
+    setattr(response, answered.told, (*getattr(response, answered.told), *refusals))
 
 
 def _refuser(holder: Any, answered: Answered, version: int, code: int, message: str | None) -> Callable[[Any], Any]:
@@ -145,22 +148,26 @@ def _refuser(holder: Any, answered: Answered, version: int, code: int, message: 
     nested = None if inner is None else (inner, _refuser(kind, inner, version, code, message))
 
     def refuse(entry: Any) -> Any:
-        told = kind(**values)
+        result = kind(**values)
         for source, name, nullable in keys:
             value = entry if type(entry) in (int, str) else getattr(entry, source)
             if value is not None or nullable:
-                setattr(told, name, value)
+                setattr(result, name, value)
         if nested is not None:
-            setattr(told, nested[0].told, tuple(map(nested[1], getattr(entry, nested[0].asked) or ())))
-        return told
+            setattr(result, nested[0].told, tuple(map(nested[1], getattr(entry, nested[0].asked) or ())))
+        return result
 
     return refuse
 
 
 def _blank_values(kind: Any, version: int, code: int, message: str | None) -> dict[str, Any]:
     values = _UNKNOWN | {"error_code": code, "partition_error_code": code, "error_message": message}
-    return {one.name: values[one.name] for one in shape(kind).fields if one.name in values and one.carried(version)}
+    return {
+        field.name: values[field.name]
+        for field in shape(kind).fields
+        if field.name in values and field.carried(version)
+    }
 
 
 def _field(declared: Any, name: str) -> Field:
-    return next(one for one in shape(declared).fields if one.name == name)
+    return next(field for field in shape(declared).fields if field.name == name)

@@ -1,6 +1,8 @@
-"""Responses that end with a long list, which is encoded in several steps.
+"""This module encodes, in several steps, a response whose last field is a long array.
 
-Knows: how a flexible version ends: the count of the list, its rows, and no tagged fields.  Does not know: the rows.
+A "row" is an element of that array.  A flexible version ends with the count of the array, its elements, and an empty
+tag section, so elements that were encoded separately can be spliced into an empty response.
+
 Invariant: the frame has the same bytes as if the response were encoded at once.
 """
 

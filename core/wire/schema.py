@@ -1,6 +1,6 @@
-"""The notation in which messages are declared: one class per message for all of its versions.
+"""This module is the notation in which messages are declared: one class per message for all of its versions.
 
-Knows: names, types and version ranges of fields.  Does not know: bytes (that is `compile` and `interpret`), areas.
+A declaration gives the names, types and version ranges of fields; `compile` and `interpret` turn it into bytes.
 Invariant: a declaration is cheap: a decorator records the fields, and every function is made on first use.
 
     @message(key=1, versions=(4, 18), flexible=12)
@@ -258,9 +258,9 @@ def record(*, versions: tuple[int, int], flexible: int | None = None) -> Callabl
 
 def shape(cls: Any) -> Shape:
     """The shape of a declared class."""
-    found = cls.__wire__
-    assert isinstance(found, Shape)
-    return found
+    declared = cls.__wire__
+    assert isinstance(declared, Shape)
+    return declared
 
 
 def fresh_default(field: Field) -> Any:
@@ -311,8 +311,8 @@ def _compiled(cls: Any, head: str, before: str, after: str) -> Callable[..., Any
     body = [before, *lines, after] if before or lines else [" pass"]
     source = f"{head}{', '.join(heads)}):\n" + "\n".join(filter(None, body))
     exec(compile(source, f"<init of {cls.__name__}>", "exec"), scope)
-    made: Callable[..., Any] = scope[head[4 : head.index("(")]]
-    return made
+    function: Callable[..., Any] = scope[head[4 : head.index("(")]]
+    return function
 
 
 def _eq(self: Any, other: Any) -> Any:
@@ -329,11 +329,11 @@ def _eq(self: Any, other: Any) -> Any:
     return cls.__eq__(self, other)
 
 
-def _same(one: Any, two: Any) -> bool:
+def _same(left: Any, right: Any) -> bool:
     """Equality that treats a list as a tuple: both are encoded alike."""
-    if isinstance(one, list | tuple) and isinstance(two, list | tuple):
-        return len(one) == len(two) and all(map(_same, one, two))
-    return bool(one == two)
+    if isinstance(left, list | tuple) and isinstance(right, list | tuple):
+        return len(left) == len(right) and all(map(_same, left, right))
+    return bool(left == right)
 
 
 def _repr(self: Any) -> str:

@@ -1,7 +1,8 @@
-"""Structures outside of frames: keys and values of internal topics, and bytes embedded in messages.
+"""This module encodes and decodes structures outside frames: keys and values of internal topics, and embedded bytes.
 
-Knows: classes declared with `@record` (or `@message`).  Does not know: which topic or field they belong to.
-Invariant: decoding ends at the last byte, or the bytes are refused.
+Their classes are declared with `@record` (or `@message`).
+
+Invariant: decoding ends at the last byte, or the bytes are rejected.
 """
 
 from struct import Struct

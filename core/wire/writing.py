@@ -1,11 +1,10 @@
-"""Generates the source text of flat encode functions.
-
-Knows: how to write Python that encodes one (class, version) without a call per field.  Does not know: frames, caches.
-Invariant: a value that the version cannot carry raises `EncodeError`; only ignorable fields are left out silently.
+"""This module generates the source of encode functions, which write one class and version without a call per field.
 
 A generated function has the signature `encode(object) -> (chunks, bytes in them)`.  Consecutive fixed-size values (a
 run) are packed at once, with the empty tag sections between them and the one-byte length that follows.  Records are
 chunks of their own, and never copied.
+
+Invariant: a value that the version cannot carry raises `EncodeError`; only ignorable fields are left out silently.
 """
 
 from collections.abc import Sequence
@@ -177,7 +176,7 @@ class Writing:
         """A condition: the value is not the default.  For a struct, both None and a new instance count as default."""
         default = fresh_default(field)
         if self._is_flat(field):
-            changed = " or ".join(f"{value}.{one.name} != {one.default!r}" for one in shape(field.of).fields)
+            changed = " or ".join(f"{value}.{member.name} != {member.default!r}" for member in shape(field.of).fields)
             return f"{value} is not None and ({changed})"
         if field.kind == "nested" and field.nullable is False:
             name = f"default_{field.of.__name__}"
@@ -213,7 +212,7 @@ class Writing:
         if field.kind in FIXED:
             run = [(FIXED[field.kind][0], value)]
         elif self._is_flat(field):
-            run = [*[(FIXED[one.kind][0], f"{value}.{one.name}") for one in shape(field.of).fields], ("x", "")]
+            run = [*[(FIXED[member.kind][0], f"{value}.{member.name}") for member in shape(field.of).fields], ("x", "")]
         if not run:
             return f"{self._tag_function(field)}({value})"
         head = uvarint(field.tag or 0) + uvarint(field_bytes_min(field, self.version, True))
@@ -223,7 +222,7 @@ class Writing:
         """Whether this is a struct that is never null, and whose fields are all written, each with a fixed size."""
         if field.kind != "nested" or field.nullable is not False:
             return False
-        fixed = [one for one in carried(field.of, self.version) if one.kind in FIXED]
+        fixed = [member for member in carried(field.of, self.version) if member.kind in FIXED]
         return 0 < len(fixed) == len(shape(field.of).fields)
 
     def _tag_wanted(self, field: Field, value: str) -> str:
