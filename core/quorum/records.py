@@ -205,23 +205,25 @@ class UnregisterControllerRecord:
     controller_id: int = int32()
 
 
-def endpoints(told: Iterable[Any]) -> tuple[BrokerEndpoint, ...]:
+def endpoints(listeners: Iterable[Any]) -> tuple[BrokerEndpoint, ...]:
     """The listeners of a node, from a request or from the image."""
     return tuple(
-        BrokerEndpoint(name=one.name, host=one.host, port=one.port, security_protocol=one.security_protocol)
-        for one in told
+        BrokerEndpoint(
+            name=listener.name, host=listener.host, port=listener.port, security_protocol=listener.security_protocol
+        )
+        for listener in listeners
     )
 
 
-def features(told: Iterable[Any]) -> tuple[BrokerFeature, ...]:
+def features(supported: Iterable[Any]) -> tuple[BrokerFeature, ...]:
     """The feature levels that a node supports, from its registration request."""
     return tuple(
         BrokerFeature(
-            name=one.name,
-            min_supported_version=one.min_supported_version,
-            max_supported_version=one.max_supported_version,
+            name=feature.name,
+            min_supported_version=feature.min_supported_version,
+            max_supported_version=feature.max_supported_version,
         )
-        for one in told
+        for feature in supported
     )
 
 
@@ -279,10 +281,10 @@ here."""
 _NUMBERS: Final = {cls: (number, version) for number, (cls, version) in _TYPES.items()}
 
 
-def encode(one: Metadata) -> bytes:
+def encode(metadata_record: Metadata) -> bytes:
     """The value of the log record that contains this record."""
-    number, version = _NUMBERS[type(one)]
-    return uvarint(_FRAME_VERSION) + uvarint(number) + uvarint(version) + encode_struct(one, version)
+    number, version = _NUMBERS[type(metadata_record)]
+    return uvarint(_FRAME_VERSION) + uvarint(number) + uvarint(version) + encode_struct(metadata_record, version)
 
 
 def decode(value: Buffer) -> Metadata:

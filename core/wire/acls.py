@@ -7,7 +7,7 @@ from odradek.core.wire.schema import array, int8, int16, int32, message, string,
 
 @message(key=29, versions=(1, 3), flexible=2)
 class DescribeAclsRequest:
-    """Ask for the ACLs that match a filter."""
+    """Request the ACLs that match a filter."""
 
     resource_type_filter: int = int8()
     resource_name_filter: str | None = string(nullable=True)
@@ -70,7 +70,7 @@ class AclCreationResult:
 
 @message(key=30, versions=(1, 3), flexible=2)
 class CreateAclsResponse:
-    """The outcome for each ACL, in the order asked."""
+    """The outcome for each ACL, in the order of the request."""
 
     throttle_time_ms: int = int32()
     results: tuple[AclCreationResult, ...] = array(AclCreationResult)

@@ -7,7 +7,7 @@ from odradek.core.wire.schema import array, boolean, int8, int16, int32, message
 
 @message(key=60, versions=(0, 2), flexible=0)
 class DescribeClusterRequest:
-    """Ask for the id and the nodes of the cluster."""
+    """Request the id and the nodes of the cluster."""
 
     include_cluster_authorized_operations: bool = boolean()
     endpoint_type: int = int8(since=1, default=1)

@@ -76,7 +76,7 @@ class OffsetFetchRequestGroup:
 
 @message(key=9, versions=(1, 10), flexible=6)
 class OffsetFetchRequest:
-    """Ask for the offsets groups have committed; several groups at once from version 8."""
+    """Request the offsets groups have committed; several groups at once from version 8."""
 
     group_id: str = string(until=7)
     topics: tuple[OffsetFetchRequestTopic, ...] | None = array(OffsetFetchRequestTopic, until=7, nullable=2)

@@ -18,7 +18,7 @@ class DescribeConfigsResource:
 
 @message(key=32, versions=(1, 4), flexible=4)
 class DescribeConfigsRequest:
-    """Ask for settings, with their sources and documentation."""
+    """Request settings, with their sources and documentation."""
 
     resources: tuple[DescribeConfigsResource, ...] = array(DescribeConfigsResource)
     include_synonyms: bool = boolean()
@@ -146,7 +146,7 @@ class IncrementalAlterConfigsResponse:
 
 @message(key=74, versions=(0, 1), flexible=0)
 class ListConfigResourcesRequest:
-    """Ask for the names of resources that have settings (KIP-1142)."""
+    """Request the names of resources that have settings (KIP-1142)."""
 
     resource_types: tuple[int, ...] = array(int8, since=1)
 

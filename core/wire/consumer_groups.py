@@ -63,7 +63,7 @@ class ConsumerGroupHeartbeatResponse:
 
 @message(key=69, versions=(0, 1), flexible=0)
 class ConsumerGroupDescribeRequest:
-    """Ask for the state of consumer groups."""
+    """Request the state of consumer groups."""
 
     group_ids: tuple[str, ...] = array(string)
     include_authorized_operations: bool = boolean()

@@ -54,7 +54,7 @@ class ForgottenTopic:
 
 @message(key=1, versions=(4, 18), flexible=12)
 class FetchRequest:
-    """Ask for records.  A follower's fetch offset also tells how far it has replicated."""
+    """Request records.  A follower's fetch offset also reports how far it has replicated."""
 
     cluster_id: str | None = string(since=12, default=None, nullable=True, tag=0, ignorable=True)
     replica_id: int = int32(until=14, default=-1)

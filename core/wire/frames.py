@@ -37,7 +37,7 @@ _id_and_tags = Struct(">iB").unpack_from
 
 
 class UnsupportedApi(Exception):
-    """A valid header names an API or version that is not declared.  Answer with UNSUPPORTED_VERSION, or close the
+    """A valid header names an API or version that is not declared. Respond with UNSUPPORTED_VERSION, or close the
     connection."""
 
     def __init__(self, api_key: int, api_version: int, correlation_id: int) -> None:

@@ -7,7 +7,7 @@ from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, messa
 
 @message(key=15, versions=(0, 6), flexible=5)
 class DescribeGroupsRequest:
-    """Ask for the state of classic groups."""
+    """Request the state of classic groups."""
 
     groups: tuple[str, ...] = array(string)
     include_authorized_operations: bool = boolean(since=3)
@@ -45,7 +45,7 @@ class DescribeGroupsResponse:
 
 @message(key=16, versions=(0, 5), flexible=3)
 class ListGroupsRequest:
-    """Ask for the groups this broker coordinates."""
+    """Request the groups this broker coordinates."""
 
     states_filter: tuple[str, ...] = array(string, since=4)
     types_filter: tuple[str, ...] = array(string, since=5)

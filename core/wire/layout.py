@@ -62,10 +62,10 @@ def element(field: Field) -> Field | None:
     """The specifier of an array's elements, as a field; None when the elements are structs."""
     if isinstance(field.of, type):
         return None
-    made = field.of()
-    assert isinstance(made, Field)
-    made.name = field.name
-    return made
+    specifier = field.of()
+    assert isinstance(specifier, Field)
+    specifier.name = field.name
+    return specifier
 
 
 def field_bytes_min(field: Field, version: int, flexible: bool) -> int:

@@ -56,7 +56,7 @@ class DescribableLogDirTopic:
 
 @message(key=35, versions=(1, 5), flexible=2)
 class DescribeLogDirsRequest:
-    """Ask for the log directories and what is in them."""
+    """Request the log directories and what is in them."""
 
     topics: tuple[DescribableLogDirTopic, ...] | None = array(DescribableLogDirTopic, nullable=True)
 

@@ -137,7 +137,7 @@ class SyncGroupRequestAssignment:
 
 @message(key=14, versions=(0, 5), flexible=4)
 class SyncGroupRequest:
-    """Ask for the member's assignment.  The leader's request contains the assignments of all members."""
+    """Request the member's assignment.  The leader's request contains the assignments of all members."""
 
     group_id: str = string()
     generation_id: int = int32()

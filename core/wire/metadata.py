@@ -16,7 +16,7 @@ class MetadataRequestTopic:
 
 @message(key=3, versions=(0, 13), flexible=9)
 class MetadataRequest:
-    """Ask for topics with the leaders of their partitions, and for the addresses of brokers."""
+    """Request topics with the leaders of their partitions, and for the addresses of brokers."""
 
     topics: tuple[MetadataRequestTopic, ...] | None = array(MetadataRequestTopic, nullable=1)
     allow_auto_topic_creation: bool = boolean(since=4, default=True)
@@ -79,7 +79,7 @@ class DescribeTopicPartitionsRequestCursor:
 
 @message(key=75, versions=(0, 0), flexible=0)
 class DescribeTopicPartitionsRequest:
-    """Ask for topics a page at a time (KIP-966)."""
+    """Request topics a page at a time (KIP-966)."""
 
     topics: tuple[TopicRequest, ...] = array(TopicRequest)
     response_partition_limit: int = int32(default=2000)

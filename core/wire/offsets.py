@@ -21,7 +21,7 @@ class ListOffsetsTopic:
 
 @message(key=2, versions=(0, 11), flexible=6)
 class ListOffsetsRequest:
-    """Ask for the offset that belongs to a timestamp, or for the ends of logs."""
+    """Request the offset that belongs to a timestamp, or for the ends of logs."""
 
     replica_id: int = int32()
     isolation_level: int = int8(since=2)
@@ -131,7 +131,7 @@ class OffsetForLeaderTopicResult:
 
 @message(key=23, versions=(2, 4), flexible=4)
 class OffsetForLeaderEpochResponse:
-    """The end of the asked epoch in each partition."""
+    """The end of the requested epoch in each partition."""
 
     throttle_time_ms: int = int32()
     topics: tuple[OffsetForLeaderTopicResult, ...] = array(OffsetForLeaderTopicResult)

@@ -155,7 +155,7 @@ class AlterPartitionRequestTopicData:
 
 @message(key=56, versions=(2, 3), flexible=2)
 class AlterPartitionRequest:
-    """A leader asks the controller for another set of in-sync replicas."""
+    """A leader requests another set of in-sync replicas from the controller."""
 
     broker_id: int = int32()
     broker_epoch: int = int64(default=-1)

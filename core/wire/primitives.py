@@ -20,18 +20,17 @@ class EncodeError(ValueError):
 
 
 class Budget:
-    """What decoding one frame may cost.
-
-    `left`: bytes of Python objects still allowed; text is not charged, and takes at most four times its bytes.  `tags`:
-    tagged fields allowed in one tag section.  `tag_bytes`: bytes of unknown tagged fields still allowed in the frame.
-    """
+    """A budget bounds what decoding one frame may cost."""
 
     __slots__ = ("left", "tag_bytes", "tags")
 
     def __init__(self, left: int, tags: int, tag_bytes: int) -> None:
         self.left = left
+        """Bytes of Python objects still allowed. Text is not charged, and takes at most four times its bytes."""
         self.tags = tags
+        """Tagged fields allowed in one tag section."""
         self.tag_bytes = tag_bytes
+        """Bytes of unknown tagged fields still allowed in the frame."""
 
 
 def budget_of(limits: Limits, frame_bytes: int) -> Budget:
@@ -41,9 +40,9 @@ def budget_of(limits: Limits, frame_bytes: int) -> Budget:
 
 
 def _short_varints() -> tuple[bytes, ...]:
-    one = [bytes((n,)) for n in range(128)]
-    two = [bytes((n & 0x7F | 0x80, n >> 7)) for n in range(128, 2048)]
-    return tuple(one + two)
+    one_byte = [bytes((n,)) for n in range(128)]
+    two_bytes = [bytes((n & 0x7F | 0x80, n >> 7)) for n in range(128, 2048)]
+    return tuple(one_byte + two_bytes)
 
 
 UVARINTS: Final = _short_varints()

@@ -32,7 +32,7 @@ _RESULT: Final = Struct(">ihqqq")
 
 
 class ProduceForm:
-    """For requests with one partition, and their successful responses."""
+    """The template for non-transactional Produce requests with one partition, and for their successful responses."""
 
     __slots__ = (
         "_after",
@@ -55,18 +55,18 @@ class ProduceForm:
         self.topic_id = topic_id = bytes(request.topic_data[0].topic_id)
         topic = TopicProduceData(name=name, topic_id=topic_id, partition_data=(PartitionProduceData(records=b""),))
         empty = ProduceRequest(acks=request.acks, timeout_ms=request.timeout_ms, topic_data=(topic,))
-        asked = payload(encode_request(PRODUCE, version, 0, client_id, empty))
+        request_bytes = payload(encode_request(PRODUCE, version, 0, client_id, empty))
         # In all versions its last 8 bytes vary: the partition, then a length of 4 bytes, or one of 1 and the tags.
-        self._api, self._fixed = asked[:4], asked[8:-8]
+        self._api, self._fixed = request_bytes[:4], request_bytes[8:-8]
         self._flexible = APIS[PRODUCE].is_flexible(version)
         self._unpack = Struct(f">4si{len(self._fixed)}si{'4s' if self._flexible else 'i'}").unpack_from
-        self._records_at = len(asked)
+        self._records_at = len(request_bytes)
 
         result = PartitionProduceResponse(index=1, base_offset=2, log_append_time_ms=3, log_start_offset=4)
         results = (TopicProduceResponse(name=name, topic_id=topic_id, partition_responses=(result,)),)
-        told = payload(encode_response(PRODUCE, version, 0, ProduceResponse(responses=results)))
-        self._size = len(told)
-        self._before, _, self._after = told[4:].rpartition(_RESULT.pack(1, 0, 2, 3, 4))
+        response_bytes = payload(encode_response(PRODUCE, version, 0, ProduceResponse(responses=results)))
+        self._size = len(response_bytes)
+        self._before, _, self._after = response_bytes[4:].rpartition(_RESULT.pack(1, 0, 2, 3, 4))
         self._pack = Struct(f">ii{len(self._before)}s{_RESULT.format[1:]}{len(self._after)}s").pack
 
     def read(self, frame: memoryview) -> tuple[int, int, memoryview] | None:

@@ -7,7 +7,7 @@ from odradek.core.wire.schema import array, boolean, int16, int32, int64, messag
 
 @message(key=22, versions=(0, 6), flexible=2)
 class InitProducerIdRequest:
-    """Ask for a producer id, or for the next epoch of the one in use."""
+    """Request a producer id, or for the next epoch of the one in use."""
 
     transactional_id: str | None = string(nullable=True)
     transaction_timeout_ms: int = int32()

@@ -29,7 +29,7 @@ class VoteRequestTopicData:
 
 @message(key=52, versions=(0, 2), flexible=0)
 class VoteRequest:
-    """A candidate asks for a vote, or whether it would get one."""
+    """A candidate requests a vote, or whether it would get one."""
 
     cluster_id: str | None = string(default=None, nullable=True)
     voter_id: int = int32(since=1, default=-1, ignorable=True)
@@ -216,7 +216,7 @@ class DescribeQuorumRequestTopicData:
 
 @message(key=55, versions=(0, 2), flexible=0)
 class DescribeQuorumRequest:
-    """Ask for the state of the quorum."""
+    """Request the state of the quorum."""
 
     topics: tuple[DescribeQuorumRequestTopicData, ...] = array(DescribeQuorumRequestTopicData)
 

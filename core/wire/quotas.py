@@ -18,7 +18,7 @@ class ComponentData:
 
 @message(key=48, versions=(0, 1), flexible=1)
 class DescribeClientQuotasRequest:
-    """Ask for the quotas that match a filter."""
+    """Request the quotas that match a filter."""
 
     components: tuple[ComponentData, ...] = array(ComponentData)
     strict: bool = boolean()

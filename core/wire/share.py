@@ -65,7 +65,7 @@ class ShareGroupHeartbeatResponse:
 
 @message(key=77, versions=(1, 1), flexible=1)
 class ShareGroupDescribeRequest:
-    """Ask for the state of share groups."""
+    """Request the state of share groups."""
 
     group_ids: tuple[str, ...] = array(string)
     include_authorized_operations: bool = boolean()

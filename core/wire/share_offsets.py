@@ -21,7 +21,7 @@ class DescribeShareGroupOffsetsRequestGroup:
 
 @message(key=90, versions=(0, 1), flexible=0)
 class DescribeShareGroupOffsetsRequest:
-    """Ask for the start offsets of share groups."""
+    """Request the start offsets of share groups."""
 
     groups: tuple[DescribeShareGroupOffsetsRequestGroup, ...] = array(DescribeShareGroupOffsetsRequestGroup)
 

@@ -68,7 +68,7 @@ class ReadStateData:
 
 @message(key=84, versions=(0, 0), flexible=0)
 class ReadShareGroupStateRequest:
-    """Ask for the state of share partitions."""
+    """Request the state of share partitions."""
 
     group_id: str = string()
     topics: tuple[ReadStateData, ...] = array(ReadStateData)
@@ -218,7 +218,7 @@ class ReadStateSummaryData:
 
 @message(key=87, versions=(0, 1), flexible=0)
 class ReadShareGroupStateSummaryRequest:
-    """Ask for offsets of share partitions only, without batches."""
+    """Request offsets of share partitions only, without batches."""
 
     group_id: str = string()
     topics: tuple[ReadStateSummaryData, ...] = array(ReadStateSummaryData)

@@ -46,7 +46,7 @@ class FetchSnapshotRequestTopicSnapshot:
 
 @message(key=59, versions=(0, 1), flexible=0)
 class FetchSnapshotRequest:
-    """Ask for a piece of a metadata snapshot."""
+    """Request a piece of a metadata snapshot."""
 
     cluster_id: str | None = string(default=None, nullable=True, tag=0)
     replica_id: int = int32(default=-1)

@@ -171,7 +171,7 @@ class StreamsGroupHeartbeatResponse:
 
 @message(key=89, versions=(0, 1), flexible=0)
 class StreamsGroupDescribeRequest:
-    """Ask for the state of streams groups."""
+    """Request the state of streams groups."""
 
     group_ids: tuple[str, ...] = array(string)
     include_authorized_operations: bool = boolean()

@@ -80,7 +80,7 @@ class DescribeDelegationTokenOwner:
 
 @message(key=41, versions=(1, 3), flexible=2)
 class DescribeDelegationTokenRequest:
-    """Ask for the tokens of owners."""
+    """Request the tokens of owners."""
 
     owners: tuple[DescribeDelegationTokenOwner, ...] | None = array(DescribeDelegationTokenOwner, nullable=True)
 

@@ -202,7 +202,7 @@ class TxnOffsetCommitResponse:
 
 @message(key=65, versions=(0, 0), flexible=0)
 class DescribeTransactionsRequest:
-    """Ask for the state of transactions."""
+    """Request the state of transactions."""
 
     transactional_ids: tuple[str, ...] = array(string)
 
@@ -237,7 +237,7 @@ class DescribeTransactionsResponse:
 
 @message(key=66, versions=(0, 2), flexible=0)
 class ListTransactionsRequest:
-    """Ask for the transactions this broker coordinates."""
+    """Request the transactions this broker coordinates."""
 
     state_filters: tuple[str, ...] = array(string)
     producer_id_filters: tuple[int, ...] = array(int64)
