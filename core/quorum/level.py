@@ -1,6 +1,6 @@
-"""The level of `odradek.version`, a feature of Odradek: what every node of this cluster can read.
+"""This module defines the levels of the feature `odradek.version`: what every node of this cluster can read.
 
-Knows: what each level added.  Does not know: how a level is set (`features`).
+It lists what each level added; `features` sets the level of a cluster.
 Invariant: nothing is written that a registered node cannot read.
 
 During an upgrade a cluster runs two releases, and it can go back to the older one until `odradek cluster upgrade`
