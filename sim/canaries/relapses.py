@@ -8,6 +8,7 @@ like it that does.
 """
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -24,10 +25,18 @@ class Relapse(NamedTuple):
 
     edit: Edit
     rules: tuple[str, ...]
+    later_fixes: tuple[Edit, ...] = ()
+    """Takes back the fixes of other bugs that prevent this one too."""
 
 
 def _without(module: str, old: str, new: str, *rules: str) -> Relapse:
     return Relapse(Edit(f"odradek.{module}", old, new), rules)
+
+
+def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
+    """As `_without`, and followers empty their logs without waiting for the controller."""
+    edit = Edit("odradek.core.catalog", "announces_emptying = True", "announces_emptying = False")
+    return _without(module, old, new, *rules)._replace(later_fixes=(edit,))
 
 
 RELAPSES: Final[dict[str, Relapse]] = {
@@ -76,19 +85,19 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "CandidateCompleteness",
         "QuorumSuperset",
     ),
-    "emptied-for-a-lost-disk": _without(
+    "emptied-for-a-lost-disk": _unannounced(
         "core.replica.follower",
         "self.log.written))\n\n",
         "self.log.written)); self.unanswered = not self.log.quarantined\n\n",
         "CandidateCompleteness",
     ),
-    "emptied-while-eligible": _without(
+    "emptied-while-eligible": _unannounced(
         "core.requests.replication",
         "if lost and self._may_be_elected(broker, leader):",
         "if lost and _followers(leader).counts(self.node):",
         "CandidateCompleteness",
     ),
-    "emptied-while-it-joined": _without("core.replica.follower", " and not self.unanswered", "", "QuorumSuperset"),
+    "emptied-while-it-joined": _unannounced("core.replica.follower", " and not self.unanswered", "", "QuorumSuperset"),
     "epoch-that-never-began": _without(
         "core.replica.replicas", "if log.latest_epoch > state.leader_epoch:", "if False:", "EpochMonotone"
     ),
@@ -204,7 +213,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
 
 def relapsed(relapse: Relapse, plan: Plan) -> Outcome:
     """One run without the fix."""
-    with edited(relapse.edit.module, relapse.edit.source()):
+    with ExitStack() as stack:
+        for edit in (relapse.edit, *relapse.later_fixes):
+            stack.enter_context(edited(edit.module, edit.source()))
         return perform(plan, hashed=False)
 
 
