@@ -27,18 +27,18 @@ def json_rows(path: str, field: str, form: str, convert: Callable[[dict[str, Any
     if not isinstance(rows, list) or not all(isinstance(row, dict) for row in rows):
         line = text.count("\n", 0, max(0, text.find(f'"{field}"'))) + 1
         raise Failed(f'{path}, line {line}: the file must have {{"{field}": [{form}, …]}}')
-    found = []
+    converted = []
     for index, row in enumerate(rows):
         try:
-            found.append(convert(row))
+            converted.append(convert(row))
         except (ArithmeticError, KeyError, TypeError, ValueError) as error:
             why = f'"{error.args[0]}" is missing' if isinstance(error, KeyError) else str(error)[:100]
             raise Failed(f"{path}, line {_line_of(text, field, index)}: {why}: use {form}") from None
-    return found
+    return converted
 
 
 def whole_number(value: object) -> int:
-    """A number of a row, also in quotes.  Raises ValueError: 1.5 and true are not rounded."""
+    """Convert a JSON number, also one in quotes, to an integer. Raises ValueError: 1.5 and true are not rounded."""
     if isinstance(value, float) and value.is_integer():
         return int(value)
     if isinstance(value, bool) or not isinstance(value, int | str) or not re.fullmatch(r" *-?[0-9]+ *", str(value)):

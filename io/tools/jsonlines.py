@@ -1,16 +1,17 @@
-"""Rows of lists and records as JSON objects, one per line; records can be written back exactly.
+"""This module converts records, and the rows of listings, to JSON objects, one per line. Records can be read back
+exactly.
 
-Knows: the fields of a record's object.  Does not know: where a record comes from, where it goes.
 Invariant: `record_from(record_line(r))` equals `r`, for all bytes.
 
     {"topic": "t", "partition": 0, "offset": 7, "timestamp": 1700000000000, "key": "k", "value": "v",
      "headers": [{"key": "a", "value": "b"}]}
 
-Text is UTF-8.  Bytes that are not UTF-8 are in `key_base64` and `value_base64`, in place of `key` and `value`.
-If `key` or `value` only shows what the bytes mean, they are in `key_original` or `value_original`, in Base64; null
-there says that they are missing, and the record cannot be written.
-In input, a `key` or `value` that is other JSON than a string stands for its compact text.  Lines of `kcat -J` are
-read too.
+Text is UTF-8. Bytes that are not UTF-8 are in `key_base64` and `value_base64`, in place of `key` and `value`. If `key`
+or `value` only shows what the bytes mean, the bytes are in `key_original` or `value_original`, in Base64; null there
+says that they are missing, and the record cannot be written.
+
+In input, a `key` or `value` that is other JSON than a string stands for its compact text. Lines of `kcat -J` are read
+too.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ class Unfinished(BadLine):
 
 
 class _Number(float):
-    """It keeps its digits, which a float may round."""
+    """A JSON number that keeps its original digits, which a float may round."""
 
     def __init__(self, text: str) -> None:
         self.text = text
@@ -175,22 +176,22 @@ def _from_kcat(fields: dict[str, Any]) -> dict[str, Any]:
     for theirs, ours in KCAT_NAMES.items():
         if theirs in fields and ours in fields:
             raise BadLine(f'use "{ours}" or "{theirs}", not both')
-    found = {KCAT_NAMES.get(name, name): value for name, value in fields.items() if name not in KCAT_NOTES}
-    headers = found.get("headers")
+    renamed = {KCAT_NAMES.get(name, name): value for name, value in fields.items() if name not in KCAT_NOTES}
+    headers = renamed.get("headers")
     if isinstance(headers, dict):
-        found["headers"] = [{"key": key, "value": value} for key, value in headers.items()]
+        renamed["headers"] = [{"key": key, "value": value} for key, value in headers.items()]
     elif isinstance(headers, list):
         if len(headers) % 2:
             raise BadLine('"headers" has a name without a value')
-        found["headers"] = [{"key": key, "value": headers[2 * at + 1]} for at, key in enumerate(headers[::2])]
-    return found
+        renamed["headers"] = [{"key": key, "value": headers[2 * at + 1]} for at, key in enumerate(headers[::2])]
+    return renamed
 
 
 def _compact(value: Any) -> str:
     if isinstance(value, dict):
-        return "{" + ",".join([f"{_encode(name)}:{_compact(one)}" for name, one in value.items()]) + "}"
+        return "{" + ",".join([f"{_encode(name)}:{_compact(member)}" for name, member in value.items()]) + "}"
     if isinstance(value, list):
-        return "[" + ",".join([_compact(one) for one in value]) + "]"
+        return "[" + ",".join([_compact(item) for item in value]) + "]"
     return value.text if isinstance(value, _Number) else _encode(value)
 
 

@@ -1,7 +1,7 @@
-"""Parses positions in a log, and times, as users write them.
+"""This module parses positions in a log, and times, in the notations of kcat, rpk and Kafka's tools. The caller looks
+up the start and the end of the log.
 
-Knows: the notations of kcat, rpk and Kafka's tools.  Does not know: any log; the caller looks up its ends.
-Invariant: an invalid text is rejected with the valid forms.
+Invariant: an invalid text is rejected with a message that names the valid forms.
 """
 
 import re

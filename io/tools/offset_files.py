@@ -22,18 +22,21 @@ def offsets_file(path: str) -> list[tuple[str, TopicPartition, int]]:
         lines = re.split(r"\r\n?|\n", text_of(Path(path).read_bytes()))
     except UnicodeError:
         raise Failed(f"{path} is not in the encoding that its first bytes announce: save it as UTF-8") from None
-    found: list[tuple[str, TopicPartition, int]] = []
+    offsets: list[tuple[str, TopicPartition, int]] = []
     for number, line in enumerate(lines, 1):
         readings = [_cells(line, separator) for separator in SEPARATORS]
-        if BLANK.fullmatch(line) or (not found and any(map(_is_head, readings))):
+        if BLANK.fullmatch(line) or (not offsets and any(map(_is_head, readings))):
             continue
-        cells = next((one for one in readings if len(one) in (3, 4) and all(map(NUMBER.fullmatch, one[-2:]))), None)
-        if cells is None or (found and bool(found[0][0]) != (len(cells) == 4) and cells[1].isdecimal()):
+        cells = next(
+            (reading for reading in readings if len(reading) in (3, 4) and all(map(NUMBER.fullmatch, reading[-2:]))),
+            None,
+        )
+        if cells is None or (offsets and bool(offsets[0][0]) != (len(cells) == 4) and cells[1].isdecimal()):
             raise Failed(f"{path}, line {number}: {line[:80]!r} is not {FORM}")
-        found.append((cells[0] if len(cells) == 4 else "", TopicPartition(cells[-3], int(cells[-2])), int(cells[-1])))
-    if not found:
+        offsets.append((cells[0] if len(cells) == 4 else "", TopicPartition(cells[-3], int(cells[-2])), int(cells[-1])))
+    if not offsets:
         raise Failed(f"{path} has no offsets: each line is {FORM}")
-    return found
+    return offsets
 
 
 def _cells(line: str, separator: str) -> list[str]:

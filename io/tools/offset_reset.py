@@ -1,7 +1,6 @@
-"""Computes the offsets to which a group is reset.
+"""This module computes the offsets to which a group is reset, by the rules of Kafka's tool.
 
-Knows: Kafka's rules for new offsets.  Does not know: options, output.
-Invariant: an offset is never outside of its log.
+Invariant: a new offset is never outside of its log.
 """
 
 from collections.abc import Mapping
@@ -21,10 +20,11 @@ SHIFT = "shift"
 
 
 class NewOffsets(NamedTuple):
-    """`warnings` has a sentence for each requested offset that was outside of its log."""
+    """The offsets to which a group would be reset."""
 
     offsets: dict[TopicPartition, int]
     warnings: list[str]
+    """A sentence for each requested offset that was outside of its log."""
 
 
 class IdleGroup(NamedTuple):
@@ -59,7 +59,7 @@ def require_empty(connected: Client, name: str, share: bool | None = False) -> I
             f"Assignments can only be reset if the group '{name}' is inactive, but the current state is {group.state}: "
             "stop its consumers first"
         )
-    return IdleGroup(name, kind == SHARE, {place: one.offset for place, one in positions.items()})
+    return IdleGroup(name, kind == SHARE, {partition: position.offset for partition, position in positions.items()})
 
 
 def new_offsets(
@@ -69,29 +69,29 @@ def new_offsets(
     first = offsets_at(connected, dict.fromkeys(places, EARLIEST))
     last = offsets_at(connected, dict.fromkeys(places, LATEST))
     times = offsets_at(connected, dict.fromkeys(places, wish.number)) if wish.kind == TIME else {}
-    found, warnings = {}, []
-    for place in places:
-        wanted = _wanted(wish, place, committed.get(place), times)
+    offsets, warnings = {}, []
+    for partition in places:
+        wanted = _wanted(wish, partition, committed.get(partition), times)
         if wanted is None:
-            wanted = first[place] if wish.kind == START else last[place]
-        found[place] = min(max(wanted, first[place]), last[place])
-        if found[place] != wanted:
-            warnings.append(f"{place} has no offset {wanted}: {found[place]} is used instead.")
-    return NewOffsets(found, warnings)
+            wanted = first[partition] if wish.kind == START else last[partition]
+        offsets[partition] = min(max(wanted, first[partition]), last[partition])
+        if offsets[partition] != wanted:
+            warnings.append(f"{partition} has no offset {wanted}: {offsets[partition]} is used instead.")
+    return NewOffsets(offsets, warnings)
 
 
 def _wanted(
-    wish: Moment, place: TopicPartition, current: int | None, times: Mapping[TopicPartition, int]
+    target: Moment, partition: TopicPartition, current: int | None, times: Mapping[TopicPartition, int]
 ) -> int | None:
     """The requested offset; None for the start or the end of the log."""
-    if wish.kind == AT:
-        return wish.number
-    if wish.kind == TIME:
-        return times[place] if times[place] >= 0 else None
-    if wish.kind == CURRENT:
+    if target.kind == AT:
+        return target.number
+    if target.kind == TIME:
+        return times[partition] if times[partition] >= 0 else None
+    if target.kind == CURRENT:
         return current
-    if wish.kind == SHIFT:
+    if target.kind == SHIFT:
         if current is None:
-            raise Failed(f"{place} has no committed offset to shift: use --to, or name other partitions")
-        return current + wish.number
+            raise Failed(f"{partition} has no committed offset to shift: use --to, or name other partitions")
+        return current + target.number
     return None

@@ -1,6 +1,6 @@
-"""Creates declared topics and their first records, as a client.
+"""This module creates the declared topics and writes their first records, as an ordinary client. It does not register
+schemas.
 
-Knows: the order of the steps.  Does not know: the syntax of declarations, the registry.
 Invariant: only a topic that this call creates gets records, so a restart writes nothing twice.
 """
 
@@ -23,7 +23,8 @@ RETRY_S = 0.5
 
 
 def populate(brokers: str, declared: Declared, growing: bool = False) -> None:
-    """`growing`: further brokers may be starting, so wait for enough of them.  Raises `Failed`."""
+    """Create the topics and write their records. With `growing`, further brokers may be starting, so wait until there
+    are enough for the replication factor. Raises `Failed`."""
     with Client(brokers, client_id="odradek-init", patience_s=PATIENCE_S) as client:
         until = time.monotonic() + PATIENCE_S * growing
         new = {name for name, topic in declared.topics.items() if _create(client, name, topic, until)}
@@ -33,16 +34,16 @@ def populate(brokers: str, declared: Declared, growing: bool = False) -> None:
             if name is None or name not in new:
                 continue
             records = list(group)
-            for origin, one in records:
-                timestamp = now if one.timestamp is None else one.timestamp
+            for origin, record in records:
+                timestamp = now if record.timestamp is None else record.timestamp
                 with _naming(origin):
-                    producer.put(name, one.partition, Record(0, timestamp, one.key, one.value, one.headers))
+                    producer.put(name, record.partition, Record(0, timestamp, record.key, record.value, record.headers))
             with _naming(records[0][0] + " or one of the next" * (len(records) > 1)):
                 producer.flush()
 
 
 def _create(client: Client, name: str, topic: DeclaredTopic, until: float) -> bool:
-    """Whether the topic is new."""
+    """Create a topic unless it exists. Returns whether the topic is new."""
     with _naming(topic.origin):
         while True:
             error = create_topics(

@@ -1,6 +1,5 @@
-"""The files of a backup: a manifest, and the batches of each partition as the broker stored them.
+"""This module defines the files of a backup: a manifest, and the batches of each partition as the broker stored them.
 
-Knows: their layout.  Does not know: any cluster.
 Invariant: the manifest is written last, and has the checksum of every file: a backup with a manifest is complete.
 """
 
@@ -39,34 +38,40 @@ class SavedPart(NamedTuple):
 
 
 class SavedLog(NamedTuple):
-    """The records from offset `start` up to `end`; without bytes there is no file.  `largest` is the size of the
-    largest batch, `codec` its compression.  `parts` are files of earlier backups; the log's own file continues them.
-    `last_offset` and `last_crc` are those of the last batch."""
+    """The saved records of one partition, from offset `start` up to `end`."""
 
     start: int
     end: int
     bytes: int = 0
+    """The size of the log's own file; if it is 0, there is no such file."""
     largest: int = 0
+    """The size of the largest batch."""
     codec: int = 0
+    """The compression codec of the largest batch."""
     sha256: str = ""
     last_offset: int = -1
+    """The last offset of the last batch."""
     last_crc: int = 0
+    """The checksum of the last batch."""
     parts: tuple[SavedPart, ...] = ()
+    """Files taken over from earlier backups. The log's own file continues them."""
 
     @property
     def own_start(self) -> int:
-        """Where its own file begins."""
+        """The offset at which the log's own file begins."""
         return self.parts[-1].end if self.parts else self.start
 
 
 class SavedTopic(NamedTuple):
-    """`folder` is unique even on a file system that ignores case.  `id` is the topic's, in hex; empty if unknown."""
+    """A topic in a backup, with one log for each partition."""
 
     folder: str
+    """The directory of its files. The name is unique even on a file system that ignores case."""
     replicas: int
     configs: dict[str, str]
     logs: list[SavedLog]
     id: str = ""
+    """The topic id in hex; empty if it is unknown."""
 
     @property
     def is_compacted(self) -> bool:
@@ -74,16 +79,17 @@ class SavedTopic(NamedTuple):
 
 
 class Manifest(NamedTuple):
-    """`omitted` has a sentence for each topic, setting or group that could not be saved.  `shares` names the share
-    groups among `groups`, each with its settings.  In the file they stand apart, where earlier releases do not take
-    them for consumer groups."""
+    """The table of contents of a backup."""
 
     cluster_id: str
     at_ms: int
     topics: dict[str, SavedTopic]
     groups: dict[str, dict[TopicPartition, Committed]]
     omitted: tuple[str, ...] = ()
+    """A sentence for each topic, setting or group that could not be saved."""
     shares: Mapping[str, dict[str, str]] = MappingProxyType({})
+    """The share groups among `groups`, each with its settings. In the file they stand apart, so that earlier releases
+    do not take them for consumer groups."""
     rules: SavedRules = SavedRules()
 
 
@@ -109,12 +115,14 @@ def files_of(path: Path, log: SavedLog) -> list[tuple[Path, SavedPart]]:
 def write_manifest(home: Path, manifest: Manifest) -> None:
     """Complete a backup whose files are synced."""
     groups = {
-        name: [{**place._asdict(), **one._asdict()} for place, one in sorted(offsets.items())]
+        name: [{**partition._asdict(), **committed._asdict()} for partition, committed in sorted(offsets.items())]
         for name, offsets in manifest.groups.items()
     }
     shares = {name: {"configs": configs, "offsets": groups.pop(name)} for name, configs in manifest.shares.items()}
     content = {
-        "format": WITH_PARTS if any(log.parts for one in manifest.topics.values() for log in one.logs) else FORMAT,
+        "format": WITH_PARTS
+        if any(log.parts for saved_topic in manifest.topics.values() for log in saved_topic.logs)
+        else FORMAT,
         **manifest._asdict(),
         "topics": {
             name: {**topic._asdict(), "logs": [_log_row(log) for log in topic.logs]}
@@ -140,8 +148,8 @@ def write_manifest(home: Path, manifest: Manifest) -> None:
 
 
 def _log_row(log: SavedLog) -> dict[str, Any]:
-    row = log._asdict() | {"parts": [part._asdict() for part in log.parts]}
-    return {name: value for name, value in row.items() if name != "parts" or value}
+    entry = log._asdict() | {"parts": [part._asdict() for part in log.parts]}
+    return {name: value for name, value in entry.items() if name != "parts" or value}
 
 
 def _sync(*directories: Path) -> None:
@@ -162,40 +170,40 @@ def read_manifest(home: Path) -> Manifest:
     try:
         if content["format"] not in (FORMAT, WITH_PARTS):
             raise Failed(f"{home} is a backup of an unknown format: restore it with the release that made it")
-        topics = {name: _topic(row) for name, row in content["topics"].items()}
+        topics = {name: _topic(topic_entry) for name, topic_entry in content["topics"].items()}
         groups = {name: dict(map(_offset, rows)) for name, rows in content["groups"].items()}
         shares = {}
-        for name, row in content.get("shares", {}).items():
-            groups[name] = dict(map(_offset, row["offsets"]))
-            shares[name] = {key: _text(value) for key, value in row["configs"].items()}
+        for name, entry in content.get("shares", {}).items():
+            groups[name] = dict(map(_offset, entry["offsets"]))
+            shares[name] = {key: _text(value) for key, value in entry["configs"].items()}
         omitted = tuple(map(_text, content.get("omitted", ())))
-        made = (_text(content["cluster_id"]), _number(content["at_ms"]))
-        return Manifest(*made, topics, groups, omitted, shares, of_rows(content))
+        identity = (_text(content["cluster_id"]), _number(content["at_ms"]))
+        return Manifest(*identity, topics, groups, omitted, shares, of_rows(content))
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         why = f"{error} is missing" if isinstance(error, KeyError) else str(error)
         raise Failed(f"{path} is damaged: {why[:100]}") from None
 
 
-def _topic(row: Any) -> SavedTopic:
+def _topic(entry: Any) -> SavedTopic:
     logs = []
-    for log in row["logs"]:
+    for log in entry["logs"]:
         start, end, size, largest, codec = (_number(log[name]) for name in SavedLog._fields[:5])
         last = (_number(log.get("last_offset", -1) + 1) - 1, _number(log.get("last_crc", 0)))
         parts = tuple(map(_part, log.get("parts", ())))
         logs.append(SavedLog(start, end, size, largest, codec, _text(log["sha256"]), *last, parts))
-    if not re.fullmatch(r"[A-Za-z0-9_-]+", row["folder"]) or any(log.codec >= len(CODEC_NAMES) for log in logs):
-        raise ValueError(f"the entry with the folder {row['folder']!r} is invalid")
-    configs = {name: _text(value) for name, value in row["configs"].items()}
-    return SavedTopic(row["folder"], _number(row["replicas"]), configs, logs, _text(row.get("id", "")))
+    if not re.fullmatch(r"[A-Za-z0-9_-]+", entry["folder"]) or any(log.codec >= len(CODEC_NAMES) for log in logs):
+        raise ValueError(f"the entry with the folder {entry['folder']!r} is invalid")
+    configs = {name: _text(value) for name, value in entry["configs"].items()}
+    return SavedTopic(entry["folder"], _number(entry["replicas"]), configs, logs, _text(entry.get("id", "")))
 
 
-def _part(row: Any) -> SavedPart:
-    return SavedPart(_number(row["start"]), _number(row["end"]), _number(row["bytes"]), _text(row["sha256"]))
+def _part(entry: Any) -> SavedPart:
+    return SavedPart(_number(entry["start"]), _number(entry["end"]), _number(entry["bytes"]), _text(entry["sha256"]))
 
 
-def _offset(row: Any) -> tuple[TopicPartition, Committed]:
-    place = TopicPartition(_text(row["topic"]), _number(row["partition"]))
-    return place, Committed(_number(row["offset"]), _text(row["metadata"]))
+def _offset(entry: Any) -> tuple[TopicPartition, Committed]:
+    partition = TopicPartition(_text(entry["topic"]), _number(entry["partition"]))
+    return partition, Committed(_number(entry["offset"]), _text(entry["metadata"]))
 
 
 def _number(value: object) -> int:

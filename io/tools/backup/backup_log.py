@@ -46,8 +46,8 @@ class _OpenFile(NamedTuple):
 
 
 class BackupLog:
-    """Checks all files of a log when it is made, and adds what is wrong to `damage`.  `path` is the log's own file.
-    Raises `Failed` or OSError."""
+    """The files of one partition of a backup. The constructor checks all of them, and adds what is wrong to `damage`;
+    `path` is the log's own file. Raises `Failed` or OSError."""
 
     def __init__(self, path: Path, log: SavedLog, damage: PartitionDamage) -> None:
         self.saved = log
@@ -64,7 +64,7 @@ class BackupLog:
             if part.end <= offset:
                 continue
             if file in self._damaged:
-                yield from (found for found in self._salvaged(file, part) if found[0].next_offset > offset)
+                yield from (salvaged for salvaged in self._salvaged(file, part) if salvaged[0].next_offset > offset)
                 continue
             try:
                 yield from self._all_batches(file, offset)

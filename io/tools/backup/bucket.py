@@ -46,16 +46,18 @@ class Missing(Gone):
 
 
 class Bucket:
-    """A request that fails is repeated for `patience_s`."""
+    """A read-only view of an object store. A request that fails is retried for `patience_s`."""
 
     def __init__(self, store: ObjectStore, patience_s: float) -> None:
         self._store = store
         self._patience_s = patience_s
 
     def incarnations(self) -> list[bytes]:
-        """Those of all clusters that have used this bucket."""
+        """The incarnation ids of all clusters that have used this bucket."""
         folders = self._patiently("list the bucket", self._store.folders)
-        return [bytes.fromhex(one) for one in folders if len(one) == 32 and not one.strip("0123456789abcdef")]
+        return [
+            bytes.fromhex(folder) for folder in folders if len(folder) == 32 and not folder.strip("0123456789abcdef")
+        ]
 
     def listing(self, folder: str) -> Iterator[tuple[str, int]]:
         after = ""
@@ -80,7 +82,8 @@ class Bucket:
         raise Failed(f"cannot read {name}: each of {READS_MAX} reads gave other bytes; check the way to the bucket")
 
     def _get(self, name: str, at: int, size: int) -> bytes:
-        """A proxy or a gateway can answer "not found" by mistake, so the listing of the folder must agree."""
+        """Read a range of an object. A proxy or a gateway can report "not found" by mistake, so the object counts as
+        missing only if the listing of its folder agrees."""
         try:
             return bytes(self._store.get(name, at, size))
         except StoreFailure as failure:
@@ -90,11 +93,11 @@ class Bucket:
                 raise StoreFailure(UNAVAILABLE, "the store lists the object, but does not find it") from None
         raise Missing("is missing")
 
-    def _patiently(self, what: str, ask: Callable[[], T]) -> T:
+    def _patiently(self, what: str, request: Callable[[], T]) -> T:
         pause_s, until = 0.05, time.monotonic() + self._patience_s
         while True:
             try:
-                return ask()
+                return request()
             except StoreFailure as failure:
                 if failure.why == DENIED:
                     raise Failed(f"cannot {what}: {failure}; check the keys, and their rights") from None
@@ -166,13 +169,13 @@ class Remains:
 
     def ends(self) -> list[LeaderEnds]:
         """All reports of all brokers, the oldest first: a partition that has just moved may be in no newer one."""
-        found = []
+        reports = []
         for name in sorted(name for names in self.sizes.values() for name in names if name.kind == description.ENDS):
             try:
-                found.append(self.read(name, description.decode_ends))
+                reports.append(self.read(name, description.decode_ends))
             except Missing:
                 continue  # A broker that still runs has replaced it.
             except Gone as gone:
                 problem = f"{gone.problem}; offsets whose records were never uploaded may be used again"
                 self.damage.bad_objects[name.text] = BadObject(name.text, problem)
-        return sorted(found, key=lambda report: report.at)
+        return sorted(reports, key=lambda report: report.at)

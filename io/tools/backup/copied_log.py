@@ -20,8 +20,8 @@ from odradek.io.tools.backup.holes import BatchRun, JoinedLog, salvaged, whole_r
 
 
 class CopyReader:
-    """`copy` lists the pieces; it is None if the bucket has no copy of this partition.  `reported` are the offsets that
-    its leaders have reported; they stand in for those of a list that is lost."""
+    """A reader of the copy of one compacted partition. `reported` are the offsets that its leaders have reported; they
+    stand in for the offsets of a list that is lost."""
 
     def __init__(self, remains: Remains, partition: TopicPartition, reported: range, damage: PartitionDamage) -> None:
         self._remains = remains
@@ -29,6 +29,7 @@ class CopyReader:
         self._reported = reported
         self._damage = damage
         self.copy = self._newest_list()
+        """The list of the pieces; None if the bucket has no copy of this partition."""
 
     def batches(self, offset: int) -> Iterator[Buffer]:
         """Whole batches, several at a time, at least from the one that holds `offset`."""
@@ -66,9 +67,9 @@ class CopyReader:
 
     def _list_from_pieces(self) -> CopiedLog:
         """Of pieces that begin at the same offset, the newest comes first.  One that adds no offset is left out."""
-        found = in_order(partial(self._measured, name) for name in self._remains.newest_first(self._subject, PIECE))
+        measured = in_order(partial(self._measured, name) for name in self._remains.newest_first(self._subject, PIECE))
         pieces: list[CopiedPiece] = []
-        for piece in sorted((piece for piece in found if piece is not None), key=lambda piece: piece.base):
+        for piece in sorted((piece for piece in measured if piece is not None), key=lambda piece: piece.base):
             if not pieces or piece.next > pieces[-1].next:
                 pieces.append(piece)
         return CopiedLog(0, self._reported.start, tuple(pieces))

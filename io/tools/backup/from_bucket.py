@@ -1,7 +1,7 @@
-"""Makes a lost cluster again in a new one, from its bucket.
+"""This module restores a lost cluster into a new one, from the lost cluster's bucket.
 
-All but the records is read and checked before the first change, and every step may be repeated.  Objects that are
-missing or damaged stop nothing: they and the offsets that they cost are collected in `Restoration.damage`.
+Everything but the records is read and checked before the first change, and every step may be repeated. Objects that are
+missing or damaged do not stop the restore: they and the offsets that they cost are collected in `Restoration.damage`.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -35,18 +35,21 @@ from odradek.io.tools.reporting import Reporter, Tally
 
 
 class Restoration(NamedTuple):
-    """`logs` are by the new names of the topics.  `rest` is the metadata from which users and other settings are
-    restored; like `rules`, it is empty if only some topics are."""
+    """The plan of a restore from a bucket."""
 
     lost: LostCluster
     manifest: Manifest
     logs: Mapping[str, Sequence[LostLog]]
+    """The partitions of each topic, by the topic's new name."""
     rest: Image
+    """The metadata from which users and other settings are restored. Like `rules`, it is empty if only some topics are
+    restored."""
     rules: SavedRules
 
     @property
     def settings(self) -> dict[Resource, dict[str, str]]:
-        """Those of all brokers, of groups and of client metrics.  The new brokers are other machines."""
+        """The cluster-wide broker settings, and the settings of groups and of client metrics. Settings of single
+        brokers are left out, because the new brokers are other machines."""
         return {
             (kind, name): values
             for (kind, name), values in self.rest.configs.items()
@@ -64,8 +67,8 @@ class Restoration(NamedTuple):
 
 
 def clusters_in(bucket: Bucket, beginning: str, connected: Client | None) -> Iterator[LostCluster]:
-    """The clusters that have a description, and whose incarnation in hex has this beginning; but not the one that is
-    `connected`.  That one is asked last, because it may get its incarnation meanwhile."""
+    """The clusters that have a description, and whose incarnation in hex has this beginning, except the `connected`
+    cluster. Its incarnation is requested after the bucket is listed, because it may get one meanwhile."""
     incarnations = bucket.incarnations()
     own = "" if connected is None else _incarnation_of(connected)
     for incarnation in incarnations:
@@ -77,18 +80,18 @@ def clusters_in(bucket: Bucket, beginning: str, connected: Client | None) -> Ite
 
 def _described(remains: Remains) -> LostCluster | None:
     """None for a cluster that has stored no description."""
-    found = remains.cluster()
-    if found is not None and not remains.damage:
-        return LostCluster(remains, found[0].stamp.applied, found[1])
+    newest = remains.cluster()
+    if newest is not None and not remains.damage:
+        return LostCluster(remains, newest[0].stamp.applied, newest[1])
     if not remains.sizes:
         return None
-    described = undescribed.completed(remains, None if found is None else found[1])
-    if found is None and not remains.newest_first(CLUSTER, CLUSTER):
+    described = undescribed.completed(remains, None if newest is None else newest[1])
+    if newest is None and not remains.newest_first(CLUSTER, CLUSTER):
         if not described.image.topics:
             return None  # Its brokers have only just begun.
         folder = f"{folder_of(remains.incarnation)}/{CLUSTER}/"
         remains.damage.bad_objects[folder] = BadObject(folder, "is missing")
-    return LostCluster(remains, -1 if found is None else found[0].stamp.applied, described)
+    return LostCluster(remains, -1 if newest is None else newest[0].stamp.applied, described)
 
 
 def _incarnation_of(connected: Client) -> str:
@@ -170,12 +173,14 @@ def apply(connected: Client, plan: Restoration, progress: Tally, reporter: Repor
         earlier_ends[name] = place_topic(connected, new_topic, plan.origin(name), progress)
     for group, offsets in plan.manifest.groups.items():
         # Before the start of its log, a consumer might skip to the end by `auto.offset.reset`.
-        numbers = {at: max(one.offset, plan.logs[at.topic][at.partition].new_start) for at, one in offsets.items()}
+        numbers = {
+            at: max(committed.offset, plan.logs[at.topic][at.partition].new_start) for at, committed in offsets.items()
+        }
         if group in plan.manifest.shares:
             configs = {} if (GROUP_RESOURCE, group) in plan.settings else plan.manifest.shares[group]
             restore_share_group(connected, group, configs, numbers, reporter)
         else:
-            commit(connected, group, numbers, metadata={at: one.metadata for at, one in offsets.items()})
+            commit(connected, group, numbers, metadata={at: committed.metadata for at, committed in offsets.items()})
     _add_users(connected, plan.rest.credentials.users.values(), reporter)
     for name, topic in plan.manifest.topics.items():
         for number, (log, end) in enumerate(zip(plan.logs[name], earlier_ends[name], strict=True)):
@@ -191,10 +196,10 @@ def _to_place(log: LostLog) -> LogToPlace:
 def _add_users(connected: Client, credentials: Collection[UserScramCredentialRecord], reporter: Reporter) -> None:
     """No password of the new cluster is replaced: this client may log in with it, and so may the brokers."""
     present, kept = users(connected) if credentials else {}, set()
-    for one in credentials:
-        if BY_CODE[one.mechanism].name in present.get(one.name, ()):
-            kept.add(shown(one.name))
+    for credential in credentials:
+        if BY_CODE[credential.mechanism].name in present.get(credential.name, ()):
+            kept.add(shown(credential.name))
         else:
-            import_credential(connected, one)
+            import_credential(connected, credential)
     if kept:
         reporter.warn(f"Users that exist in this cluster keep their passwords: {', '.join(sorted(kept))}")

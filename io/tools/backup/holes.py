@@ -47,8 +47,8 @@ class _OpenTransaction(NamedTuple):
     @property
     def abort_offset(self) -> int | None:
         """The offset of its marker, if it is known to be aborted."""
-        own = (found for found in self.aborted or () if found.producer_id == self.last_batch.producer_id)
-        return next((found.marker for found in own if found.first <= self.indexed_offset < found.marker), None)
+        own = (aborted for aborted in self.aborted or () if aborted.producer_id == self.last_batch.producer_id)
+        return next((aborted.marker for aborted in own if aborted.first <= self.indexed_offset < aborted.marker), None)
 
 
 class _BytesInMemory(NamedTuple):
@@ -116,7 +116,9 @@ class JoinedLog:
         transactions: dict[int, _OpenTransaction] = {}
         for _ in self._from_start(transactions):
             pass
-        return [self._marker(open_one, offset) for offset, open_one in enumerate(transactions.values(), self._end)]
+        return [
+            self._marker(transaction, offset) for offset, transaction in enumerate(transactions.values(), self._end)
+        ]
 
     def _from_start(self, transactions: dict[int, _OpenTransaction]) -> Iterator[Buffer]:
         """Keeps the open `transactions` up to date, by producer id."""

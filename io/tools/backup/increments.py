@@ -1,8 +1,8 @@
-"""What an incremental backup takes over from an earlier one, as hard links: so each backup is complete by itself.
+"""This module decides which files an incremental backup takes over from an earlier backup. They are hard links, so each
+backup is complete by itself.
 
-Knows: when saved batches are still those of the cluster.  Does not know: how the newer ones are saved.
-Invariant: a file is taken over only if it is intact, its topic is the same one, and the cluster still has its last
-batch.  A compacted topic is always saved anew: tombstones may have expired since.
+Invariant: a file is taken over only if it is intact, its topic has the same id, and the cluster still has its last
+batch. A compacted topic is always saved anew: tombstones may have expired since.
 """
 
 import os
@@ -57,16 +57,16 @@ def take_over(
     return old._replace(start=log.start, end=log.end, bytes=0, sha256="", parts=tuple(part for _, part in kept))
 
 
-def _has_last_batch(connected: Client, place: TopicPartition, old: SavedLog) -> bool:
-    found: list[memoryview] = []
-    fetcher = Fetcher(connected, {place: old.last_offset}, raw=lambda _, batches: found.extend(batches))
-    while fetcher.positions[place] == old.last_offset and not fetcher.at_end():
+def _has_last_batch(connected: Client, partition: TopicPartition, old: SavedLog) -> bool:
+    fetched: list[memoryview] = []
+    fetcher = Fetcher(connected, {partition: old.last_offset}, raw=lambda _, batches: fetched.extend(batches))
+    while fetcher.positions[partition] == old.last_offset and not fetcher.at_end():
         fetcher.poll()
-    return bool(found) and (parse(found[0]).last_offset, parse(found[0]).crc) == (old.last_offset, old.last_crc)
+    return bool(fetched) and (parse(fetched[0]).last_offset, parse(fetched[0]).crc) == (old.last_offset, old.last_crc)
 
 
 def _link(old: Path, new: Path) -> None:
-    """A copy, where the file system has no hard link for it."""
+    """Make a hard link, or a copy where the file system cannot link the file."""
     try:
         os.link(old, new)
     except OSError:

@@ -1,7 +1,7 @@
-"""Restores the topics of a backup with their offsets, into a cluster that can do that.
+"""This module restores the topics of a backup with their original offsets, into a cluster that supports that.
+`placing.py` appends the batches.
 
-Knows: which topics can keep their offsets.  Does not know: the layout of files, how batches are appended (`placing`).
-Invariant: the records of a batch stay as they are.  A batch loses its producer: a backup has no markers, and no
+Invariant: the records of a batch stay as they are. A batch loses its producer id: a backup has no markers, and no
 producer continues in a restored topic.
 """
 
@@ -24,7 +24,8 @@ from odradek.io.tools.reporting import Reporter, Tally
 
 
 def keepable(connected: Client, manifest: Manifest, missing: list[str], wish: bool, reporter: Reporter) -> list[str]:
-    """The topics that keep their offsets.  One that exists continues in the way that it was begun."""
+    """The topics that keep their offsets; `wish` is whether the `missing` topics should. A topic that exists continues
+    in the way that it was begun."""
     if not has_mirrors(connected):
         return []
     begun = []
@@ -46,9 +47,9 @@ def keepable(connected: Client, manifest: Manifest, missing: list[str], wish: bo
 def _require_unwritten(connected: Client, name: str, logs: list[SavedLog]) -> None:
     """A topic that is in use must not get the old offsets of its groups again."""
     ends = {TopicPartition(name, number): log.end for number, log in enumerate(logs)}
-    for place, end in offsets_at(connected, dict.fromkeys(ends, LATEST)).items():
-        if end > ends[place]:
-            raise foreign(place)
+    for partition, end in offsets_at(connected, dict.fromkeys(ends, LATEST)).items():
+        if end > ends[partition]:
+            raise foreign(partition)
 
 
 def foreign(place: TopicPartition) -> Failed:

@@ -1,6 +1,6 @@
-"""What a lost cluster had, by its bucket: the plan of a restore, and the age of each of its parts.
+"""This module reconstructs from a bucket what a lost cluster had: the plan of a restore, and the age of each of its
+parts. It never contacts the new cluster.
 
-Knows: which part comes from which object.  Does not know: the new cluster.
 Invariant: a restored log ends no earlier than the lost one is known to have ended, so no such offset is used again, and
 every group's offset stays valid.
 """
@@ -48,15 +48,17 @@ Batches = Callable[[int], Iterable[Buffer]]
 
 
 class LostLog(NamedTuple):
-    """The bucket has the records from `start` to `saved`; the log had reached `end`.  `at`: all records that it had
-    then are in the bucket; None if that is not known of any time."""
+    """One partition of the lost cluster. The bucket has the records from `start` to `saved`; the log had reached
+    `end`."""
 
     source: str
+    """Where the records come from: `TIERED`, `COPIED` or `NOTHING`."""
     start: int
     saved: int
     end: int
     bytes: int = 0
     at: WallMs | None = None
+    """A time at which the log had only records that are in the bucket; None if no such time is known."""
     batches: Batches = lambda offset: ()
     check_sizes: Callable[[], None] = lambda: None
     """Adds to the report of damage what a listing of the bucket can show."""
@@ -68,15 +70,16 @@ class LostLog(NamedTuple):
 
 
 class LostCluster:
-    """`at` is the last time at which the metadata is known to have been as in `image`.  The folder of a topic in
-    `manifest` is its old name."""
+    """A lost cluster, as its bucket describes it. In the result of `manifest`, the folder of a topic is its old
+    name."""
 
     def __init__(self, remains: Remains, applied: int, described: DescribedCluster) -> None:
         self.remains = remains
         self.image = described.image
         self._described = described
         self._ends = remains.ends()
-        self.at = max([described.at, *(one.at for one in self._ends if one.applied <= applied)])
+        self.at = max([described.at, *(report.at for report in self._ends if report.applied <= applied)])
+        """The last time at which the metadata is known to have been as in `image`."""
         self.groups_at: WallMs | None = None
         self._committed: dict[TopicPartition, list[int]] = {}
 
@@ -91,7 +94,7 @@ class LostCluster:
                 configs = {key: text for key, text in {**inherited, **own}.items() if key not in (SENDERS, TAKERS)}
                 if is_true(own.get(ENABLE)) and POLICY not in own and compacts:
                     configs[POLICY] = "delete"  # No topic can be made both tiered and compacted.
-                replicas = min(len(one.replicas) - len(one.removing) for one in topic.partitions)
+                replicas = min(len(partition.replicas) - len(partition.removing) for partition in topic.partitions)
                 topics[name] = SavedTopic(name, replicas, configs, [SavedLog(0, 0)] * len(topic.partitions))
         groups, shares = self._groups() if with_groups else ({}, {})
         return Manifest(self.image.cluster_id, self.at, topics, groups, shares=shares)
@@ -111,7 +114,7 @@ class LostCluster:
     def _log(self, topic: TopicImage, number: int, new_name: str) -> LostLog:
         partition = ById(topic.topic_id, number)
         damage = PartitionDamage(self.remains.damage, new_name, number)
-        spans = [(one.at, *one.spans[partition]) for one in self._ends if partition in one.spans]
+        spans = [(report.at, *report.spans[partition]) for report in self._ends if partition in report.spans]
         reported = self._reported_span(partition)
         start = reported.start
         end = reported.stop
@@ -132,29 +135,29 @@ class LostCluster:
         else:
             start = max(start, 0 if tier is None else tier.start)
             log = LostLog(NOTHING if tier is None else TIERED, start, start, max(start, end))
-        complete = [at for at, _, high in spans if high <= log.saved]
+        complete = [at for at, _, watermark in spans if watermark <= log.saved]
         if tier is not None and log.start < log.saved and not complete and 0 <= tier.max_time <= self.at:
             complete = [tier.max_time]
         return log._replace(at=max([*complete, log.at or 0]) or None)
 
     def _groups(self) -> tuple[Offsets, dict[str, dict[str, str]]]:
         """The offsets of all groups, and the settings of the share groups among them."""
-        found: Offsets = {}
+        offsets: Offsets = {}
         shared: Offsets = {}
         times: list[WallMs] = []
         try:
             for chunks in self._copies(OFFSETS_TOPIC, times):
                 for key, value in committed_offsets(chunks).items():
-                    self._note(found, key.group, key.topic, key.partition, Committed(value.offset, value.metadata))
+                    self._note(offsets, key.group, key.topic, key.partition, Committed(value.offset, value.metadata))
             for chunks in self._copies(SHARE_STATE_TOPIC, times):
                 for (group, topic_id, number), start in share_starts(chunks).items():
                     # The copies are not of one instant: a name may have been deleted, and used for another type.
-                    if group not in found and (topic := self.image.topics_by_id.get(topic_id)) is not None:
+                    if group not in offsets and (topic := self.image.topics_by_id.get(topic_id)) is not None:
                         self._note(shared, group, topic.name, number, Committed(start, ""))
         except Refused as error:
             raise Failed(f"the offsets of groups cannot be read: {error.message}; use --no-groups") from None
         self.groups_at = min(times, default=self.at) or None
-        return found | shared, {group: dict(self.image.settings(GROUP_RESOURCE, group)) for group in shared}
+        return offsets | shared, {group: dict(self.image.settings(GROUP_RESOURCE, group)) for group in shared}
 
     def _copies(self, name: str, times: list[WallMs]) -> Iterator[Iterable[Buffer]]:
         """The batches of each partition of an internal topic.  Adds to `times` when each was complete."""
@@ -170,17 +173,19 @@ class LostCluster:
             times.append(_complete_at(self._ends, partition, reader.copy))
             yield reader.batches(0)
 
-    def _note(self, found: Offsets, group: str, topic: str, number: int, committed: Committed) -> None:
+    def _note(self, offsets: Offsets, group: str, topic: str, number: int, committed: Committed) -> None:
         if topic in self.image.topics and number < len(self.image.topics[topic].partitions):
-            place = TopicPartition(topic, number)
-            found.setdefault(group, {})[place] = committed
-            self._committed.setdefault(place, []).append(committed.offset)
+            partition = TopicPartition(topic, number)
+            offsets.setdefault(group, {})[partition] = committed
+            self._committed.setdefault(partition, []).append(committed.offset)
 
 
 def _complete_at(ends: Iterable[LeaderEnds], partition: ById, copy: CopiedLog | None) -> WallMs:
     """The last time at which the log had nothing that the copy lacks; 0 if there is none."""
     at, saved = (0, 0) if copy is None else (copy.at, copy.end)
-    return max([at, *(one.at for one in ends if partition in one.spans and one.spans[partition][1] <= saved)])
+    return max(
+        [at, *(report.at for report in ends if partition in report.spans and report.spans[partition][1] <= saved)]
+    )
 
 
 def _inherited(described: DescribedCluster, with_shared: bool) -> dict[str, str]:
@@ -199,9 +204,9 @@ def _vital(properties: Mapping[str, str], shared: Mapping[str, str]) -> dict[str
 
 
 def committed_offsets(chunks: Iterable[Buffer]) -> dict[schema.OffsetKey, schema.OffsetCommitValue]:
-    """What a partition of `__consumer_offsets` says.  Of two commits the one that was written later counts, and one in
-    a transaction only if that is committed.  Raises `Refused`."""
-    found: dict[schema.OffsetKey, tuple[int, bytes | None]] = {}
+    """The committed offsets in a partition of `__consumer_offsets`. Of two commits the one that was written later
+    counts; a commit in a transaction counts only if the transaction is committed. Raises `Refused`."""
+    latest: dict[schema.OffsetKey, tuple[int, bytes | None]] = {}
     pending: dict[int, dict[schema.OffsetKey, tuple[int, bytes | None]]] = {}
     for batch in _batches(chunks):
         header = parse(batch)
@@ -209,28 +214,30 @@ def committed_offsets(chunks: Iterable[Buffer]) -> dict[schema.OffsetKey, schema
             outcome = read_marker(batch)
             ended = pending.pop(header.producer_id, {})
             if outcome is not None and outcome.commit:
-                found |= {key: one for key, one in ended.items() if key not in found or found[key][0] < one[0]}
+                latest |= {
+                    key: commit for key, commit in ended.items() if key not in latest or latest[key][0] < commit[0]
+                }
             continue
-        into = pending.setdefault(header.producer_id, {}) if header.is_transactional else found
+        into = pending.setdefault(header.producer_id, {}) if header.is_transactional else latest
         for record in records(batch):
             if isinstance(key := schema.read_key(record.key or b""), schema.OffsetKey):
                 into[key] = record.offset, record.value
-    return {key: schema.read_offset(value) for key, (_, value) in found.items() if value is not None}
+    return {key: schema.read_offset(value) for key, (_, value) in latest.items() if value is not None}
 
 
 def share_starts(chunks: Iterable[Buffer]) -> dict[ShareKey, int]:
     """The start offsets in a partition of `__share_group_state`, as far as leaders have chosen them.  Raises
     `Refused`."""
-    found: dict[ShareKey, StoredShare | None] = {}
+    states: dict[ShareKey, StoredShare | None] = {}
     for batch in _batches(chunks):
         for record in () if parse(batch).is_control else records(batch):
             if (named := read_state_key(bytes(record.key or b""))) is not None:
-                found[named[1]] = state_after(found.get(named[1]), named[0], record.value)
-    return {key: stored.start for key, stored in found.items() if stored is not None and stored.start >= 0}
+                states[named[1]] = state_after(states.get(named[1]), named[0], record.value)
+    return {key: stored.start for key, stored in states.items() if stored is not None and stored.start >= 0}
 
 
 def _batches(chunks: Iterable[Buffer]) -> Iterator[memoryview]:
-    for chunk in (memoryview(one) for one in chunks):
+    for chunk in (memoryview(buffer) for buffer in chunks):
         at = 0
         while at < len(chunk):
             yield chunk[at : (at := at + parse(chunk, at).size)]

@@ -1,7 +1,7 @@
-"""Writes stored batches into new topics at their own offsets, and then opens the topics.
+"""This module writes stored batches into new topics at their original offsets, and then opens the topics to producers.
+It uses the APIs of mirrored topics.
 
-Knows: the APIs of mirrored topics.  Does not know: where the batches come from.
-Invariant: no producer can write to a topic before all its batches are committed.  A run that was interrupted continues
+Invariant: no producer can write to a topic before all its batches are committed. A run that was interrupted continues
 where the logs end, if it has the same `origin`.
 """
 
@@ -24,7 +24,7 @@ EPOCH = slice(12, 16)
 NO_EPOCH_BYTES = NO_EPOCH.to_bytes(4, signed=True)
 
 TRIES_MAX = 20
-"""Appends in a row after which a log has not grown."""
+"""The restore fails after more consecutive attempts than this in which a log has not grown."""
 
 
 class LogToPlace(NamedTuple):
@@ -37,7 +37,7 @@ class LogToPlace(NamedTuple):
 
 
 class NewTopic(NamedTuple):
-    """`logs` has one item for each partition."""
+    """A topic to be created and filled. `logs` has one item for each partition."""
 
     name: str
     replicas: int
@@ -53,13 +53,13 @@ def place_topic(client: Client, topic: NewTopic, origin: str, progress: Tally) -
         promote_mirrors(client, {topic.name: None}).checked()
         return [log.end for log in topic.logs]
     generations = {topic.name: alter_mirrors(client, [_attaching(topic, origin)]).checked()[topic.name].generation}
-    places = [TopicPartition(topic.name, number) for number in range(len(topic.logs))]
-    asking = {place: w.MirrorAppend(partition_index=place.partition) for place in places}
-    positions = append_mirrors(client, generations, asking).checked()
+    partitions = [TopicPartition(topic.name, number) for number in range(len(topic.logs))]
+    probes = {place: w.MirrorAppend(partition_index=place.partition) for place in partitions}
+    positions = append_mirrors(client, generations, probes).checked()
     for place, position in positions.items():
         _fill(client, generations, place, topic.logs[place.partition], position, progress)
     promote_mirrors(client, generations).checked()
-    return [positions[place].end_offset for place in places]
+    return [positions[place].end_offset for place in partitions]
 
 
 def id_of(origin: str) -> bytes:
@@ -68,7 +68,8 @@ def id_of(origin: str) -> bytes:
 
 
 def _attaching(topic: NewTopic, origin: str) -> w.MirrorChange:
-    """A log begins with its first batch, although the first records of that may be deleted."""
+    """The change that creates the topic as a mirror. A log begins with its first batch, although the first records of
+    that batch may be deleted."""
     starts = []
     for number, log in enumerate(topic.logs):
         first = next((header.base_offset for header, _ in batches_from(log, log.start)), log.start)
@@ -89,7 +90,7 @@ def _attaching(topic: NewTopic, origin: str) -> w.MirrorChange:
 def _fill(
     client: Client,
     generations: Mapping[str, int],
-    place: TopicPartition,
+    partition: TopicPartition,
     log: LogToPlace,
     position: w.MirrorPosition,
     progress: Tally,
@@ -100,8 +101,8 @@ def _fill(
     furthest, tries = position.end_offset, 0
     while position.error_code or position.high_watermark < log.end or position.log_start_offset < log.start:
         for records, headers in _requests(log, position.end_offset):
-            asked = w.MirrorAppend(
-                partition_index=place.partition,
+            request = w.MirrorAppend(
+                partition_index=partition.partition,
                 resets=position.resets,
                 expected_end=position.end_offset,
                 fill_to=-1 if headers else log.end,
@@ -109,18 +110,20 @@ def _fill(
                 source_end=log.end,
                 records=records,
             )
-            position = append_mirrors(client, generations, {place: asked}).checked()[place]
+            position = append_mirrors(client, generations, {partition: request}).checked()[partition]
             if position.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-                raise Failed(f"{place} cannot be restored with its offsets: {position.error_message}")
-            for one in headers:
-                if counted < one.next_offset <= position.end_offset:
-                    progress.add(0 if one.is_control else min(one.count, one.next_offset - counted), one.size)
-                    counted = one.next_offset
+                raise Failed(f"{partition} cannot be restored with its offsets: {position.error_message}")
+            for header in headers:
+                if counted < header.next_offset <= position.end_offset:
+                    progress.add(
+                        0 if header.is_control else min(header.count, header.next_offset - counted), header.size
+                    )
+                    counted = header.next_offset
             if position.error_code or (headers and position.end_offset != headers[-1].next_offset):
                 break
         furthest, tries = max(furthest, position.end_offset), 0 if position.end_offset > furthest else tries + 1
         if tries > TRIES_MAX:
-            raise Failed(f"{place} does not grow beyond offset {furthest}: {position.error_message}")
+            raise Failed(f"{partition} does not grow beyond offset {furthest}: {position.error_message}")
 
 
 def _requests(log: LogToPlace, offset: int) -> Iterator[tuple[bytearray, list[Header]]]:
@@ -143,12 +146,12 @@ def _requests(log: LogToPlace, offset: int) -> Iterator[tuple[bytearray, list[He
 def batches_from(log: LogToPlace, offset: int) -> Iterator[tuple[Header, memoryview]]:
     """The batches that have offsets from `offset` to before the end of the log."""
     for chunk in log.batches(offset) if offset < log.end else ():
-        view, found = memoryview(chunk), scan(chunk)
-        for at, header in found:
+        view, scanned = memoryview(chunk), scan(chunk)
+        for at, header in scanned:
             if header.base_offset >= log.end:
                 return
             if header.next_offset > offset:
                 offset = header.next_offset
                 yield header, view[at : at + header.size]
-        if found.torn is not None:
-            raise Failed(f"the batches after offset {offset} are damaged: {found.torn}")
+        if scanned.torn is not None:
+            raise Failed(f"the batches after offset {offset} are damaged: {scanned.torn}")

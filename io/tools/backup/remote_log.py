@@ -36,8 +36,7 @@ class _Segment(NamedTuple):
 
 
 class RemoteLog:
-    """The offsets of a tier from `start` on.  `markers` end the transactions that reach beyond it, as their producers
-    did."""
+    """The uploaded records of one partition, from offset `start` on."""
 
     def __init__(
         self, remains: Remains, partition: TopicPartition, tier: Tier, start: int, damage: PartitionDamage
@@ -51,6 +50,7 @@ class RemoteLog:
         self._root = self._read(tier.manifest, tier.manifest_size, formats.decode_manifest, start, tier.end)
         markers = self._stored_markers()
         self.markers = self._joined.final_markers() if markers is None else markers
+        """Markers that end the transactions that reach beyond the uploaded records, as their producers did."""
 
     def batches(self, offset: int) -> Iterator[Buffer]:
         """Whole batches, several at a time, at least from the one that holds `offset`."""
@@ -84,12 +84,12 @@ class RemoteLog:
     @cached_property
     def _listing(self) -> dict[ObjectName, dict[str, int]]:
         """For the name of each index, stored or not: the sizes of its segment's objects by their kinds."""
-        found: dict[ObjectName, dict[str, int]] = {}
+        sizes: dict[ObjectName, dict[str, int]] = {}
         for text, size in self._bucket.listing(self._folder.rstrip("/")):
             name = names.parse_name(text)
             if name is not None and name.kind not in (names.MANIFEST, names.PAGE):
-                found.setdefault(name._replace(kind=names.INDEX), {})[name.kind] = size
-        return found
+                sizes.setdefault(name._replace(kind=names.INDEX), {})[name.kind] = size
+        return sizes
 
     def _segments(self, offset: int) -> Iterator[_Segment]:
         """The segments that may reach beyond `offset`, in order."""
@@ -212,7 +212,7 @@ class RemoteLog:
 
 
 def _decode_producers(snapshot: bytes) -> producer_table.ProducerTable:
-    found = producer_table.decode(snapshot)
-    if found is None:
+    decoded = producer_table.decode(snapshot)
+    if decoded is None:
         raise DamagedObject("the checksum is wrong")
-    return found[1]
+    return decoded[1]

@@ -1,8 +1,8 @@
-"""Writes a backup into a cluster.
+"""This module writes a backup into a cluster: it creates the topics, writes the records, translates the offsets of
+groups, and at last applies the settings that must wait for the records.
 
-Knows: how offsets are translated, and which settings must wait for the records.  Does not know: the layout of files.
-Invariant: everything is checked before the first change.  Where offsets cannot be kept (`keeping`), the n-th saved
-record of a partition gets the offset n, so an interrupted restore can continue.  Either way a group continues with the
+Invariant: everything is checked before the first change. Where offsets cannot be kept (`keeping.py`), the n-th saved
+record of a partition gets the offset n, so an interrupted restore can continue. Either way a group continues with the
 record that it would have read next.
 """
 
@@ -67,11 +67,14 @@ def wanted(manifest: Manifest, chosen: Choice) -> Manifest:
         if (least := configs.get("min.insync.replicas", "")).isdecimal():
             configs["min.insync.replicas"] = str(min(int(least), replicas))
         topics[chosen.prefix + name] = old._replace(replicas=replicas, configs=configs | chosen.config)
-    places = {TopicPartition(name, number) for name, topic in topics.items() for number in range(len(topic.logs))}
+    partitions = {TopicPartition(name, number) for name, topic in topics.items() for number in range(len(topic.logs))}
     groups = {}
     for name, offsets in manifest.groups.items() if chosen.groups else ():
-        renamed = {TopicPartition(chosen.prefix + place.topic, place.partition): one for place, one in offsets.items()}
-        kept = {place: one for place, one in renamed.items() if place in places}
+        renamed = {
+            TopicPartition(chosen.prefix + partition.topic, partition.partition): committed
+            for partition, committed in offsets.items()
+        }
+        kept = {partition: committed for partition, committed in renamed.items() if partition in partitions}
         if kept or (name in manifest.shares and not chosen.topics):
             groups[chosen.prefix + name] = kept
     shares = {  # A copy beside the original must not write into the original's dead-letter topic.
@@ -86,35 +89,35 @@ def check_files(
     home: Path, manifest: Manifest, damage: DamageReport, reporter: Reporter
 ) -> dict[TopicPartition, BackupLog]:
     """Compare the checksums, read every record, and add what is wrong to `damage`.  Raises `Failed` or OSError."""
-    found = {}
+    logs = {}
     for name, topic in manifest.topics.items():
         for number, log in enumerate(topic.logs):
             partition = TopicPartition(name, number)
             reporter.show(f"checking {partition}")
             path = log_path(home, topic.folder, number)
-            found[partition] = BackupLog(path, log, PartitionDamage(damage, name, number))
-    return found
+            logs[partition] = BackupLog(path, log, PartitionDamage(damage, name, number))
+    return logs
 
 
 def without_own_settings(connected: Client, manifest: Manifest, reporter: Reporter) -> Manifest:
-    """For a cluster of Apache Kafka, which refuses a topic with a setting that only Odradek has."""
-    named = [name for name, topic in manifest.topics.items() if any(one in topic.configs for one in OWN)]
+    """Remove the settings that only Odradek has, if the cluster is Apache Kafka and rejects a topic with them."""
+    named = [name for name, topic in manifest.topics.items() if any(key in topic.configs for key in OWN)]
     if not named:
         return manifest
-    own = {one: text for one, text in manifest.topics[named[0]].configs.items() if one in OWN}
+    own = {key: text for key, text in manifest.topics[named[0]].configs.items() if key in OWN}
     error = create_topics(connected, named[:1], partitions=1, replicas=1, configs=own, dry=True)[named[0]]
     if error is None or "Unknown topic config name" not in str(error):
         return manifest
     reporter.warn(f"this cluster has no setting {', '.join(OWN)}: {len(named)} topics are restored without it")
     topics = {
-        name: topic._replace(configs={one: text for one, text in topic.configs.items() if one not in OWN})
+        name: topic._replace(configs={key: text for key, text in topic.configs.items() if key not in OWN})
         for name, topic in manifest.topics.items()
     }
     return manifest._replace(topics=topics)
 
 
 def check_cluster(connected: Client, manifest: Manifest, resume: bool) -> list[str]:
-    """Returns the topics that must be created."""
+    """Check that the cluster can take the topics and groups. Returns the topics that must be created."""
     cluster = connected.metadata()
     for name, topic in manifest.topics.items():
         there = cluster.topics.get(name)
@@ -133,10 +136,10 @@ def check_cluster(connected: Client, manifest: Manifest, resume: bool) -> list[s
 
 
 def _create(connected: Client, name: str, topic: SavedTopic, configs: Mapping[str, str], dry: bool) -> None:
-    made = create_topics(
+    errors = create_topics(
         connected, [name], partitions=len(topic.logs), replicas=topic.replicas, configs=configs, dry=dry
     )
-    if (error := made[name]) is not None:
+    if (error := errors[name]) is not None:
         raise error
 
 
@@ -146,17 +149,17 @@ def _loading(name: str, topic: SavedTopic, checked: Mapping[TopicPartition, Back
     largest = max(
         (checked[TopicPartition(name, number)].contents.largest_record for number in range(len(topic.logs))), default=0
     )
-    room = min(INT32_MAX, max(BATCH_BYTES_DEFAULT, largest + largest // 4 + 1024))
-    found = WHILE_LOADING | {"max.message.bytes": str(room)}
-    if (segment := topic.configs.get("segment.bytes", "")).isdecimal() and int(segment) < room:
-        found["segment.bytes"] = str(room)
+    bytes_max = min(INT32_MAX, max(BATCH_BYTES_DEFAULT, largest + largest // 4 + 1024))
+    settings = WHILE_LOADING | {"max.message.bytes": str(bytes_max)}
+    if (segment := topic.configs.get("segment.bytes", "")).isdecimal() and int(segment) < bytes_max:
+        settings["segment.bytes"] = str(bytes_max)
     if "max.decompressed.message.bytes" in topic.configs:
-        found["max.decompressed.message.bytes"] = str(DECOMPRESSED_MAX)
+        settings["max.decompressed.message.bytes"] = str(DECOMPRESSED_MAX)
     if "internal.segment.bytes" in topic.configs:
-        found["internal.segment.bytes"] = str(room)
+        settings["internal.segment.bytes"] = str(bytes_max)
     if "compression.type" in topic.configs:
-        found["compression.type"] = "producer"
-    return found
+        settings["compression.type"] = "producer"
+    return settings
 
 
 def load(
@@ -199,18 +202,19 @@ def load(
             commit(connected, group, translated, metadata={place: one.metadata for place, one in offsets.items()})
     progress.end()
     for name, topic in manifest.topics.items():
-        places = [TopicPartition(name, number) for number in range(len(topic.logs))]
+        topic_partitions = [TopicPartition(name, number) for number in range(len(topic.logs))]
         if name in loading:
             change_configs(connected, TOPIC, name, {key: topic.configs.get(key) for key in loading[name]})
-            if any(loaded[place].count != log.end for place, log in zip(places, topic.logs, strict=True)):
+            if any(loaded[place].count != log.end for place, log in zip(topic_partitions, topic.logs, strict=True)):
                 reporter.say(f"Topic {name} has new offsets: they begin at 0 and have no gaps.")
-        _warn_of_age(name, topic, [checked[place].contents for place in places], reporter)
+        _warn_of_age(name, topic, [checked[place].contents for place in topic_partitions], reporter)
 
 
 def restore_share_group(
     connected: Client, name: str, configs: Mapping[str, str], offsets: Mapping[TopicPartition, int], reporter: Reporter
 ) -> None:
-    """This cluster may have other bounds for a setting; that costs no other setting."""
+    """Set the start offsets and the settings of a share group. This cluster may have other bounds for a setting, so
+    each is sent alone, and a rejected one costs no other."""
     connected.set_share_offsets(name, offsets)
     for key, value in configs.items():
         try:
@@ -222,16 +226,15 @@ def restore_share_group(
 
 
 class _Load:
-    """Writes one partition.  Afterwards `translated` has the new offset for each old one that a group had.
-
-    `settings` are set before the first record, in a topic of an earlier attempt.
-    """
+    """The writer of one partition that gets new offsets. In a topic of an earlier attempt, `settings` are applied
+    before the first record is written."""
 
     def __init__(
         self, connected: Client, place: TopicPartition, progress: Tally, settings: Mapping[str, str] | None
     ) -> None:
         self._settings = settings
         self.translated: dict[int, int] = {}
+        """After `run`, the new offset for each old offset that a group had."""
         self.count = 0
         self._client = connected
         self._place = place
@@ -258,13 +261,13 @@ class _Load:
 
     def _compare(self, expected: Record) -> None:
         """The last record of an interrupted restore shows that the topic came from this backup."""
-        place, connected = self._place, self._client
-        if offsets_at(connected, {place: EARLIEST})[place] <= expected.offset:
-            link = connected.node(connected.leader(place))
-            found = first_record(link, place, expected.offset, RECORD_BYTES_MAX)[0]
-            while found is None and link.throttled_s:  # A quota empties the response.
-                found = first_record(link, place, expected.offset, RECORD_BYTES_MAX)[0]
-            if found != expected:
+        partition, connected = self._place, self._client
+        if offsets_at(connected, {partition: EARLIEST})[partition] <= expected.offset:
+            link = connected.node(connected.leader(partition))
+            stored = first_record(link, partition, expected.offset, RECORD_BYTES_MAX)[0]
+            while stored is None and link.throttled_s:  # A quota empties the response.
+                stored = first_record(link, partition, expected.offset, RECORD_BYTES_MAX)[0]
+            if stored != expected:
                 raise foreign(self._place)
 
     def _delivered(self, delivery: Delivery) -> None:
@@ -277,7 +280,7 @@ class _Load:
 def _warn_of_age(name: str, topic: SavedTopic, logs: list[Contents], reporter: Reporter) -> None:
     retention = int(topic.configs.get("retention.ms", RETENTION_MS_DEFAULT))
     expiring = retention >= 0 and "delete" in topic.configs.get("cleanup.policy", "delete")
-    if expiring and any(0 <= one.first_ms < time() * 1000 - retention for one in logs):
+    if expiring and any(0 <= log.first_ms < time() * 1000 - retention for log in logs):
         reporter.warn(
             f"Warning: topic {name} has records that are older than its retention and will be deleted: to keep them, "
             "restore with -c retention.ms=-1."

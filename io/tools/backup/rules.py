@@ -1,6 +1,5 @@
-"""The ACLs and quotas of a cluster in a backup.
+"""This module saves and restores the ACLs and quotas of a cluster, and converts them to entries of a manifest.
 
-Knows: how they are read and written, and their rows in a manifest.  Does not know: topics, files.
 Invariant: a restore adds rules, and removes none.
 """
 
@@ -25,14 +24,14 @@ T = TypeVar("T")
 
 
 class SavedRules(NamedTuple):
-    """Both are empty for a cluster that has none."""
+    """The ACLs and quotas in a backup. Both are empty for a cluster that has none."""
 
     acls: tuple[Acl, ...] = ()
     quotas: Mapping[Entity, Mapping[str, float]] = MappingProxyType({})
 
 
 def read_rules(connected: Client, omitted: list[str]) -> SavedRules:
-    """The rules of a cluster.  Adds a sentence to `omitted` for those that it does not tell."""
+    """Read the ACLs and quotas of a cluster. Adds a sentence to `omitted` if the cluster rejects a request."""
 
     def attempt(what: str, request: type, read: Callable[[Client], T]) -> T | None:
         try:
@@ -55,7 +54,8 @@ def check_rules(connected: Client, rules: SavedRules) -> None:
 
 
 def write_rules(connected: Client, rules: SavedRules) -> None:
-    """The ACLs come last, and those of the cluster after all others: they may take this client's own rights."""
+    """Create the quotas and ACLs. The ACLs come last, and those on the cluster resource after all others: they may take
+    away this client's own rights."""
     for entity, values in rules.quotas.items():
         alter_quotas(connected, entity, values)
     acls = sorted(rules.acls, key=lambda acl: acl.resource_type == ResourceType.CLUSTER)
@@ -69,16 +69,18 @@ def as_rows(rules: SavedRules) -> dict[str, list[Any]]:
         "acls": [acl._asdict() for acl in rules.acls],
         "quotas": [{"entity": dict(entity), "values": dict(values)} for entity, values in rules.quotas.items()],
     }
-    return {name: some for name, some in rows.items() if some}
+    return {name: entries for name, entries in rows.items() if entries}
 
 
 def of_rows(content: Any) -> SavedRules:
     """The rules in a manifest.  Raises AttributeError, LookupError, TypeError or ValueError."""
-    acls = tuple(Acl(**row) for row in content.get("acls", ()))
+    acls = tuple(Acl(**entry) for entry in content.get("acls", ()))
     for acl in acls:
         if any(type(value) is not kind for value, kind in zip(acl, (int, str, int, str, str, int, int), strict=True)):
             raise ValueError(f"{acl} is invalid")
-    quotas = {tuple(sorted(row["entity"].items())): dict(row["values"].items()) for row in content.get("quotas", ())}
+    quotas = {
+        tuple(sorted(entry["entity"].items())): dict(entry["values"].items()) for entry in content.get("quotas", ())
+    }
     for entity, values in quotas.items():
         if not all(isinstance(name, str | None) for _, name in entity) or not all(map(isfinite, values.values())):
             raise ValueError(f"the quotas of {entity} are invalid")

@@ -1,9 +1,9 @@
-"""Makes a backup: copies topics, their settings, the offsets of groups, ACLs and quotas from a running cluster.
+"""This module makes a backup: it copies topics, their settings, the offsets of groups, ACLs and quotas from a running
+cluster.
 
-Knows: what to read, and in which order.  Does not know: the layout of the files.
 Invariant: offsets of groups are read before the ends of logs, so a restored group may read a record again, but skips
-none.  Only committed records are saved.  What cannot be read, for want of a right or of a replica that serves it, is
-left out, and named.
+none. Only committed records are saved. What cannot be read, for want of a right or of a replica that serves it, is left
+out, and named.
 """
 
 import hashlib
@@ -43,10 +43,11 @@ Offsets = dict[str, dict[TopicPartition, Committed]]
 
 
 class Saved(NamedTuple):
-    """`errors` are the omissions of the manifest that concern topics, or groups without a coordinator."""
+    """The result of a backup."""
 
     manifest: Manifest
     errors: list[str]
+    """The omissions of the manifest that concern topics, or groups without a coordinator."""
 
 
 def selected(names: Iterable[str], patterns: Sequence[str]) -> list[str]:
@@ -72,19 +73,23 @@ def save(
     cluster = connected.metadata()
     if earlier is not None and earlier.manifest.cluster_id != (cluster.id or ""):
         raise Failed(f"{earlier.home} is a backup of another cluster: leave out --since")
-    topics = connected.topics(selected((name for name, one in cluster.topics.items() if not one.internal), patterns))
+    topics = connected.topics(
+        selected((name for name, metadata in cluster.topics.items() if not metadata.internal), patterns)
+    )
     configs = read_configs(connected, TOPIC, topics)
     for error in configs.errors.values():
         if not is_denied(error):
             raise error
-    places = [TopicPartition(name, one.number) for name, topic in topics.items() for one in topic.partitions]
-    spans = _spans(connected, places, errors)
+    partitions = [
+        TopicPartition(name, partition.number) for name, topic in topics.items() for partition in topic.partitions
+    ]
+    spans = _spans(connected, partitions, errors)
     at_ms = int(time() * 1000)
     home.mkdir(mode=0o700, parents=True, exist_ok=True)
     saved: dict[str, SavedTopic] = {}
     for number, (name, topic) in enumerate(topics.items()):
-        entries, replicas = configs[name], min(len(one.replicas) for one in topic.partitions)
-        logs = [spans.get(TopicPartition(name, one.number), SavedLog(0, 0)) for one in topic.partitions]
+        entries, replicas = configs[name], min(len(partition.replicas) for partition in topic.partitions)
+        logs = [spans.get(TopicPartition(name, partition.number), SavedLog(0, 0)) for partition in topic.partitions]
         settings = {} if isinstance(entries, ClientError) else _settings(entries)
         known_as = "" if topic.id == NO_TOPIC_ID else topic.id.hex()
         planned = SavedTopic(folder_for(number, name), replicas, settings, logs, known_as)
@@ -101,10 +106,10 @@ def save(
             errors.append(f"the settings of topic {name} were not saved: {entries}")
         _check_identity(connected, topic)
     kept = {
-        name: {at: one for at, one in some.items() if at in spans and at.topic in saved}
-        for name, some in groups.items()
+        name: {at: committed for at, committed in offsets.items() if at in spans and at.topic in saved}
+        for name, offsets in groups.items()
     }
-    kept = {name: some for name, some in kept.items() if some or (name in shares and not patterns)}
+    kept = {name: offsets for name, offsets in kept.items() if offsets or (name in shares and not patterns)}
     queues = _share_settings(connected, [name for name in kept if name in shares], omitted)
     rules = read_rules(connected, omitted)
     manifest = Manifest(cluster.id or "", at_ms, saved, kept, (*errors, *omitted), queues, rules)
@@ -119,9 +124,9 @@ def _share_settings(connected: Client, names: list[str], omitted: list[str]) -> 
     return {name: {} if isinstance(entries, ClientError) else _settings(entries) for name, entries in configs.items()}
 
 
-def _spans(connected: Client, places: list[TopicPartition], errors: list[str]) -> dict[TopicPartition, SavedLog]:
+def _spans(connected: Client, partitions: list[TopicPartition], errors: list[str]) -> dict[TopicPartition, SavedLog]:
     """The start and the end of each partition that is served.  Adds a sentence to `errors` for each of the others."""
-    starts = list_offsets(connected, dict.fromkeys(places, EARLIEST))
+    starts = list_offsets(connected, dict.fromkeys(partitions, EARLIEST))
     ends = list_offsets(connected, dict.fromkeys(starts.succeeded, LATEST), committed=True)
     errors += [f"partition {at} was not saved: {error}" for at, error in (starts.errors | ends.errors).items()]
     first = starts.succeeded
@@ -141,11 +146,11 @@ def _copy_topic(
     (home / planned.folder).mkdir()
     logs = []
     for number, whole in enumerate(planned.logs):
-        place, path = TopicPartition(name, number), log_path(home, planned.folder, number)
-        log = whole if earlier is None else take_over(connected, earlier, planned, place, path, reporter)
+        partition, path = TopicPartition(name, number), log_path(home, planned.folder, number)
+        log = whole if earlier is None else take_over(connected, earlier, planned, partition, path, reporter)
         if log.own_start < log.end:
             with path.open("xb") as file:
-                log = _Copy(file, log, errors, progress, reporter).run(connected, place, planned.is_compacted)
+                log = _Copy(file, log, errors, progress, reporter).run(connected, partition, planned.is_compacted)
         logs.append(log)
     return planned._replace(logs=logs)
 
@@ -155,49 +160,55 @@ def _all_offsets(connected: Client) -> tuple[Offsets, set[str], list[str], list[
     one for each cause of failure that lasted until the time for retries was over."""
     backoff = connected.backoff()
     while True:
-        found, shares, omitted, failures = connected.retry(lambda: _offsets_now(connected))
+        offsets, shares, omitted, failures = connected.retry(lambda: _offsets_now(connected))
         if not failures or not backoff.pause():
-            return found, shares, omitted, failures
+            return offsets, shares, omitted, failures
         connected.forget()
 
 
 def _offsets_now(connected: Client) -> tuple[Offsets, set[str], list[str], list[str]]:
     cluster = connected.cluster([OFFSETS_TOPIC])
-    found: Results[str, dict[TopicPartition, Committed]] = Results()
+    offsets: Results[str, dict[TopicPartition, Committed]] = Results()
     shares: set[str] = set()
     omitted: list[str] = []
     failures = []
     # A broker lists no groups of a partition that has no leader, or whose log is quarantined.
-    shards = [(name, one) for name, topic in cluster.topics.items() for one in topic.partitions]
-    unserved = [one.number for _, one in shards if one.leader < 0]
+    shards = [(name, partition) for name, topic in cluster.topics.items() for partition in topic.partitions]
+    unserved = [partition.number for _, partition in shards if partition.leader < 0]
     for node in cluster.nodes:
         link = connected.node(node)
-        led = {TopicPartition(name, one.number): EARLIEST for name, one in shards if one.leader == node}
+        led = {
+            TopicPartition(name, partition.number): EARLIEST for name, partition in shards if partition.leader == node
+        }
         codes = offsets_on(link, led)[1] if led else {}
         unserved += [at.partition for at, code in codes.items() if code in RETRIABLE]
-        answer = link.ask(ListGroupsRequest())  # With an error it may still list the groups of other partitions.
-        if error := error_of(answer.error_code, f"groups at {link.address}"):
+        response = link.ask(ListGroupsRequest())  # With an error it may still list the groups of other partitions.
+        if error := error_of(response.error_code, f"groups at {link.address}"):
             if not error.retriable:
                 raise error
             failures.append(f"some groups of broker {node} were not saved: {error}")
-        listed = {one.group_id: one.group_type.lower() for one in answer.groups}
+        listed = {group.group_id: group.group_type.lower() for group in response.groups}
         starts = share_offsets_at(link, [name for name, kind in listed.items() if kind == SHARE])
         shares.update(starts)
-        found |= starts.errors
-        for name, some in starts.succeeded.items():
-            found[name] = {at: Committed(one.start, "") for at, one in some.items() if one.start is not None}
-        found |= committed_at(link, [name for name, kind in listed.items() if kind != SHARE])
-    for name, why in found.errors.items():
+        offsets |= starts.errors
+        for name, group_starts in starts.succeeded.items():
+            offsets[name] = {
+                at: Committed(share.start, "") for at, share in group_starts.items() if share.start is not None
+            }
+        offsets |= committed_at(link, [name for name, kind in listed.items() if kind != SHARE])
+    for name, why in offsets.errors.items():
         (failures if why.retriable else omitted).append(f"group {name} was not saved: {why}")
     failures += [
         f"the groups in partition {n} of {OFFSETS_TOPIC} were not saved: no broker serves it" for n in unserved
     ]
-    return found.succeeded, shares, omitted, failures
+    return offsets.succeeded, shares, omitted, failures
 
 
 def _settings(entries: Iterable[ConfigEntry]) -> dict[str, str]:
-    kept = [one for one in entries if one.own or (one.name in VITAL and not one.default)]
-    return {one.name: one.value for one in kept if one.value is not None and one.name not in (SENDERS, TAKERS)}
+    kept = [entry for entry in entries if entry.own or (entry.name in VITAL and not entry.default)]
+    return {
+        entry.name: entry.value for entry in kept if entry.value is not None and entry.name not in (SENDERS, TAKERS)
+    }
 
 
 def _check_identity(connected: Client, topic: Topic) -> None:
@@ -244,7 +255,7 @@ class _Copy:
         log = self._log._replace(last_offset=self._last[0], last_crc=self._last[1])
         return log._replace(end=end, bytes=self._file.tell(), sha256=self._digest.hexdigest())
 
-    def _write(self, compacted: bool, place: TopicPartition, batches: list[memoryview]) -> None:
+    def _write(self, compacted: bool, partition: TopicPartition, batches: list[memoryview]) -> None:
         for batch in batches:
             header = parse(batch)
             if header.base_offset >= self._log.end and not compacted:
@@ -257,13 +268,13 @@ class _Copy:
                 self._log = self._log._replace(largest=header.size, codec=header.compression)
 
 
-def _fetch_until(fetcher: Fetcher, place: TopicPartition, end: int, patience_s: float, reporter: Reporter) -> None:
+def _fetch_until(fetcher: Fetcher, partition: TopicPartition, end: int, patience_s: float, reporter: Reporter) -> None:
     moved_at = monotonic()
-    while (position := fetcher.positions[place]) < end:
+    while (position := fetcher.positions[partition]) < end:
         fetcher.poll()
         while fetcher.skipped:
             reporter.warn(f"odradek: {fetcher.skipped.pop(0)}")
-        if fetcher.positions[place] > position or fetcher.throttled:
+        if fetcher.positions[partition] > position or fetcher.throttled:
             moved_at = monotonic()
-        elif fetcher.positions[place] < position or monotonic() - moved_at > 2 * patience_s:
-            raise Failed(f"{place} had records up to offset {end}, but gives none from {position} on: try again")
+        elif fetcher.positions[partition] < position or monotonic() - moved_at > 2 * patience_s:
+            raise Failed(f"{partition} had records up to offset {end}, but gives none from {position} on: try again")
