@@ -60,8 +60,8 @@ class DamageReport:
             return {}
         return {
             "bad_objects": [self.bad_objects[name]._asdict() for name in sorted(self.bad_objects)],
-            "lost": [offset_range._asdict() for offset_range in self.lost_ranges()],
-            "aborted_in_doubt": [offset_range._asdict() for offset_range in sorted(self.in_doubt)],
+            "lost": [span._asdict() for span in self.lost_ranges()],
+            "aborted_in_doubt": [span._asdict() for span in sorted(self.in_doubt)],
         }
 
     def lines(self) -> Iterator[str]:
@@ -70,13 +70,13 @@ class DamageReport:
             owner = "" if bad.topic is None else f" (topic {shown(bad.topic)}, partition {bad.partition}"
             owner += "" if bad.first_offset is None else f", offsets {bad.first_offset} to {bad.last_offset}"
             yield f"{bad.name}{owner}{')' if owner else ''} {bad.problem}"
-        for offset_range in _merged(self.lost):
-            yield f"lost: {_described(offset_range)}"
-        for offset_range in _merged(self.skipped_earlier):
+        for span in _merged(self.lost):
+            yield f"lost: {_described(span)}"
+        for span in _merged(self.skipped_earlier):
             advice = "an earlier run skipped them, but they can be read now: delete the topic, and restore it again"
-            yield f"lost: {_described(offset_range)}; {advice}"
-        for offset_range in sorted(self.in_doubt):
-            yield f"aborted: a transaction in {_described(offset_range)}, because its outcome may be among the lost offsets"
+            yield f"lost: {_described(span)}; {advice}"
+        for span in sorted(self.in_doubt):
+            yield f"aborted: a transaction in {_described(span)}, because its outcome may be among the lost offsets"
 
 
 class PartitionDamage(NamedTuple):
@@ -108,18 +108,18 @@ class PartitionDamage(NamedTuple):
 def _merged(ranges: dict[OffsetRange, None]) -> list[OffsetRange]:
     """The ranges in order.  Those that overlap or touch become one."""
     merged: list[OffsetRange] = []
-    for offset_range in sorted(ranges):
+    for span in sorted(ranges):
         last = merged[-1] if merged else None
         is_same_partition = last is not None and (last.topic, last.partition) == (
-            offset_range.topic,
-            offset_range.partition,
+            span.topic,
+            span.partition,
         )
-        if last is not None and is_same_partition and offset_range.first_offset <= last.last_offset + 1:
-            merged[-1] = last._replace(last_offset=max(last.last_offset, offset_range.last_offset))
+        if last is not None and is_same_partition and span.first_offset <= last.last_offset + 1:
+            merged[-1] = last._replace(last_offset=max(last.last_offset, span.last_offset))
         else:
-            merged.append(offset_range)
+            merged.append(span)
     return merged
 
 
-def _described(offset_range: OffsetRange) -> str:
-    return f"topic {shown(offset_range.topic)}, partition {offset_range.partition}, offsets {offset_range.first_offset} to {offset_range.last_offset}"
+def _described(span: OffsetRange) -> str:
+    return f"topic {shown(span.topic)}, partition {span.partition}, offsets {span.first_offset} to {span.last_offset}"

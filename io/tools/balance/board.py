@@ -1,6 +1,6 @@
-"""A cluster on paper: where each replica is, and how far each goal is from being met.
+"""This module is the planner's model of a cluster: where each replica is, and how far each goal is from being met.
+`planner.py` decides which changes to try.
 
-Knows: the measure of each goal.  Does not know: which change to try.
 Invariant: the bounds of a goal do not depend on where replicas are, so every improvement is final.
 """
 
@@ -30,21 +30,24 @@ NEGLIGIBLE = {BYTES_IN: 100_000, BYTES_OUT: 100_000, DISK: 1_000_000}
 
 
 class Board:
-    """A partition is known by its index in `partitions`.  `sites` are the brokers that stay."""
+    """An assignment of replicas that the planner changes step by step. A partition is identified by its index in
+    `partitions`, and a goal by its index in `LOADS`."""
 
     def __init__(self, sites: Iterable[Site], partitions: Iterable[Load], wishes: Wishes) -> None:
         self.sites = {site.id: site for site in sorted(sites) if site.id not in wishes.remove}
+        """The brokers that stay in the cluster, by id."""
         self.partitions = sorted(partitions, key=lambda one: (one.partition, one.topic))
         self.replicas = [list(one.replicas) for one in self.partitions]
         self.copy: list[Weights] = [(one.size, 0, one.bytes_in, 0, one.size, 1) for one in self.partitions]
-        """What a replica weighs ..."""
+        """The load that one replica of each partition puts on its broker."""
         self.lead: list[Weights] = [
             (0, 1, 0, one.bytes_out + one.bytes_in * (len(one.replicas) - 1), 0, 0) for one in self.partitions
         ]
-        """... and what leading adds to that."""
+        """The load that the leader of each partition has in addition to `copy`."""
         nodes = sorted({*self.sites, *wishes.remove})
         self.rack: dict[int, str | int] = {node: self.sites.get(node, Site(node)).rack or node for node in nodes}
         self.held: dict[int, set[int]] = {node: set() for node in nodes}
+        """The partitions of which each broker has a replica."""
         self.topics: dict[int, Counter[str]] = {node: Counter() for node in nodes}
         self.loads: dict[int, Weights] = dict.fromkeys(nodes, (0,) * len(LOADS))
         for index, one in enumerate(self.partitions):
@@ -61,17 +64,18 @@ class Board:
         self._pair_costs = sorted(cost for size in sizes.values() for cost in range(size))
 
     def _shares(self, wishes: Wishes) -> dict[int, list[float]]:
-        """An equal share of each load; of bytes, in proportion to the disk.  The share of capacity is its limit."""
+        """Each broker's fair share of each load. Shares are equal, except that bytes on disk are shared in proportion
+        to the disks. The share of capacity is the broker's limit."""
         totals = [sum(column) for column in zip(*self.loads.values(), strict=True)]
         disks = [site.disk for site in self.sites.values()]
-        found = {}
+        by_broker = {}
         for node, site in self.sites.items():
-            found[node] = shares = [total / len(self.sites) for total in totals]
+            by_broker[node] = shares = [total / len(self.sites) for total in totals]
             spare = site.disk * (100 - wishes.disk_percent) // 100
             shares[CAPACITY] = UNBOUNDED if site.room is None else max(0, site.room - spare)
             if all(disks):
                 shares[DISK] = totals[DISK] * site.disk / sum(disks)
-        return found
+        return by_broker
 
     # Measuring
 
@@ -106,12 +110,12 @@ class Board:
 
     def fits(self, index: int, source: int, target: int) -> bool:
         """Whether a broker can take a replica at all."""
-        room, machine = self.sites[target].room, self.sites[target].machine
+        capacity, machine = self.sites[target].room, self.sites[target].machine
         if machine is not None:
             staying = (node for node in self.replicas[index] if node != source and node in self.sites)
             if any(self.sites[node].machine == machine for node in staying):
                 return False
-        spacious = room is None or self.loads[target][DISK] + self.partitions[index].size <= room
+        spacious = capacity is None or self.loads[target][DISK] + self.partitions[index].size <= capacity
         return spacious and index not in self.held[target]
 
     def may_move(self, index: int, source: int, target: int) -> bool:
@@ -132,7 +136,7 @@ class Board:
     # Changing
 
     def move(self, index: int, source: int, target: int) -> None:
-        """Move a replica; it keeps its rank."""
+        """Move a replica to another broker; it keeps its position in the list of replicas."""
         self._shift(self.weight(index, source), source, target)
         replicas, topic = self.replicas[index], self.partitions[index].topic
         replicas[replicas.index(source)] = target

@@ -1,6 +1,6 @@
-"""Carries out changes of replicas, a few at a time.
+"""This module carries out a plan: it reassigns partitions in waves, throttles the copying, reports progress, and elects
+the preferred leaders.
 
-Knows: waves, throttles, elections, progress.  Does not know: why a replica moves.
 Invariant: all state is in the cluster, so this process may end at any moment, and another run continues.
 """
 
@@ -41,7 +41,7 @@ def waves(changes: Sequence[Change], per_broker: int) -> Iterator[list[Change]]:
 
 
 class Execution:
-    """`rate` is the throttle in bytes per second, if any."""
+    """One run of reassignments. `rate` is the replication throttle in bytes per second, if any."""
 
     def __init__(self, client: Client, rate: int | None, status: Reporter) -> None:
         self._client = client
@@ -50,7 +50,7 @@ class Execution:
 
     def finish_running(self) -> None:
         """Wait for the reassignments that an earlier run left."""
-        running = {place: move.target for place, move in reassignments(self._client).items()}
+        running = {partition: move.target for partition, move in reassignments(self._client).items()}
         if running:
             self._status.say(f"Waiting for {len(running)} reassignments that have begun.")
             self._throttle(running)
@@ -59,15 +59,17 @@ class Execution:
 
     def run(self, changes: Sequence[Change], per_broker: int, elections: bool = True) -> None:
         """Make the changes, and remove the throttle.  With `elections`, let all preferred replicas lead."""
-        done, copied, total = 0, 0, sum(one.copied for one in changes)
+        done, copied, total = 0, 0, sum(change.copied for change in changes)
         for wave in waves(changes, per_broker):
-            there = self._existing(wave)
-            targets = {TopicPartition(*one.load[:2]): one.replicas for one in wave if one.load.topic in there}
+            existing = self._existing(wave)
+            targets = {
+                TopicPartition(*change.load[:2]): change.replicas for change in wave if change.load.topic in existing
+            }
             self._throttle(targets)
             _require(reassign(self._client, targets), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             self._wait(targets, f"{done} of {len(changes)} partitions done, ", copied, total)
             self._verify(targets)
-            done, copied = done + len(wave), copied + sum(one.copied for one in wave)
+            done, copied = done + len(wave), copied + sum(change.copied for change in wave)
             self._status.say(f"{done} of {len(changes)} partitions done, {sized(copied)} of {sized(total)}.")
         if self._rate is not None:
             unthrottle(self._client, *throttled(self._client))
@@ -76,17 +78,19 @@ class Execution:
                 self._status.say(f"The preferred replica does not lead yet: {error}")
 
     def _existing(self, wave: Sequence[Change]) -> list[str]:
-        topics = self._client.metadata(sorted({one.load.topic for one in wave})).topics
+        topics = self._client.metadata(sorted({change.load.topic for change in wave})).topics
         return [name for name, topic in topics.items() if topic.partitions]
 
     def _throttle(self, targets: Mapping[TopicPartition, Sequence[int]]) -> None:
         if self._rate is not None:
             throttle(self._client, targets, self._rate)
 
-    def _wait(self, targets: Mapping[TopicPartition, Sequence[int]], said: str, copied: int, total: int) -> None:
+    def _wait(self, targets: Mapping[TopicPartition, Sequence[int]], prefix: str, copied: int, total: int) -> None:
         pause, healthy_at = LOOK_S_FIRST, monotonic()
         begun: dict[TopicPartition, Move] = {}
-        while moving := {place: move for place, move in reassignments(self._client).items() if place in targets}:
+        while moving := {
+            partition: move for partition, move in reassignments(self._client).items() if partition in targets
+        }:
             begun |= moving
             obstacle = self._obstacle(moving)
             if not obstacle:
@@ -95,7 +99,7 @@ class Execution:
                 raise Failed(f"{obstacle}: run this command again when that is repaired, or use --cancel")
             if self._status.visible:
                 amount = sized(copied + self._arrived(begun)) + (f" of {sized(total)}" if total else "")
-                self._status.show(obstacle or f"{said}{len(moving)} being copied, {amount}")
+                self._status.show(obstacle or f"{prefix}{len(moving)} being copied, {amount}")
             sleep(pause)
             pause = min(1.5 * pause, LOOK_S_MAX)
         self._status.show("")
@@ -103,10 +107,10 @@ class Execution:
     def _obstacle(self, moving: Mapping[TopicPartition, Move]) -> str:
         cluster = self._client.metadata(sorted({place.topic for place in moving}))
         for name, topic in cluster.topics.items():
-            for one in topic.partitions:
-                if (place := TopicPartition(name, one.number)) in moving:
+            for state in topic.partitions:
+                if (place := TopicPartition(name, state.number)) in moving:
                     down = [node for node in moving[place].adding if node not in cluster.nodes]
-                    if down or one.leader < 0:
+                    if down or state.leader < 0:
                         why = f"broker {down[0]} is down" if down else "it has no leader"
                         return f"{place} cannot be copied because {why}"
         return ""
@@ -114,16 +118,17 @@ class Execution:
     def _arrived(self, moves: Mapping[TopicPartition, Move]) -> int:
         takers = {node for move in moves.values() for node in move.adding} & self._client.nodes().keys()
         sizes = replica_sizes(log_dirs(self._client, takers))
-        return sum(sizes.get(place, {}).get(node, 0) for place, move in moves.items() for node in move.adding)
+        return sum(sizes.get(partition, {}).get(node, 0) for partition, move in moves.items() for node in move.adding)
 
     def _verify(self, targets: Mapping[TopicPartition, tuple[int, ...]]) -> None:
-        """A reassignment also ends when it is cancelled.  A broker may learn the result a moment later."""
+        """Check that the partitions have their target replicas, because a reassignment also ends when it is cancelled.
+        A broker may learn the result a moment later, so the check is retried."""
 
         def act() -> None:
-            for name, topic in self._client.cluster(sorted({place.topic for place in targets})).topics.items():
-                for one in topic.partitions:
-                    if targets.get(TopicPartition(name, one.number), one.replicas) != one.replicas:
-                        error = ClientError(f"another command cancelled or changed the move of {name}-{one.number}")
+            for name, topic in self._client.cluster(sorted({partition.topic for partition in targets})).topics.items():
+                for state in topic.partitions:
+                    if targets.get(TopicPartition(name, state.number), state.replicas) != state.replicas:
+                        error = ClientError(f"another command cancelled or changed the move of {name}-{state.number}")
                         error.retriable = True
                         raise error
 

@@ -1,7 +1,7 @@
-"""Plans another number of replicas for the partitions of one topic.
+"""This module plans a new replication factor for one topic. It considers racks, machines, and how many replicas each
+broker has, but not sizes or traffic.
 
-Knows: racks, machines, and how many replicas each broker has.  Does not know: any cluster, sizes, traffic.
-Invariant: the preferred leader of a partition stays, and no two of its new replicas share a machine with another.
+Invariant: the preferred leader of a partition stays, and no new replica shares a machine with another replica.
 """
 
 from collections import Counter
@@ -17,22 +17,22 @@ def with_factor(sites: Sequence[Site], loads: Sequence[Load], topic: str, factor
     topic.  Replicas on brokers that are down are removed first, then those that share a rack.
     """
     by_id = {site.id: site for site in sites}
-    own = [one for one in loads if one.topic == topic]
-    of_topic = Counter(node for one in own for node in one.replicas)
-    of_all = Counter(node for one in loads for node in one.replicas)
+    own = [partition for partition in loads if partition.topic == topic]
+    of_topic = Counter(node for partition in own for node in partition.replicas)
+    of_all = Counter(node for partition in loads for node in partition.replicas)
     changes = []
     for load in own:
         replicas = list(load.replicas)
         while len(replicas) != factor:
-            there = [by_id[node] for node in replicas if node in by_id]
-            racks = Counter(site.rack for site in there)
+            live = [by_id[node] for node in replicas if node in by_id]
+            racks = Counter(site.rack for site in live)
             if len(replicas) > factor:
-                shared = {site.id: racks[site.rack] for site in there}
-                node = max(replicas[1:], key=lambda one: (shared.get(one, len(replicas) + 1), of_topic[one]))
+                shared = {site.id: racks[site.rack] for site in live}
+                node = max(replicas[1:], key=lambda broker: (shared.get(broker, len(replicas) + 1), of_topic[broker]))
                 replicas.remove(node)
                 of_topic[node] -= 1
                 continue
-            machines = {site.machine for site in there} - {None}
+            machines = {site.machine for site in live} - {None}
             free = [site for site in sites if site.id not in replicas and site.machine not in machines]
             if not free:
                 raise Impossible(

@@ -1,7 +1,4 @@
-"""What the planner takes and gives: brokers, partitions, goals, a plan.
-
-Knows: values.  Does not know: any cluster.
-"""
+"""This module defines the input and the output of the planner: brokers, partitions, goals, and a plan."""
 
 from typing import NamedTuple
 
@@ -20,14 +17,16 @@ class Impossible(Exception):
 
 
 class Site(NamedTuple):
-    """A live broker.  `disk` is the size of its file systems, and `room` the bytes that its logs could take there,
-    including what they take now; 0 and None if unknown.  Brokers with one `machine` never share a partition."""
+    """A live broker."""
 
     id: int
     rack: str | None = None
     disk: int = 0
+    """The size of its file systems in bytes; 0 if unknown."""
     room: int | None = None
+    """The bytes that its logs could take on its disks, including what they take now; None if unknown."""
     machine: str | None = None
+    """Brokers on the same machine never share a partition."""
 
 
 class Load(NamedTuple):
@@ -42,15 +41,16 @@ class Load(NamedTuple):
 
 
 class Wishes(NamedTuple):
-    """With `add`, replicas are copied only to these brokers.  With `remove` alone, only from those.
-
-    `tolerance` is by how many percent a broker may differ from its share; `disk_percent` how full a disk may be.
-    """
+    """The user's options for a plan."""
 
     add: tuple[int, ...] = ()
+    """If there are any, replicas are copied only to these brokers."""
     remove: tuple[int, ...] = ()
+    """The brokers to be emptied. Without `add`, replicas are copied only from these brokers."""
     tolerance: int = 10
+    """By how many percent a broker may differ from its share."""
     disk_percent: int = 80
+    """How full a disk may be."""
 
 
 class Change(NamedTuple):
@@ -66,19 +66,21 @@ class Change(NamedTuple):
 
     @property
     def copied(self) -> int:
-        """Bytes."""
+        """The bytes that this change copies."""
         return self.load.size * len(self.adding)
 
 
 class Standing(NamedTuple):
-    """`misses`: for each goal in order, by how much it is missed, in its own unit.  `loads`: by broker."""
+    """How well an assignment of replicas meets the goals."""
 
     misses: dict[str, int]
+    """For each goal in order, by how much it is missed, in the goal's own unit."""
     loads: dict[int, Weights]
+    """The loads of each broker."""
 
 
 class Plan(NamedTuple):
-    """`changes` are in the order of their urgency."""
+    """The changes in the order of their urgency, and how well the goals are met before and after them."""
 
     changes: tuple[Change, ...]
     before: Standing

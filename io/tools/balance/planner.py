@@ -1,8 +1,8 @@
-"""The planner: a cluster in, a plan out.  It is pure.
+"""This module plans a rebalance of replicas. It is pure: it takes a description of a cluster and returns a plan. It is
+a local search that tries the cheapest changes first.
 
-Knows: which changes to try, the cheapest first.  Does not know: any real cluster, the clock.
-Invariant: every step improves a goal.  A step for removal, racks or capacity harms no earlier goal; any other step
-harms none at all.  So planning ends; and it ends when no step is found, so a second plan is empty.
+Invariant: every step improves a goal. A step for removal, racks or capacity harms no earlier goal; any other step harms
+none at all. So planning ends; and it ends when no step is found, so a second plan is empty.
 """
 
 from collections.abc import Callable, Sequence
@@ -42,14 +42,16 @@ Tactic = Callable[[int, int, int], None]
 
 
 def plan(sites: Sequence[Site], partitions: Sequence[Load], wishes: Wishes) -> Plan:
-    """Raises `Impossible`."""
+    """Plan the changes that balance the cluster. Raises `Impossible`."""
     _check(sites, partitions, wishes)
     board = Board(sites, partitions, wishes)
     before = board.standing()
     search = _Search(board, wishes)
     search.run()
     changes = [Change(board.partitions[at], tuple(board.replicas[at]), tuple(why)) for at, why in search.whys.items()]
-    return Plan(tuple(one for one in changes if one.replicas != one.load.replicas), before, board.standing())
+    return Plan(
+        tuple(change for change in changes if change.replicas != change.load.replicas), before, board.standing()
+    )
 
 
 def _check(sites: Sequence[Site], partitions: Sequence[Load], wishes: Wishes) -> None:
@@ -70,11 +72,15 @@ def _check(sites: Sequence[Site], partitions: Sequence[Load], wishes: Wishes) ->
 
 
 class _Search:
+    """The local search, which changes a `Board` until no step improves a goal."""
+
     def __init__(self, board: Board, wishes: Wishes) -> None:
         self.board = board
         self.wishes = wishes
         self.takers = sorted(set(wishes.add) or board.sites)
+        """The brokers that may receive replicas."""
         self.whys: dict[int, dict[str, None]] = {}
+        """The reasons for the changes of each partition, by its index."""
         self.steps = 0
 
     def run(self) -> None:
@@ -114,8 +120,8 @@ class _Search:
             for index in sorted(board.held[source], key=lambda index: (-board.partitions[index].size, index)):
                 target = self._best_home(index, source, list(board.sites))
                 if target is None:
-                    one = board.partitions[index]
-                    raise Impossible(f"no other machine has room for {one.topic}-{one.partition}: add one first")
+                    load = board.partitions[index]
+                    raise Impossible(f"no other machine has room for {load.topic}-{load.partition}: add one first")
                 board.move(index, source, target)
                 self._note(index, f"{REMOVAL}: broker {source} is emptied")
 
@@ -219,13 +225,13 @@ class _Search:
     def _candidates(self, goal: int, source: int, target: int) -> list[int]:
         """The replicas that only the source has, those first that bring most for each copied byte."""
         board = self.board
-        found = sorted(board.held[source] - board.held[target])
+        indexes = sorted(board.held[source] - board.held[target])
         if goal in (CAPACITY, DISK):
-            return sorted(found, key=lambda index: -board.copy[index][DISK])
+            return sorted(indexes, key=lambda index: -board.copy[index][DISK])
         weights = board.copy
         if goal in (LEADERS, BYTES_OUT):
-            weights, found = board.lead, [index for index in found if board.replicas[index][0] == source]
-        return sorted(found, key=lambda index: -weights[index][goal] / (board.copy[index][DISK] + 1))
+            weights, indexes = board.lead, [index for index in indexes if board.replicas[index][0] == source]
+        return sorted(indexes, key=lambda index: -weights[index][goal] / (board.copy[index][DISK] + 1))
 
     def _move(self, goal: int, source: int, target: int) -> None:
         """Move replicas: first those that also spread their topic and take no broker past its share."""
@@ -269,13 +275,13 @@ class _Search:
         most += max((weights[at][goal] for at in light), default=0)
         forth = (at for at in self._candidates(goal, source, target) if weights[at][goal] < most)
         heavy = islice((at for at in forth if board.may_move(at, source, target)), SWAP_CANDIDATES)
-        for one, other in product(heavy, light):
-            if one in board.held[target] or other in board.held[source]:
+        for heavy_index, light_index in product(heavy, light):
+            if heavy_index in board.held[target] or light_index in board.held[source]:
                 continue
-            difference = tuple(map(sub, board.weight(one, source), board.weight(other, target)))
+            difference = tuple(map(sub, board.weight(heavy_index, source), board.weight(light_index, target)))
             if self._helps(goal, difference, source, target):
                 why = self._why(goal, source, target)
-                board.move(one, source, target)
-                board.move(other, target, source)
-                self._note(one, why)
-                self._note(other, f"{why}, in exchange")
+                board.move(heavy_index, source, target)
+                board.move(light_index, target, source)
+                self._note(heavy_index, why)
+                self._note(light_index, f"{why}, in exchange")

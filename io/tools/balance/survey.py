@@ -1,6 +1,6 @@
-"""Reads what the planner needs from a cluster: racks, disks, sizes and rates.
+"""This module reads what the planner needs from a cluster: racks, disks, sizes and rates. Rates are estimated with
+ordinary requests, from two readings of the log end offsets.
 
-Knows: how rates are estimated with ordinary requests.  Does not know: goals.
 Invariant: a partition that is being reassigned counts as it will be afterwards.
 """
 
@@ -26,23 +26,23 @@ def survey(client: Client, sample_s: float) -> tuple[list[Site], list[Load]]:
     topics = client.metadata().topics
     loads = []
     for name, topic in topics.items():
-        for one in topic.partitions:
-            place = TopicPartition(name, one.number)
-            size = max(sizes.get(place, {}).values(), default=0)
-            rate = int(size * growth.get(place, 0))
-            replicas = moving[place].target if place in moving else one.replicas
-            loads.append(Load(*place, replicas, size, rate, rate * readers[place]))
+        for state in topic.partitions:
+            partition = TopicPartition(name, state.number)
+            size = max(sizes.get(partition, {}).values(), default=0)
+            rate = int(size * growth.get(partition, 0))
+            replicas = moving[partition].target if partition in moving else state.replicas
+            loads.append(Load(*partition, replicas, size, rate, rate * readers[partition]))
     configs = describe_configs(client, BROKER, [str(node.id) for node in nodes])
-    machines = {int(node): one.value for node in configs for one in configs[node] if one.name == "broker.machine"}
+    machines = {int(node): entry.value for node in configs for entry in configs[node] if entry.name == "broker.machine"}
     return [_site(node, dirs[node.id])._replace(machine=machines.get(node.id)) for node in nodes], loads
 
 
 def _site(node: Node, dirs: list[LogDir]) -> Site:
-    dirs = [one for one in dirs if not one.error]
-    if not dirs or any(one.total <= 0 for one in dirs):
+    dirs = [directory for directory in dirs if not directory.error]
+    if not dirs or any(directory.total <= 0 for directory in dirs):
         return Site(node.id, node.rack)
-    room = sum(one.usable + sum(log.size for log in one.logs.values()) for one in dirs)
-    return Site(node.id, node.rack, sum(one.total for one in dirs), room)
+    capacity = sum(directory.usable + sum(log.size for log in directory.logs.values()) for directory in dirs)
+    return Site(node.id, node.rack, sum(directory.total for directory in dirs), capacity)
 
 
 def _traffic(client: Client, seconds: float) -> tuple[dict[TopicPartition, float], Counter[TopicPartition]]:
@@ -52,8 +52,8 @@ def _traffic(client: Client, seconds: float) -> tuple[dict[TopicPartition, float
     new = read(client)
     seconds = max(seconds, (new.at_ms - old.at_ms) / 1000)
     growth = {
-        place: max(0, end - old.ends.get(place, end)) / max(1, end - new.starts.get(place, 0)) / seconds
-        for place, end in new.ends.items()
+        partition: max(0, end - old.ends.get(partition, end)) / max(1, end - new.starts.get(partition, 0)) / seconds
+        for partition, end in new.ends.items()
     }
-    active = [name for name, one in new.groups.items() if one.members or new.commits[name] != old.commits.get(name)]
-    return growth, Counter(place for name in active for place in new.commits[name])
+    active = [name for name, group in new.groups.items() if group.members or new.commits[name] != old.commits.get(name)]
+    return growth, Counter(partition for name in active for partition in new.commits[name])

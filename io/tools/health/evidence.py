@@ -1,6 +1,6 @@
-"""What was learnt about a cluster in one examination.
+"""This module defines the evidence that one examination collects about a cluster. `examination.py` reads it, and
+`judgement.py` interprets it.
 
-Knows: the form of these facts.  Does not know: how they are read, what they mean.
 Invariant: what was not learnt is None or empty, and has a `Gap`.
 """
 
@@ -19,25 +19,27 @@ from odradek.io.tools.mirror.status import Standing
 
 
 class Gap(NamedTuple):
-    """Something that could not be checked.  `essential`: without it the cluster is not called healthy."""
+    """Something that could not be checked."""
 
     what: str
     why: str
     essential: bool = True
+    """Whether the cluster cannot be called healthy without this check."""
 
 
 class Disk(NamedTuple):
-    """A data directory; the bytes of its file system are -1 if unknown.  `full`: the node refuses records."""
+    """A data directory. `total` and `usable` are bytes of its file system, or -1 if unknown."""
 
     path: str
     total: int
     usable: int
     full: bool = False
+    """Whether the node rejects records for lack of space."""
     failed: bool = False
 
 
 class Certificate(NamedTuple):
-    """Times are seconds since 1970.  `listener` is its name, or its address."""
+    """The validity of a listener's TLS certificate, in seconds since 1970. `listener` is a name or an address."""
 
     listener: str
     begins: int
@@ -60,16 +62,19 @@ class UnreadableOffsets(NamedTuple):
 
 
 class BucketState(NamedTuple):
-    """A broker's view of its bucket.  `failing` has operation, reason and detail; `pending` bytes are not uploaded.
-    `behind_ms` is None while uploads keep up.  `disputed`: a copy of the cluster has written there.  The objects of
-    `stranded` partitions do not join their logs."""
+    """A broker's view of its bucket."""
 
     incarnation: str = ""
     failing: Sequence[tuple[str, str, str]] = ()
+    """The operation, the reason and the detail of each failure."""
     pending: int = 0
+    """The bytes that are not uploaded yet."""
     behind_ms: int | None = None
+    """None while uploads keep up."""
     disputed: bool = False
+    """Whether a copy of the cluster has written to the bucket."""
     stranded: Sequence[TopicPartition] = ()
+    """The partitions whose objects do not join their logs."""
     unreadable: Sequence[UnreadableOffsets] = ()
     url: str | None = None
     """Its `remote.storage.url`; None from a release that does not report it."""
@@ -98,50 +103,52 @@ class NodeState(NamedTuple):
 def parse_state(text: str) -> NodeState | None:
     """The state that `core.requests.node_state` has written; None for any other text."""
     try:
-        found = json.loads(text)
-        path, total, usable = found["disk"]
+        fields = json.loads(text)
+        path, total, usable = fields["disk"]
         return NodeState(
-            int(found["node"]),
-            bytes.fromhex(found["directory"]),
-            bool(found["controller"]),
-            None if found["machine"] is None else str(found["machine"]),
-            int(found["leader"]),
-            {int(node): parse_address(str(address)) if address else None for node, address in found["voters"]},
-            Disk(str(path), int(total), int(usable), bool(found["disk_full"])),
-            [TopicPartition(str(topic), int(number)) for topic, number in found["quarantined"]],
-            [Certificate(str(name), int(begins), int(expires)) for name, begins, expires in found["certificates"]],
-            [ReplicaShortfall(str(topic), int(has), int(wanted)) for topic, has, wanted in found["shortfalls"]],
-            _bucket(found["bucket"]) if found.get("bucket") else None,
-            losses=[Loss._make(row[: len(Loss._fields)]) for row in found.get("losses", ())],
-            unlisted_losses=int(found.get("unlisted_losses", 0)),
-            waiting=[(TopicPartition(topic, number), nodes) for topic, number, nodes in found.get("waiting", ())],
+            int(fields["node"]),
+            bytes.fromhex(fields["directory"]),
+            bool(fields["controller"]),
+            None if fields["machine"] is None else str(fields["machine"]),
+            int(fields["leader"]),
+            {int(node): parse_address(str(address)) if address else None for node, address in fields["voters"]},
+            Disk(str(path), int(total), int(usable), bool(fields["disk_full"])),
+            [TopicPartition(str(topic), int(number)) for topic, number in fields["quarantined"]],
+            [Certificate(str(name), int(begins), int(expires)) for name, begins, expires in fields["certificates"]],
+            [ReplicaShortfall(str(topic), int(has), int(wanted)) for topic, has, wanted in fields["shortfalls"]],
+            _bucket(fields["bucket"]) if fields.get("bucket") else None,
+            losses=[Loss._make(loss[: len(Loss._fields)]) for loss in fields.get("losses", ())],
+            unlisted_losses=int(fields.get("unlisted_losses", 0)),
+            waiting=[(TopicPartition(topic, number), nodes) for topic, number, nodes in fields.get("waiting", ())],
         )
     except (ValueError, TypeError, LookupError, OverflowError, RecursionError):
         return None
 
 
-def _bucket(found: Any) -> BucketState:
-    failing = [(str(operation), str(why), str(detail)) for operation, why, detail in found["failing"]]
-    behind_ms = None if found["behind_ms"] is None else int(found["behind_ms"])
-    stranded = [TopicPartition(str(topic), int(number)) for topic, number in found.get("stranded", ())]
-    disputed = bool(found.get("disputed"))
+def _bucket(fields: Any) -> BucketState:
+    failing = [(str(operation), str(why), str(detail)) for operation, why, detail in fields["failing"]]
+    behind_ms = None if fields["behind_ms"] is None else int(fields["behind_ms"])
+    stranded = [TopicPartition(str(topic), int(number)) for topic, number in fields.get("stranded", ())]
+    disputed = bool(fields.get("disputed"))
     unreadable = [
         UnreadableOffsets(str(topic), int(number), int(first), int(end), str(why), str(name), bool(is_local))
-        for topic, number, first, end, why, name, is_local in found.get("unreadable", ())
+        for topic, number, first, end, why, name, is_local in fields.get("unreadable", ())
     ]
-    url = str(found["url"]) if "url" in found else None
-    incarnation, pending = str(found["incarnation"]), int(found["pending"])
+    url = str(fields["url"]) if "url" in fields else None
+    incarnation, pending = str(fields["incarnation"]), int(fields["pending"])
     return BucketState(incarnation, failing, pending, behind_ms, disputed, stranded, unreadable, url)
 
 
 class NodeEvidence(NamedTuple):
-    """One node.  `failure` says why it did not answer.  `fenced`: the controller has no heartbeats from this broker."""
+    """The evidence about one node."""
 
     id: int
     address: Address | None
     broker: bool = True
     fenced: bool = False
+    """Whether the controller has no heartbeats from this broker."""
     failure: str = ""
+    """Why the node did not respond; empty if it did."""
     release: str | None = None
     features: Sequence[Feature] = ()
     state: NodeState | None = None
@@ -151,17 +158,20 @@ class NodeEvidence(NamedTuple):
 
 
 class Evidence(NamedTuple):
-    """`at` is in seconds since 1970.  `leaderless`: no controller leads, as far as the nodes that answered know.
-    `isr_min` has only topics with a replica out of sync; `adding` has the new replicas of reassignments."""
+    """All that one examination has learnt about a cluster."""
 
     at: float
+    """The time of the examination, in seconds since 1970."""
     cluster_id: str | None = None
     nodes: Mapping[int, NodeEvidence] = MappingProxyType({})
     quorum: Quorum | None = None
     leaderless: bool = False
+    """Whether no controller leads, as far as the nodes that responded know."""
     topics: Mapping[str, Topic] | None = None
     isr_min: Mapping[str, int] = MappingProxyType({})
+    """`min.insync.replicas`, only of the topics with a replica out of sync."""
     adding: Mapping[TopicPartition, Sequence[int]] = MappingProxyType({})
+    """The new replicas of running reassignments."""
     shortfalls: Sequence[ReplicaShortfall] = ()
     hanging: Sequence[PartitionProducer] = ()
     gaps: Sequence[Gap] = ()

@@ -1,6 +1,6 @@
-"""The kinds of findings, and the result of a judgement.
+"""This module defines the kinds of health findings, each with its severity and its page of the manual, and the result
+of a judgement.
 
-Knows: how severe each kind is, and which page of the manual has its steps.  Does not know: when a kind applies.
 Invariant: the names of the kinds are stable: scripts, metrics and alert rules use them.
 """
 
@@ -26,7 +26,7 @@ class Status(Enum):
 
 
 class Kind(NamedTuple):
-    """`page` is in `docs/operating/`."""
+    """A kind of finding. `page` is the page in `docs/operating/` that has the steps to take."""
 
     name: str
     severity: Status
@@ -79,15 +79,16 @@ KINDS = (
 
 
 class Finding(NamedTuple):
-    """`text` says what is wrong and `advice` what to do.  `amount` is the number of partitions, for a finding about
-    several.  `advice` has each command between backticks, and without the options for the cluster's address and the
-    login, which `HealthWatch` adds."""
+    """One problem of a cluster. `text` says what is wrong."""
 
     kind: Kind
     text: str
     advice: str
+    """What to do. Each command stands between backticks, without the options for the cluster's address and the login,
+    which `HealthWatch` adds."""
     nodes: Sequence[int] = ()
     amount: int = 1
+    """The number of partitions, for a finding about several."""
 
 
 class TroubledPartition(NamedTuple):
@@ -99,11 +100,13 @@ class TroubledPartition(NamedTuple):
 
 
 class Health(NamedTuple):
-    """`at` is when the examination began, in seconds since 1970.  `findings` are in the order of `KINDS`."""
+    """The result of a judgement."""
 
     at: float
+    """When the examination began, in seconds since 1970."""
     cluster_id: str | None = None
     findings: Sequence[Finding] = ()
+    """The findings, in the order of `KINDS`."""
     gaps: Sequence[Gap] = ()
     nodes: Sequence[NodeEvidence] = ()
     summary: str = ""
@@ -119,7 +122,8 @@ class Health(NamedTuple):
 
     @property
     def status(self) -> Status:
-        """That of the worst finding.  Without findings a cluster is healthy only if all that is essential is known."""
+        """The severity of the worst finding. Without findings a cluster is healthy only if no essential check is
+        missing."""
         if self.findings:
             return self.findings[0].kind.severity
         return Status.UNKNOWN if any(gap.essential for gap in self.gaps) else Status.HEALTHY

@@ -1,6 +1,5 @@
-"""The health of a cluster for a server that many visitors ask: they share an examination.
+"""This module caches the health of a cluster for a server, so that many requests share one examination.
 
-Knows: when a result is too old, and the brokers that were seen last.  Does not know: pages.
 Invariant: a result that is too old is never returned.
 """
 
@@ -25,8 +24,8 @@ REST = 3
 
 
 class HealthWatch:
-    """`client` gives the addresses and the credentials.  The commands that findings recommend get the
-    `connection_options`.  Any thread may call the methods."""
+    """A cache of a cluster's health. `client` gives the addresses and the credentials. The commands that findings
+    recommend get the `connection_options`. Any thread may call the methods."""
 
     def __init__(self, client: Client, timeout_s: float = TIMEOUT_S, connection_options: Sequence[Option] = ()) -> None:
         self._client = client
@@ -39,14 +38,15 @@ class HealthWatch:
         self._interval_s = 0.0
 
     def examined(self) -> Health:
-        """The result of a new examination.  It also succeeds if only brokers answer that an earlier one has found."""
-        found = judge(examine(self._client, self._timeout_s, also=self._brokers))
-        self._brokers = [one.address for one in found.nodes if one.broker and one.address] or self._brokers
+        """The result of a new examination. It also succeeds if the only brokers that respond are those that an earlier
+        examination has found."""
+        health = judge(examine(self._client, self._timeout_s, also=self._brokers))
+        self._brokers = [node.address for node in health.nodes if node.broker and node.address] or self._brokers
         findings = [
             finding._replace(advice=with_connection_options(finding.advice, self._connection_options))
-            for finding in found.findings
+            for finding in health.findings
         ]
-        return found._replace(findings=findings)
+        return health._replace(findings=findings)
 
     def current(self) -> Health:
         """The last result if it is only seconds old, or else a new one."""

@@ -1,6 +1,6 @@
-"""Lag in seconds: the age of the first record that a group has not read.
+"""This module measures lag in seconds: the age of the first record that a group has not read. It fetches that record,
+and caches its timestamp.
 
-Knows: how to fetch that record, and which ones are known already.  Does not know: verdicts.
 Invariant: one reading looks up at most `LOOKUPS_MAX` records; the partitions take turns, and keep their last age
 meanwhile.
 """
@@ -23,10 +23,12 @@ Key = tuple[str, TopicPartition]
 
 
 class Age(NamedTuple):
-    """`seconds` is None if unknown.  `drained`: only transaction markers, aborted records and gaps are left."""
+    """The age of the first record that a group has not read in a partition."""
 
     seconds: float | None = None
+    """None if the age is unknown."""
     drained: bool = False
+    """Whether only transaction markers, aborted records and gaps are left to read."""
     open_transaction: int | None = None
     """The first offset of an open transaction that keeps consumers with `read_committed` from the next record."""
 
@@ -47,7 +49,7 @@ class _Next(NamedTuple):
 
 
 class Ages:
-    """Remembers what it has fetched, as long as a group stays at that offset."""
+    """A cache of the first unread records. An entry is kept as long as a group stays at that offset."""
 
     def __init__(self) -> None:
         self._next: dict[_Position, _Next] = {}
@@ -57,12 +59,12 @@ class Ages:
     def update(self, client: Client, reading: Reading) -> dict[Key, Age]:
         """The age of each group in each partition where it has a lag."""
         wanted = {
-            (group, place): _Position(
-                place, reading.cluster.topics[place.topic].id, max(offset, reading.starts.get(place, 0))
+            (group, partition): _Position(
+                partition, reading.cluster.topics[partition.topic].id, max(offset, reading.starts.get(partition, 0))
             )
             for group in reading.groups
-            for place, offset in reading.positions(group).items()
-            if offset < reading.ends.get(place, 0)
+            for partition, offset in reading.positions(group).items()
+            if offset < reading.ends.get(partition, 0)
         }
         self._next = {at: self._next.get(at, _Next(at.offset)) for at in wanted.values()}
         self._ages = {key: self._ages.get(key, Age()) for key in (*self._ages, *wanted) if key in wanted}
@@ -79,14 +81,14 @@ class Ages:
         return self._ages
 
     def _look_up(self, client: Client, reading: Reading, wanted: dict[Key, _Position]) -> None:
-        lookups, room, by = LOOKUPS_MAX, LOOKUP_BYTES_MAX, monotonic() + LOOKUPS_S_MAX
+        lookups, byte_budget, deadline = LOOKUPS_MAX, LOOKUP_BYTES_MAX, monotonic() + LOOKUPS_S_MAX
         for key in list(self._ages):
             at = wanted[key]
             known = self._next[at]
             is_final = known.timestamp is not None and known.open_transaction is None
             if is_final or known.offset >= reading.ends[at.place]:
                 continue
-            if lookups <= 0 or room <= 0 or monotonic() > by:
+            if lookups <= 0 or byte_budget <= 0 or monotonic() > deadline:
                 return
             lookups -= 1
             self._ages[key] = self._ages.pop(key)
@@ -100,19 +102,19 @@ class Ages:
                 self._ages[key] = Age()
                 self._next[at] = _Next(known.offset)
                 continue
-            room -= size
+            byte_budget -= size
 
 
 def _fetch_next(link: Link, partition: TopicPartition, offset: int) -> tuple[_Next, int]:
     """The first unread record from `offset` on, and the bytes that were fetched for it.  A fetch of committed records
     ends at an open transaction; the record there is unread too, and needs a second fetch."""
-    found = fetch_first_record(link, partition, offset, record_bytes_max=0)
-    if found.record is not None:
-        return _Next(found.offset, found.record.timestamp), found.fetched_bytes
-    if found.open_transaction is None or found.offset < found.open_transaction:
-        return _Next(found.offset), found.fetched_bytes
-    held = fetch_first_record(link, partition, found.offset, record_bytes_max=0, read_committed=False)
-    fetched_bytes = found.fetched_bytes + held.fetched_bytes
+    committed = fetch_first_record(link, partition, offset, record_bytes_max=0)
+    if committed.record is not None:
+        return _Next(committed.offset, committed.record.timestamp), committed.fetched_bytes
+    if committed.open_transaction is None or committed.offset < committed.open_transaction:
+        return _Next(committed.offset), committed.fetched_bytes
+    held = fetch_first_record(link, partition, committed.offset, record_bytes_max=0, read_committed=False)
+    fetched_bytes = committed.fetched_bytes + held.fetched_bytes
     if held.record is None:
         return _Next(held.offset), fetched_bytes
-    return _Next(held.offset, held.record.timestamp, found.open_transaction), fetched_bytes
+    return _Next(held.offset, held.record.timestamp, committed.open_transaction), fetched_bytes

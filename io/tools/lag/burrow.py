@@ -1,7 +1,6 @@
-"""Burrow's HTTP API (version 3), as far as it reads.
+"""This module implements the read-only part of Burrow's HTTP API (version 3): its paths and the fields of its JSON.
 
-Knows: its paths and the fields of its JSON.  Does not know: HTTP servers, how a report is made.
-Invariant: an answer comes from a report, never from a request to the cluster.
+Invariant: a response is made from a `Report`, never from a request to the cluster.
 """
 
 from socket import gethostname
@@ -20,16 +19,16 @@ _Found = tuple[int, str, Json]
 def answer(report: Report, path: str, cluster: str = "local", interval_s: float = 10.0) -> tuple[int, Json]:
     """The HTTP status and the body for a GET of `path`, which begins with `PREFIX` and is still percent-encoded."""
     words = [unquote(word) for word in path.removeprefix(PREFIX).rstrip("/").split("/")[1:]]
-    found: _Found
+    response: _Found
     if not words:
-        found = 200, "cluster list returned", {"clusters": [cluster]}
+        response = 200, "cluster list returned", {"clusters": [cluster]}
     elif words[0] != cluster:
-        found = 404, "cluster not found", {}
+        response = 404, "cluster not found", {}
     elif len(words) == 1:
-        found = 200, "cluster module detail returned", {"module": _module(report, interval_s)}
+        response = 200, "cluster module detail returned", {"module": _module(report, interval_s)}
     else:
-        found = _within(report, cluster, words[1:])
-    code, message, fields = found
+        response = _within(report, cluster, words[1:])
+    code, message, fields = response
     return code, {"error": not fields, "message": message, **fields, "request": {"url": path, "host": gethostname()}}
 
 
@@ -41,10 +40,14 @@ def _within(report: Report, cluster: str, words: list[str]) -> _Found:
         case ["topic", name, *_] if name not in topics:
             return 404, "topic not found", {}
         case ["topic", name]:
-            ends = [report.reading.ends.get(TopicPartition(name, one.number), -1) for one in topics[name].partitions]
+            ends = [
+                report.reading.ends.get(TopicPartition(name, state.number), -1) for state in topics[name].partitions
+            ]
             return 200, "topic offsets returned", {"offsets": ends}
         case ["topic", name, "consumers"]:
-            readers = [group for group, one in groups.items() if any(place.topic == name for place in one.partitions)]
+            readers = [
+                group for group, lag in groups.items() if any(partition.topic == name for partition in lag.partitions)
+            ]
             return 200, "consumers of topic returned", {"consumers": readers}
         case ["consumer"]:
             return 200, "consumer list returned", {"consumers": list(groups)}
@@ -69,44 +72,44 @@ def _module(report: Report, interval_s: float) -> Json:
 
 def _status(group: GroupLag | None, everything: bool) -> Json:
     partitions = [] if group is None else list(group.partitions.values())
-    largest = max(partitions, key=lambda one: one.lag, default=None)
+    largest = max(partitions, key=lambda lag: lag.lag, default=None)
     return {
         "status": (Status.NOTFOUND if group is None else group.status).name,
         "complete": 1.0 if group is None else group.complete,
-        "partitions": [_partition(one) for one in partitions if everything or one.status is not Status.OK],
+        "partitions": [_partition(lag) for lag in partitions if everything or lag.status is not Status.OK],
         "partition_count": len(partitions),
         "maxlag": None if largest is None else _partition(largest),
-        "totallag": sum(one.lag for one in partitions),
+        "totallag": sum(lag.lag for lag in partitions),
     }
 
 
-def _partition(one: PartitionLag) -> Json:
+def _partition(lag: PartitionLag) -> Json:
     return {
-        "topic": one.place.topic,
-        "partition": one.place.partition,
-        **_owner(one),
-        "status": one.status.name,
-        "start": _commit(one.window.commits[0]),
-        "end": _commit(one.window.commits[-1]),
-        "current_lag": one.lag,
-        "complete": one.window.complete,
+        "topic": lag.place.topic,
+        "partition": lag.place.partition,
+        **_owner(lag),
+        "status": lag.status.name,
+        "start": _commit(lag.window.commits[0]),
+        "end": _commit(lag.window.commits[-1]),
+        "current_lag": lag.lag,
+        "complete": lag.window.complete,
     }
 
 
 def _detail(group: GroupLag) -> dict[str, list[Json]]:
     """The index in a topic's list is the partition."""
-    found: dict[str, list[Json]] = {}
+    by_topic: dict[str, list[Json]] = {}
     unread: Json = {"offsets": [], "owner": "", "client_id": "", "current-lag": 0}
-    for place, one in group.partitions.items():
-        rows = found.setdefault(place.topic, [])
-        rows += [unread] * (place.partition - len(rows))
-        commits = [*[None] * (WINDOW - len(one.window.commits)), *map(_commit, one.window.commits)]
-        rows.append({"offsets": commits, **_owner(one), "current-lag": one.lag})
-    return found
+    for partition, lag in group.partitions.items():
+        entries = by_topic.setdefault(partition.topic, [])
+        entries += [unread] * (partition.partition - len(entries))
+        commits = [*[None] * (WINDOW - len(lag.window.commits)), *map(_commit, lag.window.commits)]
+        entries.append({"offsets": commits, **_owner(lag), "current-lag": lag.lag})
+    return by_topic
 
 
-def _owner(one: PartitionLag) -> Json:
-    return {"owner": one.owner.host if one.owner else "", "client_id": one.owner.client_id if one.owner else ""}
+def _owner(lag: PartitionLag) -> Json:
+    return {"owner": lag.owner.host if lag.owner else "", "client_id": lag.owner.client_id if lag.owner else ""}
 
 
 def _commit(commit: Commit) -> Json:

@@ -1,6 +1,6 @@
-"""A report as metrics for Prometheus, with the names of kafka_exporter and of Burrow.
+"""This module renders a lag report as metrics for Prometheus, with the names and labels of kafka_exporter and of
+Burrow.
 
-Knows: these names and their labels.  Does not know: HTTP, how a report is made.
 Invariant: a value that is unknown has no series, except where kafka_exporter writes -1.
 """
 
@@ -48,11 +48,11 @@ def exposition(report: Report, cluster: str = "local") -> str:
     """The page /metrics.  `cluster` is the value of that label in Burrow's metrics."""
     by_name: dict[str, list[Sample]] = {name: [] for name in GAUGES}
     reading = report.reading
-    for samples in (_cluster(reading, cluster), *(_group(one, reading, cluster) for one in report.groups.values())):
+    for samples in (_cluster(reading, cluster), *(_group(group, reading, cluster) for group in report.groups.values())):
         for name, labelled, value in samples:
             if value is not None:
                 by_name[name].append((labelled, value))
-    return "".join([family(name, GAUGES[name], found) for name, found in by_name.items()])
+    return "".join([family(name, GAUGES[name], series) for name, series in by_name.items()])
 
 
 def _cluster(reading: Reading, cluster: str) -> _Samples:
@@ -65,16 +65,16 @@ def _cluster(reading: Reading, cluster: str) -> _Samples:
     burrow = labels(cluster=cluster)
     for name, topic in reading.cluster.topics.items():
         yield "kafka_topic_partitions", labels(topic=name), len(topic.partitions)
-        for one in topic.partitions:
-            place, labelled = TopicPartition(name, one.number), labels(partition=one.number, topic=name)
-            yield "kafka_topic_partition_current_offset", labelled, reading.ends.get(place)
-            yield "kafka_topic_partition_oldest_offset", labelled, reading.starts.get(place)
-            yield "kafka_topic_partition_in_sync_replica", labelled, len(one.isr)
-            yield "kafka_topic_partition_leader", labelled, one.leader
-            yield "kafka_topic_partition_leader_is_preferred", labelled, int(one.replicas[:1] == (one.leader,))
-            yield "kafka_topic_partition_replicas", labelled, len(one.replicas)
-            yield "kafka_topic_partition_under_replicated_partition", labelled, int(one.is_under_replicated())
-            yield "burrow_kafka_topic_partition_offset", f"{burrow},{labelled}", reading.ends.get(place)
+        for state in topic.partitions:
+            partition, labelled = TopicPartition(name, state.number), labels(partition=state.number, topic=name)
+            yield "kafka_topic_partition_current_offset", labelled, reading.ends.get(partition)
+            yield "kafka_topic_partition_oldest_offset", labelled, reading.starts.get(partition)
+            yield "kafka_topic_partition_in_sync_replica", labelled, len(state.isr)
+            yield "kafka_topic_partition_leader", labelled, state.leader
+            yield "kafka_topic_partition_leader_is_preferred", labelled, int(state.replicas[:1] == (state.leader,))
+            yield "kafka_topic_partition_replicas", labelled, len(state.replicas)
+            yield "kafka_topic_partition_under_replicated_partition", labelled, int(state.is_under_replicated())
+            yield "burrow_kafka_topic_partition_offset", f"{burrow},{labelled}", reading.ends.get(partition)
 
 
 def _group(group: GroupLag, reading: Reading, cluster: str) -> _Samples:
@@ -83,19 +83,19 @@ def _group(group: GroupLag, reading: Reading, cluster: str) -> _Samples:
     yield "burrow_kafka_consumer_lag_total", burrow, group.lag
     yield "burrow_kafka_consumer_status", burrow, int(group.status)
     topics = reading.cluster.topics
-    for name in dict.fromkeys(place.topic for place in group.partitions if place.topic in topics):
+    for name in dict.fromkeys(suffix.topic for suffix in group.partitions if suffix.topic in topics):
         topic = labels(topic=name)
-        rows = {one.number: group.partitions.get(TopicPartition(name, one.number)) for one in topics[name].partitions}
-        offsets = {number: one.offset if one and one.committed else -1 for number, one in rows.items()}
+        lags = {one.number: group.partitions.get(TopicPartition(name, one.number)) for one in topics[name].partitions}
+        offsets = {number: one.offset if one and one.committed else -1 for number, one in lags.items()}
         yield "kafka_consumergroup_current_offset_sum", f"{own},{topic}", sum(offsets.values())
-        yield "kafka_consumergroup_lag_sum", f"{own},{topic}", sum(one.lag for one in rows.values() if one)
-        for number, one in rows.items():
-            place = f',partition="{number}",{topic}'
-            yield "kafka_consumergroup_current_offset", own + place, offsets[number]
-            yield "kafka_consumergroup_lag", own + place, one.lag if one else -1
+        yield "kafka_consumergroup_lag_sum", f"{own},{topic}", sum(one.lag for one in lags.values() if one)
+        for number, one in lags.items():
+            partition = f',partition="{number}",{topic}'
+            yield "kafka_consumergroup_current_offset", own + partition, offsets[number]
+            yield "kafka_consumergroup_lag", own + partition, one.lag if one else -1
             if one is not None:
-                yield "kafka_consumergroup_lag_seconds", own + place, one.seconds
-                yield "kafka_consumergroup_lost_records", own + place, one.lost or None
-                yield "burrow_kafka_consumer_partition_lag", burrow + place, one.lag
-                yield "burrow_kafka_consumer_current_offset", burrow + place, one.offset if one.committed else None
-                yield "burrow_kafka_topic_partition_status", burrow + place, int(one.status)
+                yield "kafka_consumergroup_lag_seconds", own + partition, one.seconds
+                yield "kafka_consumergroup_lost_records", own + partition, one.lost or None
+                yield "burrow_kafka_consumer_partition_lag", burrow + partition, one.lag
+                yield "burrow_kafka_consumer_current_offset", burrow + partition, one.offset if one.committed else None
+                yield "burrow_kafka_topic_partition_status", burrow + partition, int(one.status)

@@ -1,6 +1,5 @@
-"""Turns a series of readings into reports: lag and verdict of each group.
+"""This module turns a series of readings of a cluster into reports with the lag and the verdict of each group.
 
-Knows: the previous report.  Does not know: when to read, how a report is shown.
 Invariant: a report never changes after it was made, so other threads may read it.
 """
 
@@ -16,15 +15,18 @@ from odradek.io.tools.lag.verdict import MEANING, NO_COMMIT, Status, Window
 
 
 class PartitionLag(NamedTuple):
-    """`lag` is in records; `seconds` is None if unknown.  `lost`: records that were deleted before they were read.
-    Unless the group has `committed` an offset here, `offset` is the start of the log."""
+    """The lag of one group in one partition."""
 
     place: TopicPartition
     offset: int
+    """The committed offset, or the start of the log if `committed` is False."""
     end: int
     lag: int
+    """The lag in records."""
     seconds: float | None
+    """The age of the first unread record; None if unknown."""
     lost: int
+    """The number of records that were deleted before they were read."""
     owner: Member | None
     status: Status
     window: Window
@@ -47,16 +49,17 @@ class PartitionLag(NamedTuple):
 
 
 class GroupLag(NamedTuple):
-    """`partitions` have a committed offset, or a member and records, in order.  `status` is OK, WARN or ERR."""
+    """The lag of one group. Its `status` is OK, WARN or ERR."""
 
     group: Group
     partitions: dict[TopicPartition, PartitionLag]
+    """In order, the partitions that have a committed offset, or a member and records."""
     share: bool = False
 
     @property
     def worst(self) -> PartitionLag | None:
         """The partition with the worst verdict, and among those the largest lag."""
-        return max(self.partitions.values(), key=lambda one: (one.status, one.lag), default=None)
+        return max(self.partitions.values(), key=lambda partition: (partition.status, partition.lag), default=None)
 
     @property
     def status(self) -> Status:
@@ -65,22 +68,24 @@ class GroupLag(NamedTuple):
 
     @property
     def lag(self) -> int:
-        return sum(one.lag for one in self.partitions.values())
+        return sum(partition.lag for partition in self.partitions.values())
 
     @property
     def seconds(self) -> float | None:
         """The largest known age among the partitions with a lag."""
-        ages = [one.seconds for one in self.partitions.values() if one.lag]
+        ages = [partition.seconds for partition in self.partitions.values() if partition.lag]
         return max((age for age in ages if age is not None), default=None if ages else 0.0)
 
     @property
     def complete(self) -> float:
         """The share of the partitions with a full window."""
-        return sum(one.window.complete == 1 for one in self.partitions.values()) / max(1, len(self.partitions))
+        return sum(partition.window.complete == 1 for partition in self.partitions.values()) / max(
+            1, len(self.partitions)
+        )
 
 
 class Report(NamedTuple):
-    """`groups` are sorted by name.  A group or partition that could not be read has its previous values."""
+    """The lag of all groups, sorted by name. A group or partition that could not be read has its previous values."""
 
     reading: Reading
     groups: dict[str, GroupLag]
@@ -91,7 +96,8 @@ class Report(NamedTuple):
 
 
 class Monitor:
-    """Call `poll` at equal intervals.  `only` limits the groups; without `seconds`, no record is fetched."""
+    """A monitor of consumer lag; call `poll` at equal intervals. `only` limits the groups; without `seconds`, no record
+    is fetched."""
 
     def __init__(self, *, only: Collection[str] | None = None, seconds: bool = True, stable: bool = False) -> None:
         self._stable = stable
@@ -100,7 +106,7 @@ class Monitor:
         self._ages = Ages() if seconds else None
 
     def poll(self, client: Client) -> Report:
-        """Read the cluster once.  Raises `ClientError` if no broker answers; `report` then stays as it was."""
+        """Read the cluster once. Raises `ClientError` if no broker responds; `report` then stays as it was."""
         reading = read(client, self._only, self._stable)
         self.report = judged(self.report, reading, {} if self._ages is None else self._ages.update(client, reading))
         return self.report
@@ -115,8 +121,8 @@ def judged(before: Report | None, reading: Reading, ages: Mapping[Key, Age]) -> 
     groups = {} if reading.all_groups else dict(old)
     for name, group in reading.groups.items():
         earlier = old[name].partitions if name in old else {}
-        kept = {place: one for place, one in earlier.items() if place.topic not in gone}
-        partitions = {one.place: one for one in _partitions(group, kept, reading, ages)}
+        kept = {partition: lag for partition, lag in earlier.items() if partition.topic not in gone}
+        partitions = {lag.place: lag for lag in _partitions(group, kept, reading, ages)}
         groups[name] = GroupLag(group, partitions, name in reading.shares)
     return Report(reading, {name: groups[name] for name in sorted(groups)})
 
@@ -127,23 +133,25 @@ def _partitions(
     lags = lag_of(group, reading.positions(group.name), reading.ends)
     starts = reading.shares.get(group.name)
     active = group.name in reading.undescribed and group.state != EMPTY
-    for place, one in lags.partitions.items():
-        offset, end, lag, old = one.offset, one.end, one.lag, earlier.get(place)
+    for partition, current in lags.partitions.items():
+        offset, end, lag, old = current.offset, current.end, current.lag, earlier.get(partition)
         if offset is None or end is None or lag is None:
             if old is not None and (offset is not None or (not old.committed and end is None)):
                 yield old
             continue
-        age = ages.get((group.name, place), Age()) if lag else Age(0.0)
-        committed = place in reading.commits[group.name]
+        age = ages.get((group.name, partition), Age()) if lag else Age(0.0)
+        committed = partition in reading.commits[group.name]
         window = old.window if old is not None and old.committed == committed else Window()
         if committed:
             # The offset of a share group comes from two requests, and wavers while records arrive; its start does not.
-            progress = offset if starts is None else starts[place]
+            progress = offset if starts is None else starts[partition]
             window = window.seen(progress, 0 if age.drained else lag, reading.at_ms)
-            status = window.verdict(active or one.owner is not None)
+            status = window.verdict(active or current.owner is not None)
         else:  # Retention moves the start of the log, which is no progress of the group.
             first = window.commits[-1].offset if window.waiting else offset
             window = window.seen(first, 0 if age.drained or not lag else end - first, reading.at_ms)
             status = window.verdict_without_commit(end)
-        lost = max(0, reading.starts.get(place, 0) - offset)
-        yield PartitionLag(place, offset, end, lag, age.seconds, lost, one.owner, status, window, committed, age)
+        lost = max(0, reading.starts.get(partition, 0) - offset)
+        yield PartitionLag(
+            partition, offset, end, lag, age.seconds, lost, current.owner, status, window, committed, age
+        )

@@ -1,7 +1,7 @@
-"""One look at a cluster: its groups, their committed offsets, and the ends of its logs.
+"""This module reads a cluster's groups, their committed offsets, and the ends of its logs, with a few requests for each
+broker.
 
-Knows: how to read these with a few requests for each broker.  Does not know: earlier readings, verdicts.
-Invariant: offsets are read before the ends of logs, so that no lag is negative.  What cannot be read is left out and
+Invariant: offsets are read before the ends of logs, so that no lag is negative. What cannot be read is left out and
 named in `problems`: one broken broker does not hide the others.
 """
 
@@ -25,47 +25,50 @@ GROUP_PROBLEMS_MAX = 10
 
 
 class Reading(NamedTuple):
-    """`at_ms` is wall time.  `commits` has an entry for each of `groups`.  `all_groups`: a group that is missing does
-    not exist, or is not for this client.  `undescribed` are the groups whose members are not known.  `shares`
-    has the start offsets of the share groups."""
+    """The groups and offsets of a cluster at one time."""
 
     at_ms: int
+    """The wall time of the reading."""
     cluster: Cluster
     groups: dict[str, Group]
     commits: dict[str, dict[TopicPartition, int]]
+    """The committed offsets; there is an entry for each of `groups`."""
     starts: dict[TopicPartition, int]
     ends: dict[TopicPartition, int]
     problems: tuple[str, ...] = ()
     all_groups: bool = True
+    """If True, a group that is missing does not exist, or this client may not see it."""
     undescribed: frozenset[str] = frozenset()
+    """The groups whose members are not known."""
     shares: Mapping[str, dict[TopicPartition, int]] = MappingProxyType({})
+    """The start offsets of the share groups."""
 
     def positions(self, group: str) -> dict[TopicPartition, int]:
-        """The offsets from which the lag of a group counts: those that it has committed, and the start of the log where
-        a member has a partition with records and without one."""
-        assigned = (place for member in self.groups[group].members for place in member.assigned or ())
-        waiting = (place for place in assigned if self.ends.get(place, 0) > self.starts.get(place, inf))
-        return {place: self.starts[place] for place in waiting} | self.commits[group]
+        """The offsets from which the lag of a group counts: its committed offsets, and the start of the log for each
+        assigned partition that has records but no committed offset."""
+        assigned = (partition for member in self.groups[group].members for partition in member.assigned or ())
+        waiting = (partition for partition in assigned if self.ends.get(partition, 0) > self.starts.get(partition, inf))
+        return {partition: self.starts[partition] for partition in waiting} | self.commits[group]
 
 
 def read(client: Client, only: Collection[str] | None = None, stable: bool = False) -> Reading:
-    """Read all groups and topics, or `only` these groups and their topics.  Raises `ClientError` if no broker
-    answers.  With `stable`, a log ends at its first open transaction."""
+    """Read all groups and topics, or `only` these groups and their topics. Raises `ClientError` if no broker responds.
+    With `stable`, a log ends at its first open transaction."""
     problems: list[str] = []
-    found: Results[str, GroupState] = Results()
+    results: Results[str, GroupState] = Results()
     for node in client.nodes():
         with _noting(problems):
-            found |= states_at(client.node(node), only)
-    states, errors = found.succeeded, found.errors.values()
+            results |= states_at(client.node(node), only)
+    states, errors = results.succeeded, results.errors.values()
     complete = not problems and all(is_denied(error) or isinstance(error, Unsupported) for error in errors)
-    caveats = {name: one.caveat for name, one in states.items() if one.caveat}
+    caveats = {name: state.caveat for name, state in states.items() if state.caveat}
     problems += _few([*map(str, errors), *caveats.values()])
-    groups = {name: one.group for name, one in states.items()}
+    groups = {name: state.group for name, state in states.items()}
     used = [
-        *(one.positions for one in states.values()),
+        *(state.positions for state in states.values()),
         *(m.assigned or () for g in groups.values() for m in g.members),
     ]
-    names = None if only is None else sorted({place.topic for places in used for place in places})
+    names = None if only is None else sorted({topic_partition.topic for places in used for topic_partition in places})
     cluster = client.metadata(names)
     topics = {name: topic for name, topic in cluster.topics.items() if topic.partitions}
     led: dict[int, list[TopicPartition]] = {}
@@ -73,7 +76,7 @@ def read(client: Client, only: Collection[str] | None = None, stable: bool = Fal
         for partition in topic.partitions:
             led.setdefault(partition.leader, []).append(TopicPartition(topic.name, partition.number))
     leaderless = led.pop(-1, [])
-    all_groups = complete and not any(topics[place.topic].internal for place in leaderless)
+    all_groups = complete and not any(topics[topic_partition.topic].internal for topic_partition in leaderless)
     if leaderless:
         problems.append(f"partitions without a leader: {len(leaderless)}, such as {leaderless[0]}")
     starts: dict[TopicPartition, int] = {}
@@ -82,7 +85,7 @@ def read(client: Client, only: Collection[str] | None = None, stable: bool = Fal
         with _noting(problems):
             ends |= _offsets(client, node, places, LATEST, problems, stable)
             starts |= _offsets(client, node, places, EARLIEST, problems)
-    commits = {name: offsets_in(one.positions, ends) for name, one in states.items()}
+    commits = {name: offsets_in(state.positions, ends) for name, state in states.items()}
     cluster = cluster._replace(topics=topics)
     return Reading(
         int(time() * 1000),
@@ -94,7 +97,11 @@ def read(client: Client, only: Collection[str] | None = None, stable: bool = Fal
         tuple(dict.fromkeys(problems)),
         all_groups,
         frozenset(caveats),
-        {name: {at: p.offset for at, p in one.positions.items()} for name, one in states.items() if one.type == SHARE},
+        {
+            name: {at: p.offset for at, p in state.positions.items()}
+            for name, state in states.items()
+            if state.type == SHARE
+        },
     )
 
 
@@ -104,12 +111,17 @@ def _few(problems: list[str]) -> list[str]:
 
 
 def _offsets(
-    client: Client, node: int, places: Iterable[TopicPartition], when: int, problems: list[str], stable: bool = False
+    client: Client,
+    node: int,
+    partitions: Iterable[TopicPartition],
+    when: int,
+    problems: list[str],
+    stable: bool = False,
 ) -> dict[TopicPartition, int]:
-    found, errors = offsets_on(client.node(node), dict.fromkeys(places, when), stable)
-    failed = [(place, code) for place, code in errors.items() if code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
-    problems += [str(ServerError(code, f"offsets of {place}")) for place, code in failed[:1]]
-    return found
+    offsets, errors = offsets_on(client.node(node), dict.fromkeys(partitions, when), stable)
+    failed = [(partition, code) for partition, code in errors.items() if code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
+    problems += [str(ServerError(code, f"offsets of {partition}")) for partition, code in failed[:1]]
+    return offsets
 
 
 @contextmanager

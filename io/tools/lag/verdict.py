@@ -1,10 +1,9 @@
-"""The verdict on one group in one partition: Burrow's rules, for offsets that are polled.
+"""This module judges the progress of one group in one partition, by Burrow's rules adapted to offsets that are polled.
 
-Knows: the last commits that were seen, and for how many readings records have waited.  Does not know: any cluster.
-Invariant: no rule has a threshold of lag.
-
-Burrow reads `__consumer_offsets`, where it sees a commit that repeats an offset.  Polling cannot see that, so STALL and
+Burrow reads `__consumer_offsets`, where it sees a commit that repeats an offset. Polling cannot see that, so STALL and
 STOP differ in whether a member has the partition.
+
+Invariant: no rule has a threshold of lag.
 """
 
 from enum import IntEnum
@@ -43,20 +42,22 @@ NO_COMMIT = "a member has the partition, and has committed no offset in it"
 
 
 class Commit(NamedTuple):
-    """An offset, when it was first seen, and the lag then.  `waited`: the readings with a lag before it came."""
+    """A committed offset, the time at which it was first seen, and the lag at that time."""
 
     offset: int
     at_ms: int
     lag: int
     waited: int = 0
+    """For how many readings the previous offset had stood still with a lag."""
 
 
 class Window(NamedTuple):
-    """`waiting`: the last readings in a row that had the same offset and a lag."""
+    """The recent history of one group in one partition."""
 
     commits: tuple[Commit, ...] = ()
     readings: int = 0
     waiting: int = 0
+    """The number of the latest consecutive readings that had the same offset and a lag."""
 
     def seen(self, offset: int, lag: int, at_ms: int) -> "Window":
         """The window after one more reading."""
@@ -75,9 +76,9 @@ class Window(NamedTuple):
         commits = self.commits
         if not self.waiting:
             return Status.OK
-        if self.waiting >= WINDOW and self.waiting > 2 * max(one.waited for one in commits):
+        if self.waiting >= WINDOW and self.waiting > 2 * max(commit.waited for commit in commits):
             return Status.STALL if owned else Status.STOP
-        if commits[-1].offset < max(one.offset for one in commits):
+        if commits[-1].offset < max(commit.offset for commit in commits):
             return Status.REWIND
         return Status.WARN if self.readings >= WINDOW and _falls_behind(commits) else Status.OK
 
