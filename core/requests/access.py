@@ -1,7 +1,9 @@
-"""DescribeAcls, CreateAcls, DeleteAcls, DescribeClientQuotas, AlterClientQuotas.
+"""This module handles DescribeAcls, CreateAcls, DeleteAcls, DescribeClientQuotas and AlterClientQuotas.
 
-Knows: which of them the controller decides.  Does not know: their rules (`quorum.acls`, `quorum.quotas`).
-Invariant: a change is answered when every live broker enforces it, or after a second.
+Any broker describes ACLs and quotas from its own metadata.  The active controller decides changes, by the rules in
+`quorum.acls` and `quorum.quotas`.
+
+Invariant: the response to a change is sent when every live broker enforces the change, or after a second.
 """
 
 from collections.abc import Callable
@@ -22,6 +24,7 @@ from odradek.core.wire.acls import AclDescription, DescribeAclsResource, Describ
 from odradek.core.wire.refusal import refusal
 
 ACL_WORK: Final = 5
+"""The cost of listing one ACL, in the units of `work.py`."""
 
 DISABLED: Final = (
     "No Authorizer is configured: start all nodes with "
@@ -49,31 +52,32 @@ def _describe(read: Callable[[Broker, Any], Any], broker: Broker, call: Call, no
 
 
 def _acls(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Each pattern is listed with the entries that it has when its turn comes."""
-    wanted = AclFilter(*of_fields(call.body, FILTER))
+    """Serve a DescribeAcls request. A long response is built over several turns, and each resource pattern is listed
+    with the ACLs that it has at the moment when it is reached."""
+    acl_filter = AclFilter(*of_fields(call.body, FILTER))
     try:
-        wanted.check()
+        acl_filter.check()
     except Refused as refused:
         broker.reply(call, refusal(call.body, call.version, refused.code, refused.message), out)
         return
     listed = ListedResponse(
         "resources",
-        partial(broker.access.patterns, wanted),
-        partial(_resource, broker, wanted),
+        partial(broker.access.patterns, acl_filter),
+        partial(_resource, broker, acl_filter),
         lambda resources: DescribeAclsResponse(error_message=None, resources=resources),
     )
     broker.turns.begin(now)
-    reply_listed(broker, call, listed, ACL_WORK * len(broker.access.candidates(wanted)), out)
+    reply_listed(broker, call, listed, ACL_WORK * len(broker.access.candidates(acl_filter)), out)
 
 
 def _resource(
-    broker: Broker, wanted: AclFilter, pattern: tuple[int, str, int], out: Out
+    broker: Broker, acl_filter: AclFilter, pattern: tuple[int, str, int], out: Out
 ) -> tuple[DescribeAclsResource | None, int]:
     candidates = broker.access.candidates(AclFilter(*pattern))
-    found = sorted(filter(wanted.finds, candidates))
-    entries = tuple(AclDescription(**as_fields(one[3:], ENTRY[3:])) for one in found)
-    resource = DescribeAclsResource(**as_fields(pattern, ENTRY[:3]), acls=entries) if found else None
-    return resource, 2 + len(candidates) + ACL_WORK * len(found)
+    matching = sorted(filter(acl_filter.finds, candidates))
+    entries = tuple(AclDescription(**as_fields(acl[3:], ENTRY[3:])) for acl in matching)
+    resource = DescribeAclsResource(**as_fields(pattern, ENTRY[:3]), acls=entries) if matching else None
+    return resource, 2 + len(candidates) + ACL_WORK * len(matching)
 
 
 describe_acls: Final[Handler] = partial(_with_authorizer, _acls)

@@ -1,8 +1,10 @@
-"""Requests of nodes to the active controller: BrokerRegistration and ControllerRegistration, BrokerHeartbeat,
-UnregisterBroker and UnregisterController, AllocateProducerIds.
+"""This module handles the requests that nodes send to the active controller: BrokerRegistration,
+ControllerRegistration, BrokerHeartbeat, UnregisterBroker, UnregisterController and AllocateProducerIds.
 
-Knows: how these requests become decisions.  Does not know: the rules (`quorum.brokers`).
-Invariant: each answer starts a new session timeout for its broker; the broker in this very process has none.
+Each handler turns its request into a decision of the controller.  The rules are in `quorum.brokers`.
+
+Invariant: each accepted registration or heartbeat restarts the session timeout of its broker.  The broker in the
+controller's own process has no session timeout.
 """
 
 from odradek.core.broker import Broker
@@ -32,11 +34,11 @@ from odradek.core.wire.producers import AllocateProducerIdsRequest, AllocateProd
 
 
 def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a BrokerRegistration request (key 62).  The broker in the controller's own process shares its
+    """Handle a BrokerRegistration request (key 62).  The broker in the controller's own process shares its
     metadata, so that broker is always caught up."""
     body: BrokerRegistrationRequest = call.body
     metadata = broker.metadata
-    own = call.session.conn == INSIDE
+    is_local = call.session.conn == INSIDE
 
     def decide(controller: Controller) -> Decision[BrokerRegistrationResponse]:
         duties, node = metadata.duties, NodeId(body.broker_id)
@@ -46,7 +48,7 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
         if restarts and duties.is_overtaken(node, call.session.conn):
             # The network delayed the request of a process that has ended.  It must not replace its successor.
             raise Refused(ErrorCode.DUPLICATE_BROKER_REGISTRATION, f"A later process of broker {node} is registered.")
-        decision = controller.register(body, metadata.log.end, duties.alive(node), own)
+        decision = controller.register(body, metadata.log.end, duties.alive(node), is_local)
         duties.heard(node, decision.reply.broker_epoch, call.session.conn, now)
         out.note("broker registers", broker=body.broker_id, broker_epoch=decision.reply.broker_epoch)
         levels = controller.bootstrap(body).records
@@ -57,7 +59,8 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _first_users(broker: Broker, image: Image, levels: tuple[Metadata, ...], out: Out) -> tuple[Metadata, ...]:
-    """The users of `--add-scram` are written with the first broker, so that one that is deleted does not come back."""
+    """Return the records of the SCRAM users of `--add-scram`, if they are to be written now. They are written with the
+    registration of the first broker, so that a user that is deleted later does not come back."""
     identity = broker.identity
     if not identity.users or image.credentials.users or (image.brokers and not identity.users_at_any_start):
         return ()
@@ -71,14 +74,17 @@ def _first_users(broker: Broker, image: Image, levels: tuple[Metadata, ...], out
 
 
 def register_controller(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ControllerRegistration request (key 70)."""
+    """Handle a ControllerRegistration request (key 70)."""
     body: ControllerRegistrationRequest = call.body
     respond(broker, call, lambda controller: controller.register_controller(body), now, out)
 
 
 def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a BrokerHeartbeat request (key 63).  A broker may be unfenced before it has read that it was fenced.
-    Until then it is not caught up: it still takes itself for the leader of partitions that others lead."""
+    """Handle a BrokerHeartbeat request (key 63).
+
+    A broker may be unfenced before it has read from the metadata log that it was fenced.  Until it has, the response
+    reports it as not caught up, because it still acts as the leader of partitions that other brokers now lead.
+    """
     body: BrokerHeartbeatRequest = call.body
     metadata = broker.metadata
     node = NodeId(body.broker_id)
@@ -99,7 +105,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def unregister(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an UnregisterBroker request (key 64)."""
+    """Handle an UnregisterBroker request (key 64)."""
     body: UnregisterBrokerRequest = call.body
 
     def decide(controller: Controller) -> Decision[UnregisterBrokerResponse]:
@@ -113,7 +119,7 @@ def unregister(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def unregister_controller(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an UnregisterController request (key 94)."""
+    """Handle an UnregisterController request (key 94)."""
     body: UnregisterControllerRequest = call.body
 
     def decide(controller: Controller) -> Decision[UnregisterControllerResponse]:
@@ -127,7 +133,7 @@ def unregister_controller(broker: Broker, call: Call, now: Now, out: Out) -> Non
 
 
 def allocate_producer_ids(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AllocateProducerIds request (key 67)."""
+    """Handle an AllocateProducerIds request (key 67)."""
     body: AllocateProducerIdsRequest = call.body
 
     def decide(controller: Controller) -> Decision[AllocateProducerIdsResponse]:

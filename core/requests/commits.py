@@ -1,7 +1,10 @@
-"""OffsetCommit, OffsetFetch, OffsetDelete: the offsets that groups have committed.
+"""This module handles OffsetCommit, OffsetFetch and OffsetDelete, the APIs for the committed offsets of groups.
 
-Knows: topics by id and by name, so that shards need only names.  Does not know: who may commit (`groups`).
-Invariant: an offset is reported as committed only after its record is.
+The handlers translate between topic ids and topic names, so that the group shards need only names.  The shard decides
+which member may commit.  A ticket is the object that is passed to a shard with a request, and that receives the shard's
+response in its method `told`.
+
+Invariant: an offset is reported as committed only after its record is committed.
 """
 
 from collections.abc import Iterable
@@ -54,8 +57,9 @@ class PartitionOutcome(Protocol):
 
 
 class PartitionOutcomes:
-    """The ticket of an OffsetCommit or OffsetDelete.  The shard gives the outcome for partitions that exist, in the
-    order of `open`; the others have theirs already."""
+    """This is the ticket of an OffsetCommit or OffsetDelete request. Partitions that do not exist get their error at
+    once, and only the others are passed to the shard. The ticket merges the shard's error codes into the full
+    response."""
 
     __slots__ = ("broker", "call", "open", "response")
 
@@ -63,12 +67,15 @@ class PartitionOutcomes:
         self.broker = broker
         self.call = call
         self.response: Any = None
+        """The response to the client, with an entry for every requested partition."""
         self.open: list[PartitionOutcome] = []
+        """The entries of `response` that wait for their error code, in the order of the shard's response."""
 
     def existing(
         self, topic: Topic | None, outcomes: Iterable[PartitionOutcome], unknown_topic: ErrorCode
     ) -> list[bool]:
-        """Which of a topic's partitions exist.  The outcome of the others is set to an error."""
+        """Return, for each of a topic's requested partitions, whether it exists. Those that exist are added to `open`,
+        and the others get their error code."""
         count = 0 if topic is None else len(topic.leaders)
         exist = []
         for outcome in outcomes:
@@ -80,7 +87,7 @@ class PartitionOutcomes:
         return exist
 
     def told(self, body: Any, out: Out) -> None:
-        """Take the shard's answer."""
+        """Copy the error codes from the shard's response, and respond to the client."""
         if isinstance(body, OffsetDeleteResponse) and body.error_code:
             self.broker.reply(self.call, body, out)
             return
@@ -91,20 +98,22 @@ class PartitionOutcomes:
 
 
 def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an OffsetCommit request (key 8)."""
+    """Handle an OffsetCommit request (key 8)."""
     body: OffsetCommitRequest = call.body
     by_id = call.version >= TOPIC_IDS_SINCE
     unknown = ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     ticket = PartitionOutcomes(broker, call)
-    answers = []
-    for asked in body.topics:
-        topic = broker.topic_of(asked.name, asked.topic_id, by_id)
-        outcomes = tuple(_committed_partition(partition_index=it.partition_index) for it in asked.partitions)
-        answers.append(_committed_topic(name=asked.name, topic_id=asked.topic_id, partitions=outcomes))
-        asked.partitions = tuple(compress(asked.partitions, ticket.existing(topic, outcomes, unknown)))
-        asked.name = asked.name if topic is None else topic.name
-    ticket.response = _committed(topics=tuple(answers))
-    body.topics = tuple(asked for asked in body.topics if asked.partitions)
+    topic_responses = []
+    for requested in body.topics:
+        topic = broker.topic_of(requested.name, requested.topic_id, by_id)
+        outcomes = tuple(
+            _committed_partition(partition_index=partition.partition_index) for partition in requested.partitions
+        )
+        topic_responses.append(_committed_topic(name=requested.name, topic_id=requested.topic_id, partitions=outcomes))
+        requested.partitions = tuple(compress(requested.partitions, ticket.existing(topic, outcomes, unknown)))
+        requested.name = requested.name if topic is None else topic.name
+    ticket.response = _committed(topics=tuple(topic_responses))
+    body.topics = tuple(kept_topic for kept_topic in body.topics if kept_topic.partitions)
 
     def ask(shard: Shard, step: ShardOut) -> None:
         shard.commit(body, call.version, ticket, now, step)
@@ -113,7 +122,8 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an OffsetFetch request (key 9); an unknown group is no error, its offsets are -1."""
+    """Handle an OffsetFetch request (key 9). An unknown group is not an error: its offsets are -1. If a group has
+    pending transactional offsets, the request first waits for markers that are on their way."""
     offerings = _offerings(broker, call)
     if not offerings:
         _fetch(broker, call, now, out)
@@ -124,45 +134,48 @@ def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _offerings(broker: Broker, call: Call) -> dict[tuple[Shard, int], None]:
-    """The producers with pending offsets in the groups of a call, where their markers can be written now."""
-    found: dict[tuple[Shard, int], None] = {}
+    """Return the producers that have pending transactional offsets in the requested groups, each with its group shard.
+    Shards under their minimum ISR are left out, because no marker can be written there now."""
+    producers: dict[tuple[Shard, int], None] = {}
     body: OffsetFetchRequest = call.body
-    for group_id in {asked.group_id: None for asked in body.groups} or (body.group_id,):
+    for group_id in {group.group_id: None for group in body.groups} or (body.group_id,):
         with suppress(Refused):
             host = broker.coordinator.host_of(group_id)
             for offers in () if host.leader.short else host.shard.ledger.pending_of(group_id).values():
-                found.update({(host.shard, producer_id): None for producer_id, _ in offers})
-    return found
+                producers.update({(host.shard, producer_id): None for producer_id, _ in offers})
+    return producers
 
 
 def _fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: OffsetFetchRequest = call.body
-    groups = list({asked.group_id: asked for asked in asked_groups(body, call.version)}.values())
+    groups = list({group.group_id: group for group in asked_groups(body, call.version)}.values())
     by_id = call.version >= TOPIC_IDS_SINCE
     gathering = GatheredCall(broker, call, len(groups), _fetched)
     parts = []
-    for index, asked in enumerate(groups):
+    for index, requested in enumerate(groups):
         unknown: tuple[OffsetFetchResponseTopics, ...] = ()
-        if by_id and asked.topics is not None:
-            unknown = tuple(_unknown_id(topic) for topic in asked.topics if topic.topic_id not in broker.topics_by_id)
-            asked.topics = tuple(
+        if by_id and requested.topics is not None:
+            unknown = tuple(
+                _unknown_id(topic) for topic in requested.topics if topic.topic_id not in broker.topics_by_id
+            )
+            requested.topics = tuple(
                 OffsetFetchRequestTopics(
                     name=broker.topics_by_id[topic.topic_id].name,
                     topic_id=topic.topic_id,
                     partition_indexes=topic.partition_indexes,
                 )
-                for topic in asked.topics
+                for topic in requested.topics
                 if topic.topic_id in broker.topics_by_id
             )
         ticket = OffsetFetchCall(broker, gathering, index, unknown, by_id)
-        parts.append(partial(_ask, broker, asked, body.require_stable, ticket))
+        parts.append(partial(_ask, broker, requested, body.require_stable, ticket))
     ShardQuestions(call, parts).begin(broker, now, out)
     if not groups:
         gathering.nothing_to_ask(out)
 
 
 class OffsetFetchCall:
-    """The ticket for one group of an OffsetFetch.  It puts the ids of topics back into the answer."""
+    """This is the ticket for one group of an OffsetFetch request. It puts topic ids back into the shard's response."""
 
     __slots__ = ("broker", "by_id", "gathering", "index", "unknown")
 
@@ -177,11 +190,14 @@ class OffsetFetchCall:
         self.broker = broker
         self.gathering = gathering
         self.index = index
+        """The position of the group in the response."""
         self.unknown = unknown
+        """The error entries for requested topic ids that this node does not know."""
         self.by_id = by_id
 
     def told(self, body: OffsetFetchResponseGroup, out: Out) -> None:
-        """Take the shard's answer.  Offsets of deleted topics are left out, because these have no id."""
+        """Receive the shard's response. If the client names topics by id, offsets of deleted topics are left out,
+        because those topics have no id."""
         if self.by_id:
             for topic in body.topics:
                 if topic.topic_id == NO_TOPIC_ID and topic.name in self.broker.topics:
@@ -192,21 +208,21 @@ class OffsetFetchCall:
 
 
 def _ask(
-    broker: Broker, asked: OffsetFetchRequestGroup, stable: bool, ticket: OffsetFetchCall, now: Now, out: Out
+    broker: Broker, group: OffsetFetchRequestGroup, require_stable: bool, ticket: OffsetFetchCall, now: Now, out: Out
 ) -> int:
     def refusal(code: ErrorCode) -> OffsetFetchResponseGroup:
-        return OffsetFetchResponseGroup(group_id=asked.group_id, error_code=code)
+        return OffsetFetchResponseGroup(group_id=group.group_id, error_code=code)
 
     def ask(shard: Shard, step: ShardOut) -> None:
-        shard.fetch(asked, ticket, step, stable)
+        shard.fetch(group, ticket, step, require_stable)
 
-    work = ask_shard(broker, asked.group_id, ticket, refusal, ask, now, out)
-    return work if asked.topics is None else 1 + sum([len(topic.partition_indexes) for topic in asked.topics])
+    work = ask_shard(broker, group.group_id, ticket, refusal, ask, now, out)
+    return work if group.topics is None else 1 + sum([len(topic.partition_indexes) for topic in group.topics])
 
 
-def _unknown_id(asked: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:
+def _unknown_id(topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:
     return OffsetFetchResponseTopics(
-        topic_id=asked.topic_id,
+        topic_id=topic.topic_id,
         partitions=tuple(
             OffsetFetchResponsePartitions(
                 partition_index=index,
@@ -215,7 +231,7 @@ def _unknown_id(asked: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:
                 metadata="",
                 error_code=ErrorCode.UNKNOWN_TOPIC_ID,
             )
-            for index in asked.partition_indexes
+            for index in topic.partition_indexes
         ),
     )
 
@@ -225,18 +241,21 @@ def _fetched(call: Call, parts: list[Any]) -> OffsetFetchResponse:
 
 
 def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an OffsetDelete request (key 47, KIP-496)."""
+    """Handle an OffsetDelete request (key 47, KIP-496)."""
     body: OffsetDeleteRequest = call.body
     ticket = PartitionOutcomes(broker, call)
-    answers = []
-    for asked in body.topics:
-        outcomes = tuple(OffsetDeleteResponsePartition(partition_index=it.partition_index) for it in asked.partitions)
-        answers.append(OffsetDeleteResponseTopic(name=asked.name, partitions=outcomes))
-        topic = broker.topics.get(asked.name)
+    topic_responses = []
+    for requested in body.topics:
+        outcomes = tuple(
+            OffsetDeleteResponsePartition(partition_index=partition.partition_index)
+            for partition in requested.partitions
+        )
+        topic_responses.append(OffsetDeleteResponseTopic(name=requested.name, partitions=outcomes))
+        topic = broker.topics.get(requested.name)
         unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        asked.partitions = tuple(compress(asked.partitions, ticket.existing(topic, outcomes, unknown)))
-    ticket.response = OffsetDeleteResponse(topics=tuple(answers))
-    body.topics = tuple(asked for asked in body.topics if asked.partitions)
+        requested.partitions = tuple(compress(requested.partitions, ticket.existing(topic, outcomes, unknown)))
+    ticket.response = OffsetDeleteResponse(topics=tuple(topic_responses))
+    body.topics = tuple(kept_topic for kept_topic in body.topics if kept_topic.partitions)
 
     def ask(shard: Shard, step: ShardOut) -> None:
         shard.delete_offsets(body, ticket, now, step)

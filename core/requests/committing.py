@@ -1,11 +1,11 @@
-"""Requests that ask for the end of partitions: they wait until everything written before them is committed.
+"""This module delays requests that depend on the end of a partition until everything written before them is committed.
 
-Knows: which partitions a call still waits for.  Does not know: what the call asks of them.
+A record that was acknowledged with acks=1 stays uncommitted for some milliseconds, until the disk or the other replicas
+have it.  Its producer expects the end offset to be after that record, as it is in Kafka.  In the same way, the end of a
+transaction is acknowledged before its markers are committed, and in a cluster before they have reached the other
+brokers.  `CommitWait` covers the first case, and `StableOffsetWait` the second.
+
 Invariant: a call does not wait for records written after it arrived, and each wait takes at most `COMMIT_WAIT_MS`.
-
-A record that was acknowledged with acks=1 is not committed for some milliseconds, until the disk, or other replicas,
-have it.  Its producer expects the end to be after it, as in Kafka.  In the same way, the end of a transaction is
-acknowledged before its markers are committed, and in a cluster before they have reached the other brokers.
 """
 
 from collections.abc import Iterable, Mapping
@@ -20,15 +20,15 @@ from odradek.core.replica.leader import Leader, Wait
 from odradek.core.types import MS, Now, Offset, TopicPartition
 
 COMMIT_WAIT_MS: Final = 1_000
-"""A slower replica does not delay a client that only asks for the end."""
+"""The longest wait for a commit, so that a slow replica does not hold up a client that only requests the end offset."""
 
 MARKER_WAIT_MS: Final = 250
-"""A broker cannot tell a transaction whose marker is on its way from one that stays open, and each request that asks
-for the last stable offset waits this long for the latter."""
+"""The longest wait for transaction markers. A broker cannot distinguish a transaction whose marker is on its way from
+one that stays open. So while a transaction stays open, each request for the last stable offset waits this long."""
 
 
 class CommitWait:
-    """A call that `then` serves when all partitions in `awaited` have committed what was written before it."""
+    """This is a parked call that waits until its partitions have committed the records written before it."""
 
     __slots__ = ("awaited", "broker", "call", "then")
 
@@ -36,15 +36,18 @@ class CommitWait:
         self.broker = broker
         self.call = call
         self.then = then
+        """The handler that serves the call after the wait."""
         self.awaited: dict[int, Leader] = {}
+        """The leaders that have not committed yet, by the index under which they call `reached` or `lost`."""
 
     def reached(self, index: int, out: Out) -> None:
-        """One partition has committed it."""
+        """One partition has committed the awaited offset."""
         if self.awaited.pop(index, None) is not None and not self.awaited:
             self._go_on(out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """One partition will not commit it under this leader: the answer uses what the partition has."""
+        """One partition will not commit the awaited offset under this leader. The response uses what the partition
+        has."""
         self.reached(index, out)
 
     def _go_on(self, out: Out) -> None:
@@ -52,7 +55,8 @@ class CommitWait:
         out.tell(ItsTurn(self.call, self.then))
 
     def expire(self, now: Now, out: Out) -> None:
-        """A partition took too long.  Fetches wait for it again only after another promise."""
+        """Serve the call although some partitions took too long. They are removed from `promised`, so that fetches wait
+        for them again only after they acknowledge another uncommitted record."""
         for leader in self.awaited.values():
             leader.member.promised.pop(leader, None)
         self.abandon(out)
@@ -68,8 +72,8 @@ class CommitWait:
 def when_committed(
     broker: Broker, call: Call, leaders: Iterable[Leader | None], timeout_ms: int, then: Handler, now: Now, out: Out
 ) -> None:
-    """Let `then` serve a call when those of these partitions that this node leads have committed what is written by
-    now.
+    """Serve a call with `then` when these leaders have committed everything written so far. None stands for a partition
+    that this node does not lead, and is skipped.
 
     The client's timeout applies to other replicas, and may be 0.  The call waits for this node's own disk even then.
     """
@@ -80,7 +84,7 @@ def when_committed(
 def when_reached(
     broker: Broker, call: Call, ends: Mapping[Leader, Offset], timeout_ms: int, then: Handler, now: Now, out: Out
 ) -> None:
-    """As `when_committed`, up to these offsets, which are above the high watermarks."""
+    """Like `when_committed`, but wait for the offsets in `ends`, which must be above the high watermarks."""
     behind = [leader for leader in ends if len(leader.isr) == 1 or timeout_ms > 0]
     alone = all(len(leader.isr) == 1 for leader in behind)
     wait_ms = COMMIT_WAIT_MS if alone else min(timeout_ms, COMMIT_WAIT_MS)
@@ -89,12 +93,13 @@ def when_reached(
         then(broker, call, now, out)
         return
     waiting.awaited = dict(enumerate(behind))
-    for number, leader in enumerate(behind):
-        leader.wait(-1, Wait(ends[leader], waiting, number), out)
+    for index, leader in enumerate(behind):
+        leader.wait(-1, Wait(ends[leader], waiting, index), out)
 
 
 class StableOffsetWait:
-    """A call that `then` serves when the last stable offset of each partition in `awaited` has reached an offset."""
+    """This is a parked call that waits until the last stable offset of each of its partitions has reached a given
+    offset."""
 
     __slots__ = ("awaited", "broker", "call", "then")
 
@@ -102,7 +107,9 @@ class StableOffsetWait:
         self.broker = broker
         self.call = call
         self.then = then
+        """The handler that serves the call after the wait."""
         self.awaited = {leader.partition: (leader, end) for leader, end in ends.items() if _is_open(leader, end)}
+        """The leader and the awaited offset of each partition that still has an open transaction below that offset."""
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
         """The high watermark of a partition has moved, or its leader has failed (see `ReadListener`)."""
@@ -116,7 +123,7 @@ class StableOffsetWait:
         out.tell(ItsTurn(self.call, self.then))
 
     def expire(self, now: Now, out: Out) -> None:
-        """A transaction stays open."""
+        """Serve the call although a transaction is still open."""
         self.abandon(out)
         self._go_on(out)
 
@@ -132,17 +139,22 @@ def _is_open(leader: Leader, end: Offset) -> bool:
 
 
 def after_markers(leaders: Iterable[Leader | None], wait_ms: int, then: Handler) -> Handler:
-    """A handler that lets `then` serve a call when the transactions that are open in these partitions now have ended,
-    or after `wait_ms`."""
-    ends = {one: one.log.end for one in leaders if one is not None and one.log.stable(one.high) < one.log.end}
+    """Return a handler that serves a call with `then` when the transactions that are now open in these partitions have
+    ended, or after `wait_ms`."""
+    ends = {
+        leader: leader.log.end
+        for leader in leaders
+        if leader is not None and leader.log.stable(leader.high) < leader.log.end
+    }
     return partial(when_stable, ends, wait_ms, then)
 
 
 def when_stable(
     ends: Mapping[Leader, Offset], wait_ms: int, then: Handler, broker: Broker, call: Call, now: Now, out: Out
 ) -> None:
-    """As the handler of `after_markers`, for the transactions that begin below these offsets.  The only broker of a
-    cluster does not wait: it writes the markers in the step in which it acknowledges the end of a transaction."""
+    """Serve a call with `then` when the transactions that begin below the offsets in `ends` have ended, or after
+    `wait_ms`. The only broker of a cluster does not wait: it writes the markers in the step in which it acknowledges
+    the end of a transaction."""
     if ends and wait_ms > 0 and len(broker.metadata.image.brokers) > 1:
         waiting = StableOffsetWait(broker, call, ends, then)
         if waiting.awaited and broker.park(call, waiting, now.mono + wait_ms * MS):

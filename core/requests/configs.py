@@ -1,7 +1,9 @@
-"""DescribeConfigs, ListConfigResources, AlterConfigs, IncrementalAlterConfigs: settings of topics and of this broker.
+"""This module handles DescribeConfigs, ListConfigResources, AlterConfigs and IncrementalAlterConfigs.
 
-Knows: how the controller's answers become responses.  Does not know: which settings exist (`configs`).
-Invariant: a change is reported as made only after it is committed and in force.
+The controller validates and decides changes, and the handlers turn its results into responses.  Loggers are the
+exception: they belong to the node that receives the request (`loggers.py`).
+
+Invariant: a change is reported as successful only after it is committed and in force.
 """
 
 from collections.abc import Sequence
@@ -40,44 +42,48 @@ LOGGERS_APART = "Change loggers with an IncrementalAlterConfigs request that has
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeConfigs request (key 32)."""
+    """Handle a DescribeConfigs request (key 32)."""
     body: DescribeConfigsRequest = call.body
     if node_state.is_asked(body):
         broker.reply(call, node_state.response(broker, call.session, body), out)
         return
     results = broker.metadata.viewer.describe_configs(body.resources, body.include_synonyms, body.include_documentation)
-    own = {one.resource_name: one for one in body.resources if one.resource_type == BROKER_LOGGER}
+    logger_resources = {
+        resource.resource_name: resource for resource in body.resources if resource.resource_type == BROKER_LOGGER
+    }
     results = tuple(
-        loggers.describe(broker, own[one.resource_name]) if one.resource_type == BROKER_LOGGER else one
-        for one in results
+        loggers.describe(broker, logger_resources[result.resource_name])
+        if result.resource_type == BROKER_LOGGER
+        else result
+        for result in results
     )
     broker.reply(call, DescribeConfigsResponse(results=results), out)
 
 
 def list_resources(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ListConfigResources request (key 74, KIP-1142): all resources of these types, with settings or without.
+    """Handle a ListConfigResources request (key 74, KIP-1142): all resources of these types, with settings or without.
 
     Version 0 asks for client metrics only.  Of groups and client metrics, only those with settings are listed.
     """
     body: ListConfigResourcesRequest = call.body
-    wanted = (CLIENT_METRICS,) if call.version == 0 else body.resource_types or LISTED
-    if not set(wanted) <= set(LISTED):
+    resource_types = (CLIENT_METRICS,) if call.version == 0 else body.resource_types or LISTED
+    if not set(resource_types) <= set(LISTED):
         broker.reply(call, ListConfigResourcesResponse(error_code=ErrorCode.UNSUPPORTED_VERSION), out)
         return
     nodes = [str(node) for node, *_ in broker.reachable(call.session)]
     names = {TOPIC_RESOURCE: sorted(broker.topics), BROKER_RESOURCE: nodes, BROKER_LOGGER: nodes}
     names[CLIENT_METRICS] = sorted(broker.metadata.image.subscriptions)
     names[GROUP] = configured(broker.metadata.image)
-    found = tuple(
+    resources = tuple(
         ConfigResource(resource_name=name, resource_type=kind)
-        for kind in dict.fromkeys(wanted)
+        for kind in dict.fromkeys(resource_types)
         for name in names.get(kind, ())
     )
-    broker.reply(call, ListConfigResourcesResponse(config_resources=found), out)
+    broker.reply(call, ListConfigResourcesResponse(config_resources=resources), out)
 
 
 def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AlterConfigs request (key 33)."""
+    """Handle an AlterConfigs request (key 33)."""
     body: AlterConfigsRequest = call.body
     blank = _blank(body.resources)
 
@@ -113,10 +119,10 @@ def _altered(broker: Broker, call: Call, results: tuple[Altered, ...], code: Err
 
 
 def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an IncrementalAlterConfigs request (key 44)."""
+    """Handle an IncrementalAlterConfigs request (key 44)."""
     body: IncrementalAlterConfigsRequest = call.body
     if only_loggers(body):
-        _answer_changes(broker, call, loggers.change(broker, body.resources, body.validate_only, out), out)
+        _send_changes(broker, call, loggers.change(broker, body.resources, body.validate_only, out), out)
         return
     blank = _blank(body.resources)
 
@@ -132,23 +138,31 @@ def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 def only_loggers(body: IncrementalAlterConfigsRequest) -> bool:
     """Whether a request changes nothing but loggers, which belong to the node that gets it."""
-    return bool(body.resources) and all(one.resource_type == BROKER_LOGGER for one in body.resources)
+    return bool(body.resources) and all(resource.resource_type == BROKER_LOGGER for resource in body.resources)
 
 
 def _changed(broker: Broker, call: Call, results: tuple[Altered, ...], code: ErrorCode | None, out: Out) -> None:
-    _answer_changes(broker, call, [_told(result, code) for result in results], out)
+    _send_changes(broker, call, [_told(result, code) for result in results], out)
 
 
-def _answer_changes(broker: Broker, call: Call, results: Sequence[Altered], out: Out) -> None:
-    responses = tuple(IncrementalAlterConfigsResponseAlterConfigsResourceResponse(**one._asdict()) for one in results)
+def _send_changes(broker: Broker, call: Call, results: Sequence[Altered], out: Out) -> None:
+    responses = tuple(
+        IncrementalAlterConfigsResponseAlterConfigsResourceResponse(**result._asdict()) for result in results
+    )
     broker.reply(call, IncrementalAlterConfigsResponse(responses=responses), out)
 
 
 def _blank(resources: Sequence[Replacement | ResourceChange]) -> tuple[Altered, ...]:
-    return tuple(Altered(ErrorCode.NONE, None, one.resource_type, one.resource_name) for one in resources)
+    """Return a result without an error for each resource. These carry the error code if the controller makes no
+    decision."""
+    return tuple(
+        Altered(ErrorCode.NONE, None, resource.resource_type, resource.resource_name) for resource in resources
+    )
 
 
 def _told(result: Altered, code: ErrorCode | None) -> Altered:
+    """Return the result as the client gets it. `code`, if given, is an error of the whole request and replaces the
+    result's own."""
     if result.resource_type == BROKER_LOGGER:
         result = result._replace(error_message=LOGGERS_APART)
     return result if code is None else result._replace(error_code=code, error_message=None)

@@ -1,7 +1,8 @@
-"""ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848).
+"""This module handles ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848).
 
-Knows: which topics a request or a group names.  Does not know: the rules of groups.
-Invariant: a client neither subscribes to a topic by name, nor sees one assigned, that it may not describe.
+The handlers check the client's rights on the topics that a request or a group names.  The group's shard does the rest.
+
+Invariant: a client can neither subscribe by name to a topic that it may not describe, nor see such a topic assigned.
 """
 
 from functools import partial
@@ -41,7 +42,7 @@ def _refusal(code: ErrorCode, message: str | None = None) -> ConsumerGroupHeartb
 
 
 def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ConsumerGroupHeartbeat request (key 68)."""
+    """Handle a ConsumerGroupHeartbeat request (key 68)."""
     body: ConsumerGroupHeartbeatRequest = call.body
     if drops_delayed(broker, call, out):
         return
@@ -56,11 +57,11 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     beat = heartbeats.MemberBeat(body, client_of(call), Viewer(call.session.principal, call.session.peer), ticket)
 
     def ask(shard: Shard, step: ShardOut) -> None:
-        t = shard.turn(now, step)
+        turn = shard.turn(now, step)
         try:
-            heartbeats.check(t, body, call.version)
+            heartbeats.check(turn, body, call.version)
             shard.check_writable(body.group_id)
-            heartbeats.heartbeat(t, beat)
+            heartbeats.heartbeat(turn, beat)
         except Refused as refused:
             refuse(step, ticket, _refusal(refused.code, refused.message), refused.code)
 
@@ -68,13 +69,15 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ConsumerGroupDescribe request (key 69)."""
+    """Handle a ConsumerGroupDescribe request (key 69)."""
     describe_groups(_DESCRIBE, broker, call, now, out)
 
 
 def _topics_in(group: DescribedGroup) -> dict[str, None]:
-    shares = [share for member in group.members for share in (member.assignment, member.target_assignment)]
-    return {topic.topic_name: None for share in shares for topic in share.topic_partitions}
+    assignments = [
+        assignment for member in group.members for assignment in (member.assignment, member.target_assignment)
+    ]
+    return {topic.topic_name: None for assignment in assignments for topic in assignment.topic_partitions}
 
 
 _DESCRIBE = DescribeApi(_check_enabled, ConsumerGroupDescribeResponse, DescribedGroup, viewing.described, _topics_in)

@@ -1,10 +1,10 @@
-"""Turns decisions of the controller into answers to requests.
+"""This module runs a decision of the active controller for a request, and sends the response at the right time.
 
-Knows: when a decision may be reported.  Does not know: the rules of decisions (`quorum`), why this node decides.
-Invariant: a success is reported after its records are committed and published, never before.
+A decision consists of metadata records and a reply.  The rules that make decisions are in `quorum`.  After the
+response, a client may query any node for the result.  So the response waits until every live broker has the decision,
+but at most `SPREAD_MS` if the request has no timeout of its own.
 
-After the answer, a client may ask any node about the result.  So a request is answered when every live broker knows of
-the decision, or after `SPREAD_MS` if the request has no timeout of its own.
+Invariant: a success is reported only after its records are committed and published.
 """
 
 from collections.abc import Callable
@@ -21,13 +21,16 @@ from odradek.core.wire.refusal import LISTS, refusal
 from odradek.core.wire.registry import APIS
 
 SPREAD_MS: Final = 1_000
+"""The default for how long a response waits for its committed decision to reach all live brokers."""
 
 Answer = Callable[[Broker, Call, Any, ErrorCode | None, Out], None]
-"""A module-level function: makes the answer to a call from the decision's reply, or from the error that replaces it."""
+"""A module-level function that sends the response to a call, built from the decision's reply or from the error code
+that replaces it."""
 
 
 def controller_of(broker: Broker) -> Controller:
-    """The controller's state machine, if this node is the active controller.  Otherwise refuses with NOT_CONTROLLER."""
+    """Return the controller's state machine. Raises `Refused(NOT_CONTROLLER)` unless this node is the active
+    controller."""
     controller = broker.metadata.controller
     if controller is None:
         raise Refused(ErrorCode.NOT_CONTROLLER, "another node is the active controller")
@@ -35,8 +38,8 @@ def controller_of(broker: Broker) -> Controller:
 
 
 class DecisionCall:
-    """A request that waits until its decision is committed, and then at most `spread_ms` until every live broker knows
-    of it."""
+    """This is a request that waits until its decision is committed, and then until every live broker has the
+    decision."""
 
     __slots__ = ("answer", "broker", "call", "reply", "spread_ms")
 
@@ -44,20 +47,23 @@ class DecisionCall:
         self.broker = broker
         self.call = call
         self.answer = answer
+        """The function that sends the response."""
         self.reply = reply
         self.spread_ms = spread_ms
+        """The longest wait for the brokers after the commit. It is set to 0 when that wait begins."""
 
     def committed(self, now: Now, out: Out) -> None:
-        """The decision is committed.  Called again when all live brokers know of it."""
-        within, self.spread_ms = self.spread_ms, 0
+        """The decision is committed. This is called a second time when the wait for the live brokers is over."""
+        wait_ms, self.spread_ms = self.spread_ms, 0
         metadata = self.broker.metadata
-        if within > 0 and metadata.duties is not None:
-            metadata.duties.spread(metadata.applied, within, self, now, out)
+        if wait_ms > 0 and metadata.duties is not None:
+            metadata.duties.spread(metadata.applied, wait_ms, self, now, out)
         else:
             self.answer(self.broker, self.call, self.reply, None, out)
 
     def failed(self, code: ErrorCode, now: Now, out: Out) -> None:
-        """The decision was lost.  Its refusals may depend on what is lost, so nothing of the reply is used."""
+        """The decision was not committed. Even the errors in its reply may depend on records that were lost, so the
+        error code replaces all results."""
         self.answer(self.broker, self.call, self.reply, code, out)
 
 
@@ -74,10 +80,11 @@ def settle(
     out: Out,
     spread_ms: int = SPREAD_MS,
 ) -> None:
-    """Decide, write the decision to the metadata log, and answer the call when that is committed, or known to all live
-    brokers (see `DecisionCall`).
+    """Make a decision and write it to the metadata log. Respond through `answer` when it is committed and has reached
+    the live brokers (see `DecisionCall`).
 
-    `blank` replaces the reply if this node does not decide, or no longer does.
+    If the decision is rejected, for example because this node is not the active controller, `answer` gets `blank` in
+    place of the reply.
     """
     try:
         decision = decide(controller_of(broker))
@@ -85,21 +92,21 @@ def settle(
         answer(broker, call, blank, refused.code, out)
         return
     deciding = DecisionCall(broker, call, answer, decision.reply, spread_ms if decision.records else 0)
-    _write_down(deciding, decision, now, out)
+    _propose(deciding, decision, now, out)
 
 
 def respond(broker: Broker, call: Call, decide: Decide, now: Now, out: Out, spread_ms: int = 0) -> None:
-    """Serve an API whose response is the decision's reply, and can refuse the whole request."""
+    """Like `settle`, for an API whose response is the decision's reply itself. An error rejects the whole request."""
     try:
         decision = decide(controller_of(broker))
     except Refused as refused:
         broker.reply(call, _failure(call, refused.code, refused.message), out)
         return
     deciding = DecisionCall(broker, call, _whole, decision.reply, spread_ms if decision.records else 0)
-    _write_down(deciding, decision, now, out)
+    _propose(deciding, decision, now, out)
 
 
-def _write_down(deciding: DecisionCall, decision: Decision[Any], now: Now, out: Out) -> None:
+def _propose(deciding: DecisionCall, decision: Decision[Any], now: Now, out: Out) -> None:
     try:
         deciding.broker.metadata.propose(decision.records, deciding, now, out)
     except Refused as refused:

@@ -1,10 +1,10 @@
-"""DeleteRecords: answered when no live broker has the records any more, even after a power cut (KIP-107).
-
-Knows: which partitions of a request still have to confirm.  Does not know: how replicas learn of it (`replica`).
-Invariant: after a success no client can read the deleted records, except on a broker that was fenced meanwhile.
+"""This module handles DeleteRecords (KIP-107). The response is sent when no live broker has the records any more, even
+after a power cut.
 
 The client's timeout applies to other replicas, as in Kafka, and may be 0.  The call waits for this node's own disk even
 then, up to `COMMIT_WAIT_MS`.
+
+Invariant: after a success no client can read the deleted records, except on a broker that was fenced meanwhile.
 """
 
 from functools import partial
@@ -26,11 +26,12 @@ from odradek.core.wire.offsets import (
 )
 
 HIGH_WATERMARK = -1
-"""Stands for everything below the last stable offset: records of open transactions cannot be deleted."""
+"""The requested offset that stands for the last stable offset: records of open transactions cannot be deleted."""
 
 
 class AwaitedDeletion(NamedTuple):
-    """A partition that does not begin at `upto` yet on every live broker, and its result for the client."""
+    """This is a partition whose log does not yet start at `upto` on every live broker, with its result for the
+    client."""
 
     leader: Leader
     upto: Offset
@@ -38,29 +39,31 @@ class AwaitedDeletion(NamedTuple):
 
 
 class DeleteRecordsCall:
-    """One request.  The log start on this node moves at once, or in a tiered topic when the quorum has decided it.
-    `awaited` are the partitions whose other replicas, or whose journal, have not confirmed it yet.
-    `began` is when the request was first served."""
+    """This is one DeleteRecords request in progress. The log start offset on this node moves at once, or in a tiered
+    topic when the quorum has decided it. The call then waits for confirmations."""
 
     __slots__ = ("awaited", "began", "broker", "call", "count", "response")
 
     def __init__(self, broker: Broker, call: Call, began: Instant) -> None:
         self.broker = broker
         self.began = began
+        """The time at which the request was first served. Its timeouts count from then."""
         self.call = call
         self.response = DeleteRecordsResponse()
         self.awaited: dict[int, AwaitedDeletion] = {}
+        """The partitions whose other replicas, or whose journal, have not confirmed the deletion yet."""
         self.count = 0
+        """The last key used in `awaited`."""
 
-    def delete(self, name: str, asked: DeleteRecordsPartition, now: Now, out: Out) -> DeleteRecordsPartitionResult:
+    def delete(self, name: str, requested: DeleteRecordsPartition, now: Now, out: Out) -> DeleteRecordsPartitionResult:
         """Delete from one partition.  Returns its result, which may change while the partition is awaited."""
-        result = DeleteRecordsPartitionResult(partition_index=asked.partition_index, low_watermark=NO_OFFSET)
+        result = DeleteRecordsPartitionResult(partition_index=requested.partition_index, low_watermark=NO_OFFSET)
         try:
-            leader = self._leader(name, asked.partition_index)
+            leader = self._leader(name, requested.partition_index)
             if leader.log.mirrored:  # Its log start follows the source until the promotion.
                 raise Refused(*leader.log.mirrored)
             stable = leader.log.stable(leader.high)
-            upto = stable if asked.offset == HIGH_WATERMARK else asked.offset
+            upto = stable if requested.offset == HIGH_WATERMARK else requested.offset
             start = leader.log.earliest
             if leader.log.config.tiered:
                 self.broker.use_tiering().delete_before(leader, upto, stable, now)
@@ -71,7 +74,7 @@ class DeleteRecordsCall:
             return result
         if upto > start:
             out.note(
-                "records deleted on request", topic=name, partition=asked.partition_index, start=start, before=upto
+                "records deleted on request", topic=name, partition=requested.partition_index, start=start, before=upto
             )
         leader.poke(out)
         self.count += 1
@@ -80,11 +83,11 @@ class DeleteRecordsCall:
         return result
 
     def _leader(self, name: str, index: int) -> Leader:
-        known = self.broker.topics.get(name)
-        if known is not None and 0 <= index < len(known.leaders):
-            if known.internal:
+        topic = self.broker.topics.get(name)
+        if topic is not None and 0 <= index < len(topic.leaders):
+            if topic.internal:
                 raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION)
-            if "delete" not in known.config.cleanup_policy:
+            if "delete" not in topic.config.cleanup_policy:
                 raise Refused(ErrorCode.POLICY_VIOLATION)
         return self.broker.leader_of(name, index)
 
@@ -95,7 +98,7 @@ class DeleteRecordsCall:
         self._go_on(out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """This node can no longer tell whether they will be: another leader decides that."""
+        """This node can no longer confirm the deletion in one partition: another leader decides its outcome."""
         self.awaited.pop(index).result.error_code = code
         self._go_on(out)
 
@@ -106,7 +109,9 @@ class DeleteRecordsCall:
     def expire(self, now: Now, out: Out) -> None:
         """A live broker has not confirmed the deletion in time.  It will still delete the records."""
         disk_until = self.began + COMMIT_WAIT_MS * MS
-        if now.mono < disk_until and all(one.leader.others_begin_at(one.upto) for one in self.awaited.values()):
+        if now.mono < disk_until and all(
+            deletion.leader.others_begin_at(deletion.upto) for deletion in self.awaited.values()
+        ):
             self.broker.timers.set(self.call, disk_until)
             return
         for leader, _, result in self.awaited.values():
@@ -118,8 +123,8 @@ class DeleteRecordsCall:
 
     def abandon(self, out: Out) -> None:
         """The connection closed.  The deletion stays in force."""
-        for one in self.awaited.values():
-            one.leader.unwait(self)
+        for deletion in self.awaited.values():
+            deletion.leader.unwait(self)
         self.awaited.clear()
 
     def answer(self, out: Out) -> None:
@@ -129,18 +134,18 @@ class DeleteRecordsCall:
 
 
 def delete_records(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DeleteRecords request (key 21).  If it reaches beyond the last stable offset, it is served when the
+    """Handle a DeleteRecords request (key 21).  If it reaches beyond the last stable offset, it is served when the
     records and markers that are on their way are committed."""
     body: DeleteRecordsRequest = call.body
     ends: dict[Leader, Offset] = {}
     wait_ms = MARKER_WAIT_MS
     for topic in body.topics:
-        for asked in topic.partitions:
-            leader = broker.led(topic.name, asked.partition_index)
-            if leader is not None and asked.offset == HIGH_WATERMARK:
+        for requested in topic.partitions:
+            leader = broker.led(topic.name, requested.partition_index)
+            if leader is not None and requested.offset == HIGH_WATERMARK:
                 ends[leader] = leader.log.end
-            elif leader is not None and leader.log.stable(leader.high) < asked.offset <= leader.log.end:
-                ends[leader] = asked.offset
+            elif leader is not None and leader.log.stable(leader.high) < requested.offset <= leader.log.end:
+                ends[leader] = requested.offset
                 wait_ms = COMMIT_WAIT_MS  # The alternative is an error that clients do not retry.
     then = partial(when_stable, ends, min(wait_ms, body.timeout_ms), partial(_delete, now.mono))
     when_committed(broker, call, ends, body.timeout_ms, then, now, out)
@@ -153,7 +158,7 @@ def _delete(began: Instant, broker: Broker, call: Call, now: Now, out: Out) -> N
         [
             DeleteRecordsTopicResult(
                 name=topic.name,
-                partitions=tuple([deleting.delete(topic.name, asked, now, out) for asked in topic.partitions]),
+                partitions=tuple([deleting.delete(topic.name, requested, now, out) for requested in topic.partitions]),
             )
             for topic in body.topics
         ]

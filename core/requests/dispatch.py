@@ -1,7 +1,8 @@
-"""Passes each frame of a connection to the handler of its API.
+"""This module passes each frame of a connection to the handler of its API.
 
-A connection has the table of the APIs that its listener serves (`serving.py` makes it).  This module decodes the frame,
-charges it to the client's quotas, and holds it back while earlier requests of the connection must finish first.
+A connection has the table of the APIs that its listener serves (`serving.py` builds it).  This module decodes the
+frame, charges it to the client's quotas, and holds it back while earlier requests of the connection must finish first.
+
 Invariant: for any bytes, either one request is served or the connection is closed; nothing else changes.
 """
 
@@ -28,9 +29,9 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
     """Serve one frame, or close its connection."""
     if session.expected is not None and session.expected.serve(session, frame, now, out):
         return
-    most = _decoded_bytes_max(broker, session) if len(frame) > MIB else None
+    decoded_bytes_max = _decoded_bytes_max(broker, session) if len(frame) > MIB else None
     try:
-        key, version, correlation_id, client_id, body, size = decode_request(frame, broker.limits, most)
+        key, version, correlation_id, client_id, body, size = decode_request(frame, broker.limits, decoded_bytes_max)
     except UnsupportedApi as asked:
         _unserved(broker, session, asked.api_key, asked.api_version, asked.correlation_id, len(frame), now, out)
         return
@@ -54,15 +55,16 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
     calls = session.calls
     if calls[0] is not call and (beside := served.beside) is not None:
         # If the previous call of the same API did not have to wait, this one need not wait either.
-        follows_its_like = calls[-2].api_key == key and not session.held and key in beside
-        if not follows_its_like and session.must_wait(call, beside):
+        follows_same_api = calls[-2].api_key == key and not session.held and key in beside
+        if not follows_same_api and session.must_wait(call, beside):
             session.held[call] = HeldCall(served.handler, beside)
             return
     served.handler(broker, call, now, out)
 
 
 def _decoded_bytes_max(broker: Broker, session: Session) -> int | None:
-    """The cap on the objects of a large request; the listeners of the controllers have none."""
+    """Return the limit on the memory that the decoded objects of a large request may take. Controller listeners have no
+    limit."""
     if session.handlers is not broker.served[0]:
         return None
     limits = broker.limits

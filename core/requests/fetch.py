@@ -1,9 +1,15 @@
-"""Fetch: answers with slices of segments, at once or when there is enough to read.
+"""This module handles Fetch. It responds with slices of segment files, at once or when there is enough to read.
 
-Knows: the budgets of a fetch, and what makes it wait.  Does not know: the bytes of its response, which the driver sends
-straight from the file; replicas, which read further than clients (`replication`).
+The response holds positions in files, not bytes: the driver sends the records straight from the file.  A fetch works in
+rounds.  Each round (`FetchCall.collect`) reads all partitions within the byte budgets.  A log may return a probe
+instead of a slice: a range of a file that must be read first, to find batch boundaries or to check the bytes.  The next
+round begins when all probes are complete.  A fetch that has fewer than `min_bytes` is parked until its partitions have
+more, or until `max_wait_ms` has passed.
+
+Followers use the same `FetchCall` with another `FetchView`, which lets them read further (`replication.py`).
+
 Invariant: a client never gets anything at or above the high watermark, nor with read_committed at or above the last
-stable offset.  A fetch that waited is answered exactly once.
+stable offset.  A fetch that waited gets exactly one response.
 """
 
 from collections import deque
@@ -62,10 +68,11 @@ PROBES_MAX = 64
 than it has partitions.  After this many it answers with what it has."""
 
 FULL_PART = 64
-"""A large response is full when less than this part of it is free: filling the rest would read every partition."""
+"""A response above 1 MiB counts as full when its remaining budget is less than its size divided by this number. Filling
+the rest would read every partition."""
 
 CONFIRM_MS = 1_000
-"""The longest wait for the proof that a leader still leads.  The other partitions of the fetch wait too."""
+"""The longest wait for the confirmation that a leader still leads. The other partitions of the fetch wait too."""
 
 _response = maker(FetchResponse)
 _topic = maker(FetchableTopicResponse)
@@ -73,32 +80,33 @@ _data = maker(PartitionData)
 
 
 class FetchView(Protocol):
-    """How a fetch sees partitions: as a client, or as a replica."""
+    """This is the interface for the rules in which the fetch of a client differs from the fetch of a follower."""
 
     def find(self, broker: Broker, key: Key, asked: FetchPartition) -> Replica:
-        """The partition that a fetch names.  Refuses a reader that may not read it."""
+        """Return the replica of a requested partition. Raises Refused if this reader may not read it."""
 
     def elsewhere(self, replica: Replica, offset: Offset) -> int:
-        """The node that should be asked instead; -1 for none."""
+        """Return the preferred read replica, from which the reader should fetch instead, or -1 for none."""
 
     def end(self, replica: Replica) -> Offset:
-        """The offset up to which it may be read."""
+        """Return the offset up to which the reader may read this replica."""
 
     def sends(self, broker: Broker, asked: Iterable[TopicPartition], sizes: Mapping[TopicPartition, int]) -> None:
-        """The response is sent.  `asked` are the partitions that were read, `sizes` the bytes of those with records in
-        it."""
+        """Account for a response that is being sent. `asked` are the partitions that were read, and `sizes` has the
+        bytes of those that have records in the response."""
 
     def watched(self, replica: Replica) -> Watched:
-        """The object that tells when there is more to read."""
+        """Return the object that notifies its listeners when there is more to read."""
 
     def is_quiet(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
         """Whether a session that reads on from `offset` can ignore this partition until there is more to read."""
 
 
 class ClientView:
-    """A client sees what is committed, at the leader or, if its version allows that, at a follower (KIP-392).
+    """This is the `FetchView` of a client, which reads committed records from the leader or, if its version allows
+    that, from a follower (KIP-392).
 
-    `rack` is the client's rack, if it is to be directed to a replica there.
+    `rack` is the client's rack, if the client is to be directed to a replica there.
     """
 
     __slots__ = ("_at_followers", "_rack")
@@ -108,12 +116,15 @@ class ClientView:
         self._rack = rack
 
     def find(self, broker: Broker, key: Key, asked: FetchPartition) -> Replica:
-        """Refuses a client with other metadata than this node's (KIP-320).  Refuses too if another node may lead by now
-        and this client may have read further there: its offset is above the high watermark of a follower, or above the
-        end of a leader that knows no active controller.  Any other leader asks its followers (`FetchCall._confirm`).
+        """Return the replica of a requested partition. Rejects a client whose leader epoch differs from this node's
+        (KIP-320).
 
-        Kafka answers OFFSET_OUT_OF_RANGE if the log ends before that offset.  A client that does not send its leader
-        epoch would then start again from the beginning, or from the end, and miss records.
+        Also rejects a client that may have read further at a newer leader: its offset is above the high watermark of a
+        follower, or above the log end of a leader that knows no active controller.  Any other leader first confirms its
+        leadership with its followers (`FetchCall._confirm`).
+
+        Kafka responds with OFFSET_OUT_OF_RANGE if the log ends before that offset.  A client that does not send its
+        leader epoch would then start again from the beginning, or from the end, and miss records.
         """
         replica = broker.replica_by_key(key) if self._at_followers else broker.leader_by_key(key)
         check(replica, asked.current_leader_epoch)
@@ -126,12 +137,12 @@ class ClientView:
         return replica
 
     def elsewhere(self, replica: Replica, offset: Offset) -> int:
-        """Only leaders know other replicas."""
+        """Return the preferred read replica for the client's rack, or -1. Only a leader knows the other replicas."""
         near = nearest(replica, self._rack, offset) if self._rack and isinstance(replica, Leader) else None
         return -1 if near is None else near
 
     def end(self, replica: Replica) -> Offset:
-        """The high watermark."""
+        """A client reads up to the high watermark."""
         return replica.high
 
     def sends(self, broker: Broker, asked: Iterable[TopicPartition], sizes: Mapping[TopicPartition, int]) -> None:
@@ -143,11 +154,11 @@ class ClientView:
             traffic.bytes_out += sizes.get(partition, 0)
 
     def watched(self, replica: Replica) -> Watched:
-        """The replica itself."""
+        """The replica itself notifies clients, when its high watermark moves."""
         return replica
 
     def is_quiet(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
-        """It can, if `offset` is at the high watermark."""
+        """A client's session can ignore the partition if `offset` has reached the high watermark."""
         return replica.high <= offset
 
 
@@ -187,22 +198,29 @@ class FetchCall:
     def __init__(self, broker: Broker, call: Call, session: FetchSession, incremental: bool, eyes: FetchView) -> None:
         self.broker = broker
         self.eyes = eyes
+        """The rules for this kind of reader: a client or a follower."""
         self.call = call
         self.body: FetchRequest = call.body
         self.session = session
         self.incremental = incremental
         self.replicas: dict[TopicPartition, tuple[Replica, Key, Wanted]] = {}
+        """The partitions that the last round found on this node."""
         self.available: dict[TopicPartition, int] = {}
+        """The bytes of each partition that count towards `min_bytes`."""
         self.probes: dict[int, tuple[Replica, Probe | Unchecked]] = {}
+        """The file reads that must complete before the next round, by their ticket."""
         self.sieves: dict[Replica, CompactedRead] = {}
-        """For the partitions in whose compacted part a client reads."""
+        """The state of the read in each partition in whose compacted part a client reads."""
         self.further: list[tuple[Log, Offset, int]] = []
-        """Where the client will read on after the large slices of this response, and how much ..."""
+        """For read-ahead: the log, offset and byte limit with which the client will continue after each large slice."""
         self.passed_over: list[tuple[Log, Offset, int]] = []
-        """... and in the partitions for which the response has no room.  These come first in its next fetch."""
+        """For read-ahead: the partitions that did not fit into the response. They come first in the client's next
+        fetch."""
         self.searches: tuple[Task, ...] = ()
+        """The tasks that search the records of batches that compaction has thinned."""
         self.rounds = 0
         self.overdue = False
+        """Whether the fetch must respond as soon as its reads are complete, without waiting for more records."""
         self.since: Instant = 0
         """Bytes that were written or checked before this time are checked again."""
         self.unchecked: deque[ReadFor] = deque()
@@ -210,16 +228,16 @@ class FetchCall:
         self.reading = 0
         """Number of probes of bytes to check that are being read."""
         self.doubted: list[Leader] = []
-        """Leaders whose logs end before the client's offset ..."""
+        """The leaders whose logs end before the client's offset, and which may therefore have been replaced."""
         self.confirmed: dict[Leader, None] = {}
-        """... and those of them that are proven to lead."""
+        """The leaders in `doubted` that have confirmed that they still lead."""
         self.questions = 0
-        """Number of such proofs that the fetch waits for."""
+        """The number of leadership confirmations that the fetch still waits for."""
 
     def serve(self, now: Now, out: Out) -> None:
         """Begin a client's fetch, after the commit of what was acknowledged in its partitions (see `committing`)."""
         promised = self.broker.replicas.member.promised
-        ends = promised and {one: promised[one] for one in self.among(promised) if one.is_committing}
+        ends = promised and {leader: promised[leader] for leader in self.among(promised) if leader.is_committing}
         if ends:
             when_reached(self.broker, self.call, ends, self.body.max_wait_ms, self._committed, now, out)
         else:
@@ -234,8 +252,8 @@ class FetchCall:
         if len(wanted) < len(leaders):
             return led_among(self.broker, wanted, leaders)
         if self.session.by_id:
-            return [one for one in leaders if ("", *one.partition) in wanted]
-        return [one for one in leaders if (one.name, NO_TOPIC_ID, one.partition.partition) in wanted]
+            return [leader for leader in leaders if ("", *leader.partition) in wanted]
+        return [leader for leader in leaders if (leader.name, NO_TOPIC_ID, leader.partition.partition) in wanted]
 
     def begin(self, now: Now, out: Out) -> None:
         """Answer at once if that is possible; otherwise wait up to `max_wait_ms` for more records in any partition."""
@@ -264,13 +282,13 @@ class FetchCall:
     def reached(self, index: int, out: Out) -> None:
         """A doubted leader still leads (see `Waiter`)."""
         self.confirmed[self.doubted[index]] = None
-        self._has_heard(out)
+        self._confirmation_ended(out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """Another node may lead in its place (see `Waiter`)."""
-        self._has_heard(out)
+        """A leader in `doubted` could not confirm its leadership (see `Waiter`)."""
+        self._confirmation_ended(out)
 
-    def _has_heard(self, out: Out) -> None:
+    def _confirmation_ended(self, out: Out) -> None:
         if self.questions:
             self.questions -= 1
             if not self.questions:
@@ -304,8 +322,8 @@ class FetchCall:
         return results
 
     def _read(self, key: Key, wanted: Wanted, data: PartitionData, taken: int, out: Out) -> int:
-        """Fill in one partition.  Returns the number of bytes that it takes from the budget, of which earlier
-        partitions have `taken` so many.  Raises Refused."""
+        """Fill in the response for one partition, and return the bytes that it takes from the budget. `taken` is what
+        earlier partitions have taken. Raises Refused."""
         partition = wanted.partition
         if self.broker.authorizer.enabled and isinstance(self.eyes, ClientView):
             self._authorize(key, out)
@@ -321,9 +339,9 @@ class FetchCall:
         data.preferred_read_replica = self.eyes.elsewhere(replica, partition.fetch_offset)
         if data.preferred_read_replica >= 0:
             return 0
-        parted = divergence(log, partition.fetch_offset, partition.last_fetched_epoch)
-        if parted is not None:
-            data.diverging_epoch = EpochEndOffset(epoch=parted[0], end_offset=parted[1])
+        diverging = divergence(log, partition.fetch_offset, partition.last_fetched_epoch)
+        if diverging is not None:
+            data.diverging_epoch = EpochEndOffset(epoch=diverging[0], end_offset=diverging[1])
             return 0
         if not data.log_start_offset <= partition.fetch_offset <= log.end:
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE)
@@ -333,23 +351,23 @@ class FetchCall:
             raise Refused(ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE)
         if partition.fetch_offset >= end:
             return 0
-        left = min(self.body.max_bytes, self.broker.limits.fetch_bytes_max) - taken
-        budget, must = max(0, min(left, partition.partition_max_bytes)), taken == 0
-        if not must and (budget <= 0 or (taken > MIB and left * FULL_PART < taken)):
+        bytes_left = min(self.body.max_bytes, self.broker.limits.fetch_bytes_max) - taken
+        budget, at_least_one = max(0, min(bytes_left, partition.partition_max_bytes)), taken == 0
+        if not at_least_one and (budget <= 0 or (taken > MIB and bytes_left * FULL_PART < taken)):
             self.passed_over.append((log, partition.fetch_offset, partition.partition_max_bytes))
             return 0
         whole = self.rounds < PROBES_MAX // 2
-        found: Slice | Sifted | Probe | Unchecked
+        result: Slice | Sifted | Probe | Unchecked
         if log.start <= partition.fetch_offset < log.cleaned.thinned_end and is_client:
-            found = self._sieve(replica, partition.fetch_offset).read(budget, end, must, self.since, whole)
+            result = self._sieve(replica, partition.fetch_offset).read(budget, end, at_least_one, self.since, whole)
         else:
-            found = checked.read(log, partition.fetch_offset, budget, end, must, self.since, whole)
-        if isinstance(found, (Slice, Sifted)):
-            if found.size >= self.broker.limits.read_ahead_bytes_min and found.next < end:
-                self.further.append((log, found.next, partition.partition_max_bytes))
-            return self._take(replica, found, data)
-        self._probe(replica, found, out)
-        return found.wanted if isinstance(found, Unchecked) else 0
+            result = checked.read(log, partition.fetch_offset, budget, end, at_least_one, self.since, whole)
+        if isinstance(result, (Slice, Sifted)):
+            if result.size >= self.broker.limits.read_ahead_bytes_min and result.next < end:
+                self.further.append((log, result.next, partition.partition_max_bytes))
+            return self._take(replica, result, data)
+        self._probe(replica, result, out)
+        return result.wanted if isinstance(result, Unchecked) else 0
 
     def _authorize(self, key: Key, out: Out) -> None:
         """The right is checked at each read: a session keeps its partitions when an ACL is deleted."""
@@ -364,19 +382,22 @@ class FetchCall:
             sieve = self.sieves[replica] = CompactedRead(replica.log, offset)
         return sieve
 
-    def _take(self, replica: Replica, found: Slice | Sifted, data: PartitionData) -> int:
-        if found.size == 0:
+    def _take(self, replica: Replica, result: Slice | Sifted, data: PartitionData) -> int:
+        if result.size == 0:
             return 0
-        data.records = found.slices
+        data.records = result.slices
         if self.body.isolation_level == READ_COMMITTED:
             # By first offset: not every client sorts them.
-            file = getattr(found.slices[0], "file", "")
-            aborted = sorted(replica.log.aborted(file, found.first, found.next), key=attrgetter("first"))
+            file = getattr(result.slices[0], "file", "")
+            aborted = sorted(replica.log.aborted(file, result.first, result.next), key=attrgetter("first"))
             data.aborted_transactions = tuple(
-                [AbortedTransaction(producer_id=one.producer_id, first_offset=one.first) for one in aborted]
+                [
+                    AbortedTransaction(producer_id=transaction.producer_id, first_offset=transaction.first)
+                    for transaction in aborted
+                ]
             )
-        self.available[replica.partition] = 0 if type(found) is Sifted and found.hollow else found.size
-        return found.size
+        self.available[replica.partition] = 0 if type(result) is Sifted and result.hollow else result.size
+        return result.size
 
     def _probe(self, replica: Replica, probe: Probe | Unchecked, out: Out) -> None:
         ticket = self.broker.expect_read(self)
@@ -457,7 +478,7 @@ class FetchCall:
         if self.is_empty() or sum(self.available.values()) >= self.body.min_bytes:
             return True
         for _, wanted, data in results:
-            if _says_more(data) or data.high_watermark > wanted.partition.high_watermark:
+            if _needs_action(data) or data.high_watermark > wanted.partition.high_watermark:
                 return True
             if self._is_cut(wanted, data.log_start_offset):
                 return True
@@ -473,7 +494,7 @@ class FetchCall:
         return self.session.wanted_at(partition) if known is None else known[2]
 
     def _is_cut(self, wanted: Wanted, start: Offset) -> bool:
-        """Whether the log start moved since the client was last told of it."""
+        """Whether the log start offset has moved since it was last sent to the client."""
         return self.incremental and wanted.start not in (-1, start)
 
     def listen(self) -> None:
@@ -511,21 +532,21 @@ class FetchCall:
 
     def _waits_on(self, replica: Replica, wanted: Wanted) -> bool:
         """Count what a partition has to read now.  Returns whether the fetch still has too little."""
-        log, asked = replica.log, wanted.partition
-        if asked.fetch_offset < log.start and log.remote is not None:
-            return isinstance(self.eyes, ClientView) and log.remote.is_awaited(log, asked.fetch_offset)
+        log, requested = replica.log, wanted.partition
+        if requested.fetch_offset < log.start and log.remote is not None:
+            return isinstance(self.eyes, ClientView) and log.remote.is_awaited(log, requested.fetch_offset)
         end = log.stable(replica.high) if self.body.isolation_level == READ_COMMITTED else self.eyes.end(replica)
-        if self.body.min_bytes <= 1 and asked.fetch_offset < log.written <= end:
+        if self.body.min_bytes <= 1 and requested.fetch_offset < log.written <= end:
             return False
         try:
-            found = log.read(asked.fetch_offset, max(0, asked.partition_max_bytes), end, True)
+            result = log.read(requested.fetch_offset, max(0, requested.partition_max_bytes), end, True)
         except Refused:
             return False
-        if not isinstance(found, Slice):
+        if not isinstance(result, Slice):
             return False
-        self.available[replica.partition] = found.size
-        is_owed = replica.high > asked.high_watermark or self._is_cut(wanted, log.earliest)
-        return sum(self.available.values()) < self.body.min_bytes and not is_owed
+        self.available[replica.partition] = result.size
+        has_new_offsets = replica.high > requested.high_watermark or self._is_cut(wanted, log.earliest)
+        return sum(self.available.values()) < self.body.min_bytes and not has_new_offsets
 
     def expire(self, now: Now, out: Out) -> None:
         """`max_wait_ms` has passed: answer with what there is, as soon as no read is in progress."""
@@ -539,7 +560,7 @@ class FetchCall:
             self.answer(results, out)
 
     def give_way(self, out: Out) -> None:
-        """The next fetch of the session has arrived (see `SessionFetch`)."""
+        """Respond without records, because the next fetch of the session has arrived (see `SessionFetch`)."""
         self.unlisten()
         self.answer([], out)
 
@@ -559,7 +580,7 @@ class FetchCall:
                 is_news = self._news(wanted, data)
                 if data.records != NO_RECORDS:
                     self.session.served(key)
-                elif data.high_watermark == wanted.partition.fetch_offset and not _says_more(data):
+                elif data.high_watermark == wanted.partition.fetch_offset and not _needs_action(data):
                     self._quieten(key, wanted)
                 if not is_news:
                     continue
@@ -586,7 +607,8 @@ class FetchCall:
             self.broker.read_ahead.expect(self.passed_over + self.further, budget, self.call.received)
 
     def completed(self, topics: ByTopic) -> ByTopic:
-        """All partitions of the response, from those that were read (see `wide_fetch`)."""
+        """Return all partitions of the response, given those that were read. `wide_fetch` overrides this to add the
+        partitions that it skipped."""
         return topics
 
     def _quieten(self, key: Key, wanted: Wanted) -> None:
@@ -596,12 +618,12 @@ class FetchCall:
             self.session.quieten(key, self.eyes.watched(replica))
 
     def _news(self, wanted: Wanted, data: PartitionData) -> bool:
-        """Whether the client must be told of this partition.  Remembers what it is told (KIP-227)."""
-        told = (wanted.high, wanted.start, wanted.last_error)
+        """Whether the response must include this partition. Records in the session what is sent (KIP-227)."""
+        last_sent = (wanted.high, wanted.start, wanted.last_error)
         wanted.high, wanted.start, wanted.last_error = data.high_watermark, data.log_start_offset, data.error_code
-        if not self.incremental or data.records != NO_RECORDS or _says_more(data):
+        if not self.incremental or data.records != NO_RECORDS or _needs_action(data):
             return True
-        return told != (data.high_watermark, data.log_start_offset, data.error_code)
+        return last_sent != (data.high_watermark, data.log_start_offset, data.error_code)
 
 
 class Reading(NamedTuple):
@@ -614,24 +636,25 @@ class Reading(NamedTuple):
         self.fetching.read_some(out)
 
 
-def _says_more(data: PartitionData) -> bool:
-    """Whether a response without records tells its reader to do something else."""
+def _needs_action(data: PartitionData) -> bool:
+    """Whether a partition's response has an error, a diverging epoch or a preferred read replica, on which the reader
+    must act."""
     return data.error_code != 0 or data.diverging_epoch is not None or data.preferred_read_replica >= 0
 
 
 def led_among(broker: Broker, keys: Iterable[Key], leaders: Collection[Leader]) -> list[Leader]:
     """Those of these leaders that the keys name."""
-    found = []
+    named_leaders = []
     for name, topic_id, index in keys:
         topic = broker.topic_of(name, topic_id, not name)
         leader = topic.leaders[index] if topic is not None and 0 <= index < len(topic.leaders) else None
         if leader is not None and leader in leaders:
-            found.append(leader)
-    return found
+            named_leaders.append(leader)
+    return named_leaders
 
 
 def view_of(broker: Broker, call: Call) -> ClientView:
-    """How the fetch of a client sees partitions."""
+    """Return the view for a client's fetch, which depends on its version and its rack."""
     rack = call.body.rack_id
     if call.version < FOLLOWERS_SINCE:
         return AT_LEADERS

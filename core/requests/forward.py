@@ -1,6 +1,8 @@
-"""Forwards requests that only the active controller can answer, in envelopes (KIP-590).
+"""This module forwards requests that only the active controller can serve, in Envelope requests (KIP-590).
 
-An API declares whether it is forwarded (`Api.answered_by`).  An envelope may contain no other API.
+An API declares whether it is forwarded (`Api.answered_by`).  An envelope may contain no other API.  The first half of
+the file runs on the node that the client reached, and the second half on the active controller.
+
 Invariant: a client gets the bytes that the controller would have sent to it, in the client's version.  While there is
 no active controller, its call waits at most `FORWARD_MS`.
 """
@@ -25,18 +27,19 @@ LANE: Final = "clients"
 the requests of the broker itself."""
 
 FORWARD_MS: Final = 60_000
-"""Longer than the timeouts of most clients."""
+"""The longest wait for an active controller, and for its response. It is longer than the timeouts of most clients."""
 
 RETRY_MS_FIRST: Final = 100
 RETRY_MS_MAX: Final = 400
 NOWHERE: Final = bytes(4)
+"""The address 0.0.0.0."""
 
 
 # The node that the client reached ------------------------------------------------------------------------------------
 
 
 def passing_on(handler: Handler) -> Handler:
-    """The handler for clients, which may have connected to any node."""
+    """Wrap a handler of the controller so that clients can send its request to any node."""
 
     def pass_on(broker: Broker, call: Call, now: Now, out: Out) -> None:
         ForwardedCall(broker, call, handler, pass_on).on(now, out)
@@ -62,7 +65,8 @@ class LeaderlessCall:
             self.expire(now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Give the answer of a node that is not the active controller."""
+        """No controller was found in time. Run the handler here, so that it responds as a node that is not the active
+        controller."""
         self.abandon(out)
         self.broker.unpark(self.call)
         self.handler(self.broker, self.call, now, out)
@@ -73,7 +77,8 @@ class LeaderlessCall:
 
 
 class ForwardedCall:
-    """A call on its way to the active controller.  `again`: a handler that starts it again."""
+    """This is a call on its way to the active controller. It is retried until it gets a response or its connection
+    closes."""
 
     __slots__ = ("again", "broker", "call", "handler", "pause_ms")
 
@@ -81,29 +86,42 @@ class ForwardedCall:
         self.broker = broker
         self.call = call
         self.handler = handler
+        """The handler that serves the call on the active controller."""
         self.again = again
+        """The handler that restarts the forwarding once an active controller is known."""
         self.pause_ms = 0
         """The pause before the last attempt."""
 
     def on(self, now: Now, out: Out) -> None:
         """Pass the call to the active controller, which may be this node."""
         broker, call = self.broker, self.call
-        where = broker.metadata.controller_at
+        controller_address = broker.metadata.controller_at
         if broker.metadata.controller is not None:
-            own = DecidedSession(self)
+            local_session = DecidedSession(self)
             inner = Call(
-                own, call.api_key, call.version, call.correlation_id, call.client_id, call.body, call.size, now.mono
+                local_session,
+                call.api_key,
+                call.version,
+                call.correlation_id,
+                call.client_id,
+                call.body,
+                call.size,
+                now.mono,
             )
             self.handler(broker, inner, now, out)
-        elif where is None:
+        elif controller_address is None:
             LeaderlessCall(broker, call, self.handler).wait(self.again, now, out)
         else:
-            broker.links.ask(LANE, where.host, where.port, _envelope(call), FORWARD_MS, self, now, out)
+            broker.links.ask(
+                LANE, controller_address.host, controller_address.port, _envelope(call), FORWARD_MS, self, now, out
+            )
 
     def answered(self, body: EnvelopeResponse, now: Now, out: Out) -> None:
-        """The controller's response is the client's.  An error of the envelope itself is not passed on: if the envelope
-        did not reach the active controller, it is sent again; any other error closes the client's connection, so that
-        the client asks again which versions are served."""
+        """Pass the controller's response on to the client.
+
+        An error of the envelope itself is not passed on.  If the envelope did not reach the active controller, it is
+        sent again.  Any other error closes the client's connection, so that the client sends ApiVersions again.
+        """
         data, session = body.response_data, self.call.session
         if body.error_code == ErrorCode.NOT_CONTROLLER:
             self.lost(ErrorCode.NOT_CONTROLLER.name, now.mono, out)
@@ -158,7 +176,7 @@ class DecidedSession(Session):
         passed = self.passed
         if passed.broker.metadata.controller is None:
             _, body = decode_response(call.api_key, call.version, memoryview(payload(answer)))
-            if _tells(body, ErrorCode.NOT_CONTROLLER):
+            if _contains_error(body, ErrorCode.NOT_CONTROLLER):
                 passed.lost(ErrorCode.NOT_CONTROLLER.name, call.received, out)
                 return
         passed.finish(answer, out)
@@ -169,8 +187,10 @@ def _envelope(call: Call) -> EnvelopeRequest:
     frame = payload(encode_request(call.api_key, call.version, call.correlation_id, call.client_id, call.body))
     session = call.session
     kind, _, name = session.principal.partition(":")
-    who = encode_versioned(DefaultPrincipalData(type=kind, name=name, token_authenticated=session.by_token), 0)
-    return EnvelopeRequest(request_data=frame, request_principal=who, client_host_address=_packed(session.peer[0]))
+    principal = encode_versioned(DefaultPrincipalData(type=kind, name=name, token_authenticated=session.by_token), 0)
+    return EnvelopeRequest(
+        request_data=frame, request_principal=principal, client_host_address=_packed(session.peer[0])
+    )
 
 
 def _packed(host: str) -> bytes:
@@ -207,7 +227,7 @@ class EnvelopeSession(Session):
         again."""
         frame = payload(answer)
         _, body = decode_response(call.api_key, call.version, memoryview(frame))
-        if _tells(body, ErrorCode.NOT_CONTROLLER):
+        if _contains_error(body, ErrorCode.NOT_CONTROLLER):
             response = EnvelopeResponse(error_code=ErrorCode.NOT_CONTROLLER)
         else:
             response = EnvelopeResponse(response_data=frame)
@@ -215,7 +235,7 @@ class EnvelopeSession(Session):
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an Envelope request (key 58): serve the request in it as if its client had connected to this node."""
+    """Handle an Envelope request (key 58): serve the request in it as if its client had connected to this node."""
     try:
         handler, carried = _opened(broker, call, now)
     except Refused as refused:
@@ -258,10 +278,13 @@ def _address(packed: bytes) -> str:
     return str(ip_address(bytes(packed)))
 
 
-def _tells(value: Any, code: ErrorCode) -> bool:
+def _contains_error(value: Any, code: ErrorCode) -> bool:
     """Whether a response contains this error code anywhere."""
     if isinstance(value, tuple):
-        return any(_tells(one, code) for one in value)
+        return any(_contains_error(item, code) for item in value)
     fields = value.__wire__.fields if hasattr(value, "__wire__") else ()
-    found = [(field.name, getattr(value, field.name)) for field in fields]
-    return any((name == "error_code" and one == code) or _tells(one, code) for name, one in found)
+    fields_by_name = [(field.name, getattr(value, field.name)) for field in fields]
+    return any(
+        (name == "error_code" and field_value == code) or _contains_error(field_value, code)
+        for name, field_value in fields_by_name
+    )

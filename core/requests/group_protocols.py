@@ -1,6 +1,7 @@
-"""What the APIs of consumer groups, share groups and streams groups have in common.
+"""This module has the checks and the describe handler that consumer groups, share groups and streams groups share.
 
-Knows: whether a protocol is enabled, and the rights on the topics of a group.  Does not know: the rules of groups.
+It checks whether a group protocol is enabled, and whether a client has rights on the topics of a group.
+
 Invariant: no record of such a group is written before every node can read it.
 """
 
@@ -23,15 +24,18 @@ from odradek.core.wire.refusal import refusal
 
 
 class DescribeApi(NamedTuple):
-    """The API that describes the groups of one protocol.  `check` refuses while that is not enabled.
-    `response` and `entry` are its classes; `described` makes an entry (see `Shard.describe_as`); `topics_in` returns
-    the topics that an entry shows."""
+    """This is the definition of the API that describes the groups of one protocol."""
 
     check: Callable[[Broker], None]
+    """Raises Refused while the protocol is not enabled."""
     response: Any
+    """The class of the response."""
     entry: Any
+    """The class of the response's entry for one group."""
     described: Callable[..., Any]
+    """Builds the entry for a group (see `Shard.describe_as`)."""
     topics_in: Callable[[Any], Iterable[str]]
+    """Returns the topics that an entry shows."""
 
 
 def check_feature(broker: Broker, what: str, feature: str) -> None:
@@ -43,7 +47,8 @@ def check_feature(broker: Broker, what: str, feature: str) -> None:
 
 
 def check_enabled(protocol: str, feature: str, broker: Broker) -> None:
-    """The same for a value of `group.protocol`, which a broker can also switch off."""
+    """Raise `Refused(UNSUPPORTED_VERSION)` unless the cluster has the feature for this value of `group.protocol`, and
+    this broker's settings enable the protocol."""
     check_feature(broker, f"group.protocol={protocol}", feature)
     if protocol not in map(str.lower, broker.config.group_coordinator_rebalance_protocols):
         why = f"group.coordinator.rebalance.protocols of this broker lacks '{protocol}': set group.protocol=classic."
@@ -51,9 +56,12 @@ def check_enabled(protocol: str, feature: str, broker: Broker) -> None:
 
 
 def drops_delayed(broker: Broker, call: Call, out: Out) -> bool:
-    """Close the connection of a heartbeat if its member has used a newer one since, or may have talked to another
-    coordinator.  Such a heartbeat may deny partitions that the member has got meanwhile, and they would be given to a
-    second member.  A member that still uses the connection opens another, and sends the heartbeat again."""
+    """Close the connection of a heartbeat that may have been delayed, and return whether it was closed.
+
+    A heartbeat is suspect if its member has used a newer connection since, or may have used another coordinator.  It
+    may omit partitions that the member has received meanwhile, which would then be given to a second member.  A member
+    that still uses the closed connection opens another, and sends the heartbeat again.
+    """
     body, conn = call.body, call.session.conn
     sender = (call.api_key, blake2b(f"{body.group_id}\0{body.member_id}".encode(), digest_size=16).digest())
     if not body.member_id or (broker.transactions.newest.saw(sender, conn) and not _has_returned(broker, call)):
@@ -96,7 +104,8 @@ def describe_groups(api: DescribeApi, broker: Broker, call: Call, now: Now, out:
 
 
 def _with_rights(api: DescribeApi, broker: Broker, operations: bool, call: Call, groups: list[Any]) -> Any:
-    """The response as the client may see it; with what it may do to each group, if it asked for the `operations`."""
+    """Build the response, with an error for each group that shows a topic which the client may not describe. If
+    `operations` is set, add the client's authorized operations to the other groups."""
     authorizer = broker.authorizer
     for index, group in enumerate(groups):
         names = api.topics_in(group) if authorizer.enabled else ()

@@ -1,8 +1,11 @@
-"""JoinGroup, SyncGroup, Heartbeat, LeaveGroup, and the administration of groups.
+"""This module handles JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups, DeleteGroups and ListGroups.
 
-Knows: which shard a group belongs to, and how a shard's answer becomes a response.  Does not know: the rules of groups.
-Invariant: only a group's shard answers requests about it.  A request about several groups is answered when all their
-shards have answered.
+Each group belongs to a shard: the coordinator state of one partition of the offsets topic, which holds the rules of
+groups.  A handler passes the request to the shard together with a ticket.  The shard may respond much later, and its
+response is delivered to the ticket's method `told`.
+
+Invariant: only a group's shard serves requests about that group.  A request about several groups gets its response when
+all their shards have responded.
 """
 
 from collections import deque
@@ -43,10 +46,11 @@ from odradek.core.wire.membership import (
 )
 
 LISTED_PER_WORK = 10
+"""The number of listed groups that count as one unit of a shard's work budget."""
 
 
 class ShardCall:
-    """The ticket of a request that one shard answers."""
+    """This is the ticket of a request that a single shard serves."""
 
     __slots__ = ("broker", "call")
 
@@ -55,17 +59,18 @@ class ShardCall:
         self.call = call
 
     def told(self, body: Any, out: Out) -> None:
-        """The shard's answer is the response."""
+        """Send the shard's response to the client."""
         self.call.session.waited = True
         self.broker.reply(self.call, body, out)
 
 
 Combine = Callable[[Call, list[Any]], Any]
-"""A module-level function: makes the response to a call from the answers, which are in the order asked."""
+"""A module-level function that builds the response to a call from the shards' responses, which are in request order."""
 
 
 class GatheredCall:
-    """A request that several shards answer, or one shard several times."""
+    """This is a request that collects several responses of shards, and combines them into one response to the
+    client."""
 
     __slots__ = ("broker", "call", "combine", "missing", "parts")
 
@@ -75,13 +80,14 @@ class GatheredCall:
         self.combine = combine
         self.parts: list[Any] = [None] * count
         self.missing = count
+        """The number of `parts` that have not arrived yet."""
 
     def part(self, index: int) -> "GatheredPart":
-        """The ticket of one answer."""
+        """Return the ticket for the part at this index."""
         return GatheredPart(self, index)
 
     def put(self, index: int, body: Any, out: Out) -> None:
-        """Take one answer."""
+        """Store one part, and respond to the client if it was the last."""
         assert self.parts[index] is None, "a shard answers a ticket once"
         self.parts[index] = body
         self.missing -= 1
@@ -89,12 +95,12 @@ class GatheredCall:
             self.broker.reply(self.call, self.combine(self.call, self.parts), out)
 
     def nothing_to_ask(self, out: Out) -> None:
-        """There is no shard to ask: send an empty response."""
+        """Send an empty response, for a request that involves no shard."""
         self.broker.reply(self.call, self.combine(self.call, []), out)
 
 
 class GatheredPart:
-    """The ticket of one of several answers."""
+    """This is the ticket for one part of a `GatheredCall`."""
 
     __slots__ = ("gathering", "index")
 
@@ -103,13 +109,16 @@ class GatheredPart:
         self.index = index
 
     def told(self, body: Any, out: Out) -> None:
-        """Take one shard's answer."""
+        """Pass the shard's response to the `GatheredCall`."""
         self.gathering.put(self.index, body, out)
 
 
 class ShardQuestions:
-    """The parts of one request, each a function that asks a shard and returns its work.  Their size depends on the
-    stored state, so those beyond one budget wait for the node's pacer."""
+    """This is a job that sends the parts of one request to their shards.
+
+    Each part is a function that calls a shard and returns the work that this took.  The work depends on the stored
+    state, so the parts that exceed the budget of one step wait for the node's pacer.
+    """
 
     __slots__ = ("_call", "_left")
 
@@ -118,12 +127,12 @@ class ShardQuestions:
         self._left = deque(parts)
 
     def begin(self, broker: Broker, now: Now, out: Out) -> None:
-        """A small request does not wait behind other work."""
+        """Spend the first budget at once, so that a small request does not wait behind other work."""
         if self.work(Budget(broker.limits.shard_work_per_step), now, out):
             broker.pacer.run(self, now, out)
 
     def work(self, budget: Budget, now: Now, out: Out) -> bool:
-        """See `PacedJob`."""
+        """Run parts until the budget is spent, and return whether more remain (see `PacedJob`)."""
         while self._left and budget.left > 0 and not self._call.session.closing:
             budget.spend(self._left.popleft()(now, out))
         return bool(self._left) and not self._call.session.closing
@@ -143,8 +152,8 @@ def ask_shard(
     now: Now,
     out: Out,
 ) -> int:
-    """Send a request to the shard of a group, under a ticket.  If no shard can be asked, the ticket gets a `refusal`.
-    Returns about how much work a request for the whole group is."""
+    """Call `ask` with the shard of a group, and perform the shard's output. If this node cannot serve the group, the
+    ticket gets the response that `refusal` builds. Returns an estimate of the work of a request for the whole group."""
     try:
         host = broker.coordinator.host_of(group)
     except Refused as refused:
@@ -153,14 +162,20 @@ def ask_shard(
     step, size = ShardOut(), host.shard.size_of(group)
     ask(host.shard, step)
     host.perform(step, now, out)
-    room = broker.coordinator.room
-    if room.became_nearly_full():
-        out.note(NEARLY_FULL, level="warning", setting="limits.groups.bytes", used=room.used, bound=room.bytes_max)
+    memory_budget = broker.coordinator.room
+    if memory_budget.became_nearly_full():
+        out.note(
+            NEARLY_FULL,
+            level="warning",
+            setting="limits.groups.bytes",
+            used=memory_budget.used,
+            bound=memory_budget.bytes_max,
+        )
     return 1 + size
 
 
 def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a JoinGroup request (key 11) once the generation begins."""
+    """Handle a JoinGroup request (key 11) once the generation begins."""
     body: JoinGroupRequest = call.body
     ticket = ShardCall(broker, call)
 
@@ -174,7 +189,7 @@ def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a SyncGroup request (key 14) once the leader's assignment is stored."""
+    """Handle a SyncGroup request (key 14) once the leader's assignment is stored."""
     body: SyncGroupRequest = call.body
     ticket = ShardCall(broker, call)
 
@@ -185,7 +200,7 @@ def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a Heartbeat request (key 12)."""
+    """Handle a Heartbeat request (key 12)."""
     body: HeartbeatRequest = call.body
     ticket = ShardCall(broker, call)
 
@@ -196,7 +211,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def leave(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a LeaveGroup request (key 13)."""
+    """Handle a LeaveGroup request (key 13)."""
     body: LeaveGroupRequest = call.body
     ticket = ShardCall(broker, call)
 
@@ -216,7 +231,8 @@ def ask_each(
     now: Now,
     out: Out,
 ) -> None:
-    """Ask the shard of each group, once for each name; `failure` is the class of the answer for one group."""
+    """Call `ask` once for each distinct group, with its shard, and respond with the combined results. `failure` is the
+    class of the result for one group, and is used if this node cannot serve that group."""
     names = list(dict.fromkeys(groups))
     gathering = GatheredCall(broker, call, len(names), combine)
     parts = []
@@ -244,7 +260,7 @@ def _failure(kind: Callable[..., Any], group: str, code: ErrorCode) -> Any:
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeGroups request (key 15)."""
+    """Handle a DescribeGroups request (key 15)."""
     body: DescribeGroupsRequest = call.body
 
     def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
@@ -268,7 +284,7 @@ def _described(broker: Broker, call: Call, parts: list[DescribedGroup]) -> Descr
 
 
 def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DeleteGroups request (key 42)."""
+    """Handle a DeleteGroups request (key 42)."""
     body: DeleteGroupsRequest = call.body
 
     def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
@@ -287,7 +303,7 @@ def _deleted(call: Call, parts: list[DeletableGroupResult]) -> DeleteGroupsRespo
 
 
 def list_groups(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ListGroups request (key 16) from all shards."""
+    """Handle a ListGroups request (key 16) from all shards."""
     body: ListGroupsRequest = call.body
     hosts = broker.coordinator.hosts
     gathering = GatheredCall(broker, call, len(hosts), _listed)

@@ -1,8 +1,12 @@
-"""Checks the rights of a request before its handler sees it.
+"""This module authorizes a request before its handler sees it.
 
-Knows: how a `Need` is checked, and how what is denied is taken out of a request or a response.  Does not know: ACLs,
-what a handler does.
-Invariant: a handler gets no entry that its client may not use, and a response names no resource that it may not see.
+Each API declares the rights that it requires as a list of `Need`s.  The field `without` of a need selects what happens
+if the right is missing: the whole request is rejected, entries are removed from the request, or parts of the response
+are hidden.  Changes to the response are registered in `call.amends`, and applied when the handler responds.  The
+authorizer evaluates the ACLs.
+
+Invariant: a handler gets no entry that its client may not use, and a response names no resource that the client may not
+see.
 """
 
 from collections.abc import Callable
@@ -36,23 +40,25 @@ def guarded(api: Api, version: int, handler: Handler) -> Handler:
 
 
 def _serve(needs: tuple[Need, ...], handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """A produce with acks=0 has no response: as after any error, its connection is closed."""
-    silent = call.api_key == PRODUCE and call.body.acks == 0
+    """Check the rights, and run the handler with what is allowed. A produce with acks=0 has no response, so a denial
+    closes its connection, as any other error does."""
+    has_no_response = call.api_key == PRODUCE and call.body.acks == 0
     amended = call.amends
     response = _check(needs, broker, call, out)
-    partly = call.amends is not amended
+    partly_denied = call.amends is not amended
     if response is None:
         handler(broker, call, now, out)
-    elif silent:
+    elif has_no_response:
         call.session.finish(call, NO_ANSWER, out)
     else:
         broker.reply(call, response, out)
-    if silent and (partly or response is not None):
+    if has_no_response and (partly_denied or response is not None):
         call.session.close(out)
 
 
 def _producing(needs: tuple[Need, ...], handler: Handler) -> Handler:
-    """`_serve` for Produce, with a short way for a request without a transaction whose topics are all allowed."""
+    """Return the equivalent of `_serve` for Produce, with a fast path for a request without a transaction whose topics
+    are all allowed."""
     _, written = needs
     operation, resource = int(written.operation), int(written.resource)
 
@@ -72,7 +78,7 @@ def _producing(needs: tuple[Need, ...], handler: Handler) -> Handler:
 
 
 def _check(needs: tuple[Need, ...], broker: Broker, call: Call, out: Out) -> Any:
-    """The response, if nothing is left for the handler; else None."""
+    """Check all needs. Return the response if nothing is left for the handler, and otherwise None."""
     for need in needs:
         if need.instead is not None and broker.authorizer.allows(call.session, need.instead, CLUSTER, CLUSTER_NAME):
             continue
@@ -112,10 +118,11 @@ def _request(need: Need, broker: Broker, call: Call, out: Out) -> Any:
 
 
 def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
-    """An unknown topic id is refused here: the handler may run later, when the topic is known."""
+    """Remove the denied entries from the request, and arrange for their errors to be added to the response. An unknown
+    topic id is rejected here, because the handler may run later, when the topic is known."""
     body = call.body
     answered = _list_of(call)
-    sorted_by: dict[int, list[Any]] = {}
+    entries_by_code: dict[int, list[Any]] = {}
     precedence = Precedence(broker, call, getattr(body, answered.asked))
     for entry in precedence.entries:
         code = 0
@@ -128,17 +135,17 @@ def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
                 if not code:
                     broker.authorizer.admits(call, need.operation, need.resource, name, out)
                     code = need.error
-        sorted_by.setdefault(code, []).append(entry)
-    allowed = sorted_by.pop(0, [])
-    if not sorted_by:
+        entries_by_code.setdefault(code, []).append(entry)
+    allowed = entries_by_code.pop(0, [])
+    if not entries_by_code:
         return None
-    if ErrorCode.INVALID_REQUEST in sorted_by:
-        sorted_by[ErrorCode.INVALID_REQUEST] = once_each(sorted_by[ErrorCode.INVALID_REQUEST])
+    if ErrorCode.INVALID_REQUEST in entries_by_code:
+        entries_by_code[ErrorCode.INVALID_REQUEST] = once_each(entries_by_code[ErrorCode.INVALID_REQUEST])
     if need.without is Without.ALL_ENTRIES:
-        sorted_by[ErrorCode.OPERATION_NOT_ATTEMPTED], allowed = allowed, []
+        entries_by_code[ErrorCode.OPERATION_NOT_ATTEMPTED], allowed = allowed, []
 
     setattr(body, answered.asked, tuple(allowed))
-    call.amends += (partial(_add_denied, need, answered, sorted_by),)
+    call.amends += (partial(_add_denied, need, answered, entries_by_code),)
     return None if allowed else APIS[call.api_key].response()
 
 
@@ -152,9 +159,11 @@ def _list_of(call: Call) -> Answered:
     return _LISTS[key]
 
 
-def _add_denied(need: Need, answered: Answered, denied: dict[int, list[Any]], call: Call, told: Any, out: Out) -> None:
-    for code, asked in denied.items():
-        add_refused(told, answered, asked, call.version, code, _why(need) if code == need.error else None)
+def _add_denied(
+    need: Need, answered: Answered, denied: dict[int, list[Any]], call: Call, response: Any, out: Out
+) -> None:
+    for code, denied_entries in denied.items():
+        add_refused(response, answered, denied_entries, call.version, code, _why(need) if code == need.error else None)
 
 
 # Checks of the response ----------------------------------------------------------------------------------------------
@@ -168,7 +177,7 @@ def _hide(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> No
     *path, listed, name = (need.field or "").split(".")
     allows = partial(broker.authorizer.allows, call.session, need.operation, need.resource)
     for holder in entries(response, ".".join(path)):
-        setattr(holder, listed, tuple(one for one in getattr(holder, listed) if allows(getattr(one, name))))
+        setattr(holder, listed, tuple(entry for entry in getattr(holder, listed) if allows(getattr(entry, name))))
 
 
 def _hide_settings(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
@@ -179,8 +188,10 @@ def _hide_settings(need: Need, broker: Broker, call: Call, response: Any, out: O
 
 
 def _hide_offsets(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
-    """Before version 8 the request and the response are their only group (KIP-163, KIP-709)."""
-    named = {one.group_id: one.topics is not None for one in call.body.groups or (call.body,)}
+    """Hide the offsets of topics that the client may not see: a topic that the request named gets an error, and any
+    other is left out. Before version 8 the request and the response have the fields of their only group (KIP-163,
+    KIP-709)."""
+    named = {requested.group_id: requested.topics is not None for requested in call.body.groups or (call.body,)}
     for group in response.groups or (response,):
         shown = []
         for topic in group.topics:
@@ -189,9 +200,9 @@ def _hide_offsets(need: Need, broker: Broker, call: Call, response: Any, out: Ou
                 shown.append(topic)
             elif named[getattr(group, "group_id", call.body.group_id)]:
                 shown.append(topic)
-                for one in topic.partitions:
-                    one.error_code, one.metadata = need.error, ""
-                    one.committed_offset, one.committed_leader_epoch = NO_OFFSET, NO_EPOCH
+                for partition in topic.partitions:
+                    partition.error_code, partition.metadata = need.error, ""
+                    partition.committed_offset, partition.committed_leader_epoch = NO_OFFSET, NO_EPOCH
         group.topics = tuple(shown)
 
 

@@ -1,6 +1,7 @@
-"""DescribeLogDirs, AlterReplicaLogDirs: the one data directory, and the size of each partition in it.
+"""This module handles DescribeLogDirs and AlterReplicaLogDirs for the node's single data directory.
 
-Knows: sizes of logs, and the size of the disk as the driver reported it.  Does not know: files.
+The sizes of partitions come from their logs, and the size of the disk is what the driver last reported.
+
 Invariant: no replica moves to another directory, because there is only one.
 """
 
@@ -26,14 +27,15 @@ from odradek.core.wire.log_dirs import (
 )
 
 ENTRY_WORK: Final = 3
+"""The cost of listing one topic or partition, in the units of `work.py`."""
 
 
 def describe_log_dirs(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeLogDirs request (key 35, KIP-113, KIP-827)."""
+    """Handle a DescribeLogDirs request (key 35, KIP-113, KIP-827)."""
     body: DescribeLogDirsRequest = call.body
     named: dict[str, list[int]] = {}
-    for asked in body.topics or ():
-        named.setdefault(asked.topic, []).extend(asked.partitions)
+    for requested in body.topics or ():
+        named.setdefault(requested.topic, []).extend(requested.partitions)
     if body.topics is None:
         names, count = partial(sorted, broker.topics), len(broker.topics) + broker.metadata.image.partition_count
     else:
@@ -68,12 +70,12 @@ def _response(broker: Broker, topics: tuple[DescribeLogDirsTopic, ...]) -> Descr
 
 
 def alter_replica_log_dirs(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AlterReplicaLogDirs request (key 34, KIP-113): every replica is already in the only directory."""
+    """Handle an AlterReplicaLogDirs request (key 34, KIP-113): every replica is already in the only directory."""
     body: AlterReplicaLogDirsRequest = call.body
     results: dict[str, dict[int, ErrorCode]] = {}
-    for asked in body.dirs:
-        is_ours = asked.path.rstrip("/") == broker.config.log_dirs[0].rstrip("/")
-        for topic in asked.topics:
+    for directory in body.dirs:
+        is_ours = directory.path.rstrip("/") == broker.config.log_dirs[0].rstrip("/")
+        for topic in directory.topics:
             codes = results.setdefault(topic.name, {})
             for index in topic.partitions:
                 codes[index] = _move(broker, topic.name, index) if is_ours else ErrorCode.LOG_DIR_NOT_FOUND

@@ -1,6 +1,7 @@
-"""The log level of this node as a config resource (KIP-412), with the one logger `root`.
+"""This module exposes the log level of this node as a config resource (KIP-412), with the single logger `root`.
 
-Knows: Kafka's levels and errors.  Does not know: how lines are written; the driver follows the note of a change.
+A change emits a `Note`, on which the driver changes the level of what it writes.
+
 Invariant: the level belongs to this process.  It is not stored, and changing it needs no controller.
 """
 
@@ -50,13 +51,13 @@ def describe(broker: Broker, resource: DescribeConfigsResource) -> DescribeConfi
 def change(broker: Broker, resources: Sequence[ResourceChange], validate_only: bool, out: Out) -> tuple[Altered, ...]:
     """Apply the resources of an IncrementalAlterConfigs request, which are all loggers."""
     by_name: dict[str, list[ResourceChange]] = {}
-    for one in resources:
-        by_name.setdefault(one.resource_name, []).append(one)
+    for resource in resources:
+        by_name.setdefault(resource.resource_name, []).append(resource)
     results = []
-    for name, same in by_name.items():
+    for name, node_resources in by_name.items():
         try:
             _check_node(broker, name)
-            level = _wanted(same)
+            level = _wanted(node_resources)
         except Refused as refused:
             results.append(Altered(refused.code, refused.message, BROKER_LOGGER, name))
             continue
@@ -68,23 +69,29 @@ def change(broker: Broker, resources: Sequence[ResourceChange], validate_only: b
 
 
 def _check_node(broker: Broker, name: str) -> None:
-    own = broker.config.node_id
-    if name != str(own):
-        raise Refused(ErrorCode.INVALID_REQUEST, f"This is node {own}; ask node '{shown(name)}' for its own loggers.")
+    node_id = broker.config.node_id
+    if name != str(node_id):
+        raise Refused(
+            ErrorCode.INVALID_REQUEST, f"This is node {node_id}; ask node '{shown(name)}' for its own loggers."
+        )
 
 
-def _wanted(same: Sequence[ResourceChange]) -> str | None:
-    """The level that the resources with this node's name set; None if they have no operation."""
-    operations = same[0].configs
-    for one in operations:
-        if one.name != ROOT:
-            raise Refused(ErrorCode.INVALID_CONFIG, f"There is no logger '{shown(one.name)}'; the only one is {ROOT}.")
-        if one.config_operation != SET or one.value is None:
-            raise Refused(ErrorCode.INVALID_REQUEST, f"The level of the {ROOT} logger can only be set to a value.")
-        if one.value not in LEVEL_OF:
+def _wanted(node_resources: Sequence[ResourceChange]) -> str | None:
+    """Validate the resources that name this node, and return the level that they set, or None if they have no
+    operation."""
+    operations = node_resources[0].configs
+    for operation in operations:
+        if operation.name != ROOT:
             raise Refused(
-                ErrorCode.INVALID_CONFIG, f"'{shown(one.value)}' is not a log level; use one of {', '.join(LEVEL_OF)}."
+                ErrorCode.INVALID_CONFIG, f"There is no logger '{shown(operation.name)}'; the only one is {ROOT}."
             )
-    if len(same) > 1 or len(operations) > 1:
+        if operation.config_operation != SET or operation.value is None:
+            raise Refused(ErrorCode.INVALID_REQUEST, f"The level of the {ROOT} logger can only be set to a value.")
+        if operation.value not in LEVEL_OF:
+            raise Refused(
+                ErrorCode.INVALID_CONFIG,
+                f"'{shown(operation.value)}' is not a log level; use one of {', '.join(LEVEL_OF)}.",
+            )
+    if len(node_resources) > 1 or len(operations) > 1:
         raise Refused(ErrorCode.INVALID_REQUEST, "Each resource and each logger must appear at most once.")
     return operations[0].value if operations else None

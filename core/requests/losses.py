@@ -1,4 +1,4 @@
-"""DismissLosses: each broker answers for the losses that it has recorded."""
+"""This module handles DismissLosses. Each broker dismisses only the losses that it has recorded itself."""
 
 from typing import Any
 
@@ -12,7 +12,7 @@ from odradek.core.wire.losses import DismissLossesRequest, DismissLossesResponse
 
 
 def dismiss(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DismissLosses request (key 20030), when the change is durable."""
+    """Handle a DismissLosses request (key 20030), when the change is durable."""
     body: DismissLossesRequest = call.body
     set_aside = broker.replicas.set_aside
 

@@ -1,6 +1,9 @@
-"""Reads that follow an acknowledged EndTxn: they wait for its markers, which are written after the acknowledgement.
+"""This module delays reads that follow an acknowledged EndTxn until its markers are written, which happens after the
+acknowledgement.
 
-Knows: whether a transaction is ending, from its coordinator on this node or on another.  Does not know: what is read.
+A transaction is ending while its state is PrepareCommit or PrepareAbort.  The state is read directly from a coordinator
+on this node, and with DescribeTransactions from a coordinator on another node.
+
 Invariant: a read does not wait for a transaction that is known to be open, and waits at most `COMMIT_WAIT_MS`.
 """
 
@@ -32,12 +35,7 @@ Offering = tuple["Shard", int]
 
 
 class MarkerWait:
-    """A call that `then` serves when no awaited transaction is ending any more.  It looks again after pauses that
-    double.
-
-    `txn_ids` are awaited at their coordinator.  `offerings` are awaited until their marker is in the group's shard,
-    or their coordinator says that none is on its way.
-    """
+    """This is a parked call that waits until none of its transactions is ending. It polls, with pauses that double."""
 
     __slots__ = ("_asking", "_pause_ms", "_until", "broker", "call", "offerings", "then", "txn_ids")
 
@@ -47,8 +45,12 @@ class MarkerWait:
         self.broker = broker
         self.call = call
         self.then = then
+        """The handler that serves the call after the wait."""
         self.txn_ids = list(txn_ids)
+        """The transactional ids that are awaited at their coordinator on this node."""
         self.offerings = list(offerings)
+        """The producers with pending offsets. Each is awaited until its marker is in the group's shard, or until its
+        coordinator reports that no marker is on its way."""
         self._asking = 0
         self._pause_ms = 1
         self._until = 0
@@ -62,7 +64,7 @@ class MarkerWait:
             self.expire(now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Look again."""
+        """Poll again, and serve the call if the wait is over."""
         if self._is_over() or now.mono >= self._until:
             self._serve(out)
             return
@@ -80,11 +82,11 @@ class MarkerWait:
 
     def _is_over(self) -> bool:
         self.txn_ids = [txn_id for txn_id in self.txn_ids if self._is_ending(txn_id)]
-        self.offerings = [one for one in self.offerings if self._may_end(*one)]
+        self.offerings = [offering for offering in self.offerings if self._may_end(*offering)]
         return not self.txn_ids and not self.offerings
 
     def _is_ending(self, txn_id: str) -> bool | None:
-        """None if this node cannot tell."""
+        """Whether the transaction is ending, or None if this node does not serve its coordinator shard."""
         hosts = self.broker.transactions.shards.hosts
         topic = self.broker.topics.get(TRANSACTIONS_TOPIC)
         host = None if topic is None else hosts.get(txn_shard_of(txn_id, len(topic.leaders)))
@@ -103,8 +105,8 @@ class MarkerWait:
         serving = [host.shard for host in hosts.values() if host.shard.serving]
         return (topic is not None and len(serving) < len(topic.leaders)) or any(
             entry.producer_id == producer_id and entry.state in PREPARED
-            for one in serving
-            for entry in one.entries.active.values()
+            for txn_shard in serving
+            for entry in txn_shard.entries.active.values()
         )
 
     def _ask(self, now: Now, out: Out) -> None:
@@ -121,18 +123,18 @@ class MarkerWait:
                 Neighbour(self.broker, node, LANE).ask(request, 2 * COMMIT_WAIT_MS, self, now, out)
 
     def answered(self, body: DescribeTransactionsResponse, now: Now, out: Out) -> None:
-        """Another coordinator answered (see `links.Asker`)."""
+        """Stop waiting for the transactions that a remote coordinator reports as not ending (see `links.Asker`)."""
         self._asking -= 1
-        quiet = {
-            one.transactional_id
-            for one in body.transaction_states
-            if one.error_code in (ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
-            and one.transaction_state not in ENDING
+        not_ending = {
+            state.transactional_id
+            for state in body.transaction_states
+            if state.error_code in (ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
+            and state.transaction_state not in ENDING
         }
-        self.offerings = [(shard, pid) for shard, pid in self.offerings if shard.txn_ids.get(pid) not in quiet]
+        self.offerings = [(shard, pid) for shard, pid in self.offerings if shard.txn_ids.get(pid) not in not_ending]
         if self.broker.parked.get(self.call) is self and self._is_over():
             self._serve(out)
 
     def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """It is asked again after the pause."""
+        """A remote coordinator did not respond. The request is sent again after the pause."""
         self._asking -= 1

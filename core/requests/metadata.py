@@ -1,6 +1,9 @@
-"""Metadata, DescribeCluster, DescribeTopicPartitions, FindCoordinator: where topics, brokers and coordinators are.
+"""This module handles Metadata, DescribeCluster, DescribeTopicPartitions and FindCoordinator, with which clients find
+topics, brokers and coordinators.
 
-Knows: the address that each client is told.  Does not know: how topics are created (`topics`).
+Each client gets the broker addresses that it can reach.  Metadata and FindCoordinator may first create missing topics
+(`topics.py`).
+
 Invariant: a partition is shown only when it can be written and read at once.
 """
 
@@ -46,7 +49,8 @@ from odradek.core.wire.schema import maker
 GROUP_KEY, TRANSACTION_KEY, SHARE_KEY = 0, 1, 2
 SHARE_KEY_SINCE, SHARE_KEY_FORM = 6, r"(?s).+:[A-Za-z0-9_-]{22}:[0-9]{1,10}"
 TOO_FEW_MS = 3_000
-"""How long clients wait for more brokers to start, before they are told that there are too few for consumer groups."""
+"""How long clients retry FindCoordinator while there are too few brokers for the coordinator's topic, before they get a
+final error."""
 
 TOO_FEW = (
     "{} cannot be used: {}.replication.factor is larger than the number of brokers: start more brokers, or set a"
@@ -61,7 +65,7 @@ COORDINATED = {
 """By key type: the topic, the partition of a key, the name of the feature, and the prefix of the topic's settings."""
 
 NOT_ASKED = -(2**31)
-"""The authorized operations, if the client did not ask for them."""
+"""The value of the authorized operations if the client did not request them."""
 
 TOPIC, CLUSTER = ResourceType.TOPIC, ResourceType.CLUSTER
 DENIED = ErrorCode.TOPIC_AUTHORIZATION_FAILED
@@ -75,7 +79,7 @@ _located = maker(Coordinator)
 
 
 def metadata(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a Metadata request (key 3), when the topics that it creates can be used."""
+    """Handle a Metadata request (key 3), when the topics that it creates can be used."""
     body: MetadataRequest = call.body
     broker.turns.begin(now)
     if body.topics is None or (call.version == 0 and not body.topics):
@@ -87,8 +91,8 @@ def metadata(broker: Broker, call: Call, now: Now, out: Out) -> None:
     if not unknown:
         _answer(broker, call, {}, out)
         return
-    most = broker.limits.auto_created_topics_per_request
-    missing = list(islice((name for name in unknown if why_invalid(name) is None), most))
+    topics_max = broker.limits.auto_created_topics_per_request
+    missing = list(islice((name for name in unknown if why_invalid(name) is None), topics_max))
     denied = {name: DENIED for name in missing if not is_creatable_by(broker, call, name, out)}
     missing = [name for name in missing if name not in denied]
     if missing:
@@ -121,22 +125,26 @@ def _on_cluster(broker: Broker, call: Call) -> int:
 
 
 def _answer(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
-    wanted = call.body.topics
+    """Send the Metadata response, over several turns if it is large. `errors` has the topics that could not be
+    created."""
+    requested_topics = call.body.topics
     items: Callable[[], Iterable[Any]]
     describe: Callable[[Any, Out], tuple[Any, int]]
-    if wanted is None or (call.version == 0 and not wanted):
+    if requested_topics is None or (call.version == 0 and not requested_topics):
         items, describe = partial(sorted, broker.topics), partial(_any_topic, broker, call)
         work = TOPIC_WORK * len(broker.topics) + PARTITION_WORK * broker.metadata.image.partition_count
     else:
-        work = TOPIC_WORK * len(wanted)
-        for one in wanted if work <= broker.limits.work_per_turn else ():
-            topic = broker.topic_of(one.name, one.topic_id, one.topic_id != NO_TOPIC_ID)
+        work = TOPIC_WORK * len(requested_topics)
+        for requested in requested_topics if work <= broker.limits.work_per_turn else ():
+            topic = broker.topic_of(requested.name, requested.topic_id, requested.topic_id != NO_TOPIC_ID)
             work += 0 if topic is None else PARTITION_WORK * len(topic.leaders)
         if fits_turn(broker.turns, work):
-            topics = tuple([_topic(broker, call, one, errors, out) for one in _once(wanted)])
+            topics = tuple(
+                [_topic(broker, call, requested_topic, errors, out) for requested_topic in _once(requested_topics)]
+            )
             broker.reply(call, _response(broker, call, topics), out)
             return
-        items, describe = partial(_once, wanted), partial(_named_topic, broker, call, errors)
+        items, describe = partial(_once, requested_topics), partial(_named_topic, broker, call, errors)
     reply_listed(broker, call, ListedResponse("topics", items, describe, partial(_response, broker, call)), work, out)
 
 
@@ -156,7 +164,8 @@ def _response(broker: Broker, call: Call, topics: tuple[MetadataResponseTopic, .
 
 
 def _once(wanted: tuple[MetadataRequestTopic, ...]) -> list[MetadataRequestTopic]:
-    """Each topic once, as in Kafka: a request that names a large topic many times gets no larger response."""
+    """Return each requested topic once, as Kafka does, so that naming a large topic many times does not enlarge the
+    response."""
     return list({(topic.name, topic.topic_id): topic for topic in wanted}.values())
 
 
@@ -174,15 +183,15 @@ def _named_topic(
 
 
 def _topic(
-    broker: Broker, call: Call, wanted: MetadataRequestTopic, errors: dict[str, ErrorCode], out: Out
+    broker: Broker, call: Call, requested: MetadataRequestTopic, errors: dict[str, ErrorCode], out: Out
 ) -> MetadataResponseTopic:
-    by_id = wanted.topic_id != NO_TOPIC_ID
-    topic = broker.topic_of(wanted.name or "", wanted.topic_id, by_id)
-    known = topic.name if topic is not None else None if by_id else wanted.name
-    denied = known is not None and not broker.authorizer.admits(call, Operation.DESCRIBE, TOPIC, known, out)
+    by_id = requested.topic_id != NO_TOPIC_ID
+    topic = broker.topic_of(requested.name or "", requested.topic_id, by_id)
+    known_name = topic.name if topic is not None else None if by_id else requested.name
+    denied = known_name is not None and not broker.authorizer.admits(call, Operation.DESCRIBE, TOPIC, known_name, out)
     operations = NOT_ASKED
-    if call.body.include_topic_authorized_operations and known is not None and not denied:
-        operations = broker.authorizer.operations(call.session, TOPIC, known)
+    if call.body.include_topic_authorized_operations and known_name is not None and not denied:
+        operations = broker.authorizer.operations(call.session, TOPIC, known_name)
     if topic is not None and not denied:
         return _shown_topic(
             name=topic.name,
@@ -195,21 +204,21 @@ def _topic(
         code = DENIED
     elif by_id:
         code = ErrorCode.UNKNOWN_TOPIC_ID
-    elif wanted.name is None:
+    elif requested.name is None:
         code = ErrorCode.INVALID_REQUEST
-    elif why_invalid(wanted.name) is not None:
+    elif why_invalid(requested.name) is not None:
         code = ErrorCode.INVALID_TOPIC_EXCEPTION
     else:
-        code = errors.get(wanted.name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    name = None if by_id and call.version >= 12 else wanted.name or ""
-    return _shown_topic(error_code=code, name=name, topic_id=wanted.topic_id, topic_authorized_operations=operations)
+        code = errors.get(requested.name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    name = None if by_id and call.version >= 12 else requested.name or ""
+    return _shown_topic(error_code=code, name=name, topic_id=requested.topic_id, topic_authorized_operations=operations)
 
 
 def _partition(broker: Broker, topic: Topic, index: int) -> MetadataResponsePartition:
     image = broker.metadata.image
     state = image.topics_by_id[topic.id].partitions[index]
-    own = topic.leaders[index]
-    leader = NO_LEADER if own is not None and own.failure is not None else state.leader
+    local_leader = topic.leaders[index]
+    leader = NO_LEADER if local_leader is not None and local_leader.failure is not None else state.leader
     return _shown_partition(
         error_code=ErrorCode.LEADER_NOT_AVAILABLE if leader == NO_LEADER else ErrorCode.NONE,
         partition_index=index,
@@ -220,13 +229,15 @@ def _partition(broker: Broker, topic: Topic, index: int) -> MetadataResponsePart
         offline_replicas=tuple(
             node
             for node in state.replicas
-            if node not in image.brokers or image.brokers[node].fenced or (own is not None and own.failure is not None)
+            if node not in image.brokers
+            or image.brokers[node].fenced
+            or (local_leader is not None and local_leader.failure is not None)
         ),
     )
 
 
 def describe_cluster(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeCluster request (key 60)."""
+    """Handle a DescribeCluster request (key 60)."""
     body = call.body
     response = DescribeClusterResponse(endpoint_type=ENDPOINT_BROKERS, cluster_id=broker.cluster_id)
     if call.version >= 1 and body.endpoint_type != ENDPOINT_BROKERS:
@@ -248,7 +259,7 @@ def describe_cluster(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def describe_topic_partitions(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeTopicPartitions request (key 75): topics by name, a page of partitions at a time (KIP-966)."""
+    """Handle a DescribeTopicPartitions request (key 75): topics by name, a page of partitions at a time (KIP-966)."""
     body: DescribeTopicPartitionsRequest = call.body
     names = sorted({topic.name for topic in body.topics}) if body.topics else _visible(broker, call)
     cursor = body.cursor
@@ -289,22 +300,22 @@ def _unknown(name: str, code: ErrorCode, operations: int = NOT_ASKED) -> Describ
     return DescribeTopicPartitionsResponseTopic(error_code=code, name=name, topic_authorized_operations=operations)
 
 
-def _described(broker: Broker, call: Call, topic: Topic, shown: range) -> DescribeTopicPartitionsResponseTopic:
+def _described(broker: Broker, call: Call, topic: Topic, indexes: range) -> DescribeTopicPartitionsResponseTopic:
     states = broker.metadata.image.topics_by_id[topic.id].partitions
     partitions = []
-    for index in shown:
-        told = _partition(broker, topic, index)
+    for index in indexes:
+        partition = _partition(broker, topic, index)
         partitions.append(
             DescribeTopicPartitionsResponsePartition(
-                error_code=told.error_code,
-                partition_index=told.partition_index,
-                leader_id=told.leader_id,
-                leader_epoch=told.leader_epoch,
-                replica_nodes=told.replica_nodes,
-                isr_nodes=told.isr_nodes,
+                error_code=partition.error_code,
+                partition_index=partition.partition_index,
+                leader_id=partition.leader_id,
+                leader_epoch=partition.leader_epoch,
+                replica_nodes=partition.replica_nodes,
+                isr_nodes=partition.isr_nodes,
                 eligible_leader_replicas=states[index].elr,
                 last_known_elr=states[index].last_known_elr,
-                offline_replicas=told.offline_replicas,
+                offline_replicas=partition.offline_replicas,
             )
         )
     return DescribeTopicPartitionsResponseTopic(
@@ -317,7 +328,7 @@ def _described(broker: Broker, call: Call, topic: Topic, shown: range) -> Descri
 
 
 def find_coordinator(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a FindCoordinator request (key 10); the first one of its key type creates the topic."""
+    """Handle a FindCoordinator request (key 10); the first one of its key type creates the topic."""
     body: FindCoordinatorRequest = call.body
     usable = body.key_type != TRANSACTION_KEY or level.reached(broker.metadata.image, level.TRANSACTIONS)
     usable = usable and (body.key_type != SHARE_KEY or _knows_share_keys(broker, call))
@@ -332,15 +343,16 @@ def _knows_share_keys(broker: Broker, call: Call) -> bool:
 
 
 def _found(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
+    """Send the FindCoordinator response. `errors` has the coordinator's topic if it could not be created."""
     body: FindCoordinatorRequest = call.body
     keys = body.coordinator_keys if call.version >= 4 else (body.key,)
-    found = tuple(_coordinator(broker, call, key, body.key_type) for key in keys)
+    coordinators = tuple(_coordinator(broker, call, key, body.key_type) for key in keys)
     if body.key_type in COORDINATED:
-        _explain(broker, call, found, errors, out)
+        _explain(broker, call, coordinators, errors, out)
     if call.version >= 4:
-        broker.reply(call, FindCoordinatorResponse(coordinators=found), out)
+        broker.reply(call, FindCoordinatorResponse(coordinators=coordinators), out)
         return
-    only = found[0]
+    only = coordinators[0]
     response = FindCoordinatorResponse(
         error_code=only.error_code,
         error_message=only.error_message,
@@ -352,33 +364,34 @@ def _found(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -
 
 
 def _explain(
-    broker: Broker, call: Call, found: tuple[Coordinator, ...], errors: dict[str, ErrorCode], out: Out
+    broker: Broker, call: Call, coordinators: tuple[Coordinator, ...], errors: dict[str, ErrorCode], out: Out
 ) -> None:
-    """Tell why there are no coordinators, if there are fewer brokers than their topic needs for its replicas.
+    """Add the reason to the results if there are no coordinators because their topic needs more replicas than there are
+    brokers.
 
-    More brokers may be about to start, so at first clients are told to retry.  After `TOO_FEW_MS` they get an error
-    that every client takes as final.  Kafka lets them retry without end.
+    More brokers may be about to start, so at first clients get a retriable error.  After `TOO_FEW_MS` they get an error
+    that every client treats as final.  Kafka lets them retry without end.
     """
     name, _, feature, prefix = COORDINATED[call.body.key_type]
-    told = broker.uncreated_told
+    reported = broker.uncreated_told
     if errors.get(name) != ErrorCode.INVALID_REPLICATION_FACTOR:
-        if name in told and name in broker.topics:
+        if name in reported and name in broker.topics:
             out.note(f"{feature} can be used now", level="warning")
-            del told[name]
+            del reported[name]
         return
     factor, brokers = default_shape(name, broker.config)[1], len(broker.metadata.image.brokers)
     if brokers >= factor > len(broker.metadata.image.live_brokers()):
-        for one in found:  # As in a rolling restart: clients must retry.
-            one.error_message = f"{name} is created when {factor} brokers run: start those that are stopped"
+        for coordinator in coordinators:  # As in a rolling restart: clients must retry.
+            coordinator.error_message = f"{name} is created when {factor} brokers run: start those that are stopped"
         return
     why = TOO_FEW.format(feature, prefix)
-    if name not in told and call.received - broker.uncreated.setdefault(name, call.received) >= TOO_FEW_MS * MS:
-        told[name] = None
+    if name not in reported and call.received - broker.uncreated.setdefault(name, call.received) >= TOO_FEW_MS * MS:
+        reported[name] = None
         out.note(why, level="error", factor=factor, brokers=brokers)
-    for one in found:
-        one.error_message = f"{why} (replicas: {factor}, brokers: {brokers})"
-        if name in told:
-            one.error_code = ErrorCode.INVALID_REQUEST
+    for coordinator in coordinators:
+        coordinator.error_message = f"{why} (replicas: {factor}, brokers: {brokers})"
+        if name in reported:
+            coordinator.error_code = ErrorCode.INVALID_REQUEST
 
 
 def _coordinator(broker: Broker, call: Call, key: str, key_type: int) -> Coordinator:

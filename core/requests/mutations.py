@@ -1,6 +1,8 @@
-"""The quota on partitions that a client creates and deletes (KIP-599).
+"""This module enforces the quota on the partitions that a client creates and deletes (KIP-599).
 
-The active controller charges each API that declares a `PartitionQuota`, before it decides the request.
+The active controller charges each API that declares a `PartitionQuota`, before it decides the request.  Topics that
+fail are refunded when the response is sent.
+
 Invariant: only partitions that were changed stay charged; one topic may overdraw the allowance.
 """
 
@@ -23,7 +25,7 @@ EXCEEDED: Final = f"The quota {MUTATION_RATE} is used up: try again after the th
 
 
 def metered(quota: PartitionQuota, handler: Handler) -> Handler:
-    """A handler of the controller, behind the quota.  What brokers ask for themselves is not charged."""
+    """Wrap a handler of the controller in the quota. Requests that brokers send on their own behalf are not charged."""
 
     def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         if broker.access.quotas and isinstance(call.session, DecidedSession | EnvelopeSession):
@@ -97,7 +99,8 @@ def _settle(
     response: Any,
     out: Out,
 ) -> None:
-    failed = sum(charged.pop(one.name, 0) for one in getattr(response, answered.told) if one.error_code)
+    """Refund the topics that failed, and add the throttled topics and the throttle time to the response."""
+    failed = sum(charged.pop(result.name, 0) for result in getattr(response, answered.told) if result.error_code)
     allowance.paid -= int(failed * allowance.price)
     add_refused(response, answered, refused, call.version, ErrorCode.THROTTLING_QUOTA_EXCEEDED, EXCEEDED)
     response.throttle_time_ms = delay_ms(allowance.paid, call.received)

@@ -1,6 +1,6 @@
-"""Where to ask instead: the current leaders of partitions that refused a client's request (KIP-951).
+"""This module adds the current leaders to a response that rejects partitions, so that the client can retry at the right
+broker without a Metadata request (KIP-951).
 
-Knows: which node leads a partition now, in which epoch, and its address.  Does not know: what was asked.
 Invariant: a leader is named only with an address that this client can reach.
 """
 
@@ -19,22 +19,23 @@ def name_leaders(
     leader: Callable[..., Any],
     endpoint: Callable[..., Any],
 ) -> tuple[Any, ...]:
-    """Put the current leader into the result of each partition that was refused because of its leader, and return the
-    endpoints of these nodes.
+    """Put the current leader into the result of each partition that was rejected with NOT_LEADER_OR_FOLLOWER or
+    FENCED_LEADER_EPOCH, and return the endpoints of those leaders.
 
-    `refused` holds (topic, index, result); `leader` and `endpoint` are the response's classes for the two.  This node
-    names itself only to a client that knows it in an older epoch, never to a client that it sends to another node.
+    `refused` holds (topic, partition index, result).  `leader` and `endpoint` are the response's classes for a current
+    leader and for a node endpoint.  This node names itself only to a client that has an older leader epoch, never
+    together with NOT_LEADER_OR_FOLLOWER.
     """
-    nodes = {one[0]: one for one in broker.reachable(session)}
+    nodes = {address[0]: address for address in broker.reachable(session)}
     named = {}
     for topic, index, result in refused:
         is_fenced = result.error_code == ErrorCode.FENCED_LEADER_EPOCH
         if not is_fenced and result.error_code != ErrorCode.NOT_LEADER_OR_FOLLOWER:
             continue
-        known = None if topic is None else broker.metadata.image.topics_by_id.get(topic.id)
-        if known is None or not 0 <= index < len(known.partitions):
+        topic_image = None if topic is None else broker.metadata.image.topics_by_id.get(topic.id)
+        if topic_image is None or not 0 <= index < len(topic_image.partitions):
             continue
-        state = known.partitions[index]
+        state = topic_image.partitions[index]
         if state.leader in nodes and (is_fenced or state.leader != broker.config.node_id):
             result.current_leader = leader(leader_id=state.leader, leader_epoch=state.leader_epoch)
             named[state.leader] = nodes[state.leader]

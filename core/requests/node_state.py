@@ -1,14 +1,14 @@
-"""What a node reports about itself to `odradek cluster health`: the value of a setting that exists only when it is the
-one that a DescribeConfigs request names.
+"""This module builds the report that a node gives about itself to `odradek cluster health`.
 
-Knows: where a node keeps these facts.  Does not know: how they are judged.
-Invariant: the answer needs no other node, so it also comes without a quorum.  Its size is bounded.
+The report is the value of a pseudo-setting, which exists only when a DescribeConfigs request names it and nothing else.
+DescribeConfigs is used because it is served on every listener, needs a right on the cluster, and other brokers ignore a
+name that they do not know.  The value is a JSON object; a later release may add fields.  The command judges the report.
 
-DescribeConfigs is served on every listener, needs a right on the cluster, and other brokers ignore a name that they do
-not know.  The value is a JSON object; a later release may add fields.
+The right on the cluster does not include the names of topics.  A topic that the client may not describe keeps its
+entries, so that the health check counts them, but under a placeholder name.  The names of Kafka's internal topics are
+no secret, and stay.
 
-That right does not include the names of topics.  A topic that the client may not describe keeps its rows, so that
-health counts them, but under a placeholder.  The names of Kafka's internal topics are no secret, and stay.
+Invariant: the response needs no other node, so it also comes without a quorum.  Its size is bounded.
 """
 
 import json
@@ -35,6 +35,7 @@ from odradek.core.wire.configs import (
 )
 
 QUARANTINED_MAX: Final = 1000
+"""The most entries in each list of quarantined, waiting, unreadable or stranded partitions."""
 
 
 def is_asked(request: DescribeConfigsRequest) -> bool:
@@ -48,15 +49,15 @@ def is_asked(request: DescribeConfigsRequest) -> bool:
 def response(broker: Broker, session: Session, request: DescribeConfigsRequest) -> DescribeConfigsResponse:
     """The state of this node, whichever node the request names."""
     state = _state(broker, partial(_visible_name, broker, session))
-    row = DescribeConfigsResourceResult(name=NODE_STATE, value=json.dumps(state), read_only=True)
+    setting = DescribeConfigsResourceResult(name=NODE_STATE, value=json.dumps(state), read_only=True)
     name = request.resources[0].resource_name
-    result = DescribeConfigsResult(resource_type=BROKER_RESOURCE, resource_name=name, configs=(row,))
+    result = DescribeConfigsResult(resource_type=BROKER_RESOURCE, resource_name=name, configs=(setting,))
     return DescribeConfigsResponse(results=(result,))
 
 
 def _visible_name(broker: Broker, session: Session, name: str) -> str:
-    """The name of a topic, or a placeholder if the client may not describe it.  The placeholder ends with a part of the
-    topic's id, so that the rows of different topics stay apart and those from different nodes match."""
+    """Return the name of a topic, or a placeholder if the client may not describe it. The placeholder ends with a part
+    of the topic's id, so that the entries of different topics stay apart and those from different nodes match."""
     if name in INTERNAL_TOPICS or broker.authorizer.allows(session, Operation.DESCRIBE, ResourceType.TOPIC, name):
         return name
     topic = broker.metadata.image.topics.get(name)
@@ -73,7 +74,7 @@ def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, obje
     metadata, raft = broker.metadata, broker.metadata.raft
     assert raft is not None, "it exists before any connection is accepted"
     replicas, set_aside = broker.replicas.by_partition, broker.replicas.set_aside
-    damaged = [key for key, one in replicas.items() if one.log.quarantined]
+    damaged = [key for key, replica in replicas.items() if replica.log.quarantined]
     losses = [] if set_aside is None else set_aside.losses.undismissed
     return {
         "node": broker.config.node_id,
@@ -82,8 +83,8 @@ def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, obje
         "machine": broker.config.broker_machine,
         "leader": raft.leader if metadata.is_led else -1,
         "voters": [
-            [one.key.id, next((str(Address(end.host, end.port)) for end in one.endpoints), None)]
-            for one in raft.voters.voters
+            [voter.key.id, next((str(Address(end.host, end.port)) for end in voter.endpoints), None)]
+            for voter in raft.voters.voters
         ],
         "disk_full": broker.store.committer.fullness.full,
         "disk": [broker.config.log_dirs[0], *broker.space],
@@ -109,14 +110,14 @@ def _bucket(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, obj
     if broker.tiering is None:
         return None
     failing, backlog = broker.tiering.calls.condition.failing, broker.tiering.backlog
-    unreadable = nsmallest(QUARANTINED_MAX, broker.tiering.checks.unreadable(), key=lambda row: row.is_local)
+    unreadable = nsmallest(QUARANTINED_MAX, broker.tiering.checks.unreadable(), key=lambda entry: entry.is_local)
     return {
         "incarnation": broker.metadata.image.incarnation.hex(),
-        "failing": [[name, one.why, one.detail] for name, one in failing.items()],
+        "failing": [[name, failure.why, failure.detail] for name, failure in failing.items()],
         "pending": backlog.bytes,
         "behind_ms": backlog.waited_ms if backlog.is_behind else None,
         "url": broker.config.remote_storage_url or "",
-        "unreadable": [row._replace(topic=visible_name(row.topic)) for row in unreadable],
+        "unreadable": [entry._replace(topic=visible_name(entry.topic)) for entry in unreadable],
         "disputed": broker.tiering.is_disputed,
         "stranded": [
             [visible_name(broker.topics_by_id[led.partition.topic_id].name), led.partition.partition]

@@ -1,6 +1,9 @@
-"""ListOffsets, OffsetForLeaderEpoch: the ends of logs, and offsets for timestamps and epochs.
+"""This module handles ListOffsets and OffsetForLeaderEpoch, which return the ends of logs and the offsets for
+timestamps and epochs.
 
-Knows: the special timestamps and their answers.  Does not know: how a log is searched (`log.lookup`).
+The start and the end of a log are known in memory.  A lookup by time reads files or the object store (`log.lookup`), so
+ListOffsets runs as a task that can wait for reads and span several turns.
+
 Invariant: no offset above the high watermark is returned, and no end below one that an earlier leader returned
 (KIP-207).  With read_committed the end is the last stable offset, for timestamps too (KAFKA-5522).
 """
@@ -48,7 +51,7 @@ SINCE = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING
 1023)."""
 
 STARTS = (EARLIEST, EARLIEST_LOCAL)
-"""The answers to these do not depend on records that are being written."""
+"""The special timestamps whose results do not depend on records that are being written."""
 
 EPOCH_SINCE = 4
 NOT_AVAILABLE_SINCE = 5
@@ -65,7 +68,7 @@ _partition_response = maker(ListOffsetsPartitionResponse)
 
 
 class RecordSearch(Protocol):
-    """A `TimeLookup`, or one in both tiers."""
+    """This is the interface of a lookup by time: a `TimeLookup` in the local log, or a lookup in both tiers."""
 
     def next(self) -> Probe | CandidateBatch | FoundRecord | None: ...
 
@@ -75,8 +78,8 @@ class RecordSearch(Protocol):
 
 
 class ListOffsetsCall:
-    """A ListOffsets request in progress (see `work.Task`): first the partitions in `unseen` are looked at, then the
-    `lookups` read files.  `budget` is the work that they may still spend on records."""
+    """This is a ListOffsets request in progress (see `work.Task`). It first resolves the partitions that need no reads,
+    and then runs the lookups by time, one after the other."""
 
     __slots__ = ("behind", "broker", "budget", "call", "late", "lookups", "partial", "reading", "response", "unseen")
 
@@ -85,13 +88,19 @@ class ListOffsetsCall:
         self.call = call
         self.response = ListOffsetsResponse()
         self.unseen: deque[tuple[str, ListOffsetsPartition, ListOffsetsPartitionResponse]] = deque()
+        """The partitions that have not been examined yet: topic name, request and result."""
         self.lookups: deque[tuple[Leader, RecordSearch, ListOffsetsPartitionResponse]] = deque()
+        """The lookups by time that are not finished. The first is in progress."""
         self.behind: dict[Leader, None] = {}
+        """The leaders that were still catching up when their partitions were examined (KIP-207)."""
         self.reading: tuple[int, Probe] | None = None
+        """The ticket and the range of the file read in progress."""
         self.late = False
         """The time to wait for the object store is over."""
         self.partial: Sliced[Any] | None = None
+        """The search in the records of a batch, if the end of a turn has interrupted it."""
         self.budget = broker.limits.request_work_floor
+        """The work that the lookups may still spend on searching records."""
 
     def go_on(self, now: Now, out: Out) -> None:
         """Continue, now or in the next turn."""
@@ -101,9 +110,9 @@ class ListOffsetsCall:
         """Do one lookup after the other, and answer when none is left.  A task also ends when it waits for a read."""
         turns = self.broker.turns
         while self.unseen:
-            name, asked, result = self.unseen.popleft()
+            name, requested, result = self.unseen.popleft()
             try:
-                _look(self.broker, self.call, name, asked, result, self)
+                _look(self.broker, self.call, name, requested, result, self)
             except Refused as refused:
                 result.error_code = refused.code
             turns.left -= PARTITION_WORK
@@ -150,21 +159,21 @@ class ListOffsetsCall:
         if leader.failure is not None:
             result.error_code = leader.failure
             return True
-        found = lookup.next()
-        if isinstance(found, Probe):
+        step = lookup.next()
+        if isinstance(step, Probe):
             token = self.broker.expect_read(self)
-            self.reading = (token.ticket, found)
-            self.broker.turns.left -= READ_WORK + found.size // READ_BYTES_PER_WORK
-            out.do(Read(found.file, found.at, found.size, token))
+            self.reading = (token.ticket, step)
+            self.broker.turns.left -= READ_WORK + step.size // READ_BYTES_PER_WORK
+            out.do(Read(step.file, step.at, step.size, token))
             return False
-        if isinstance(found, CandidateBatch):
+        if isinstance(step, CandidateBatch):
             if self.budget > 0:
-                self._search(leader, lookup, found, out)
+                self._search(leader, lookup, step, out)
                 return False
-            out.note(OVER_BUDGET, level="warning", log=leader.log.name, offset=found.header.base_offset)
+            out.note(OVER_BUDGET, level="warning", log=leader.log.name, offset=step.header.base_offset)
             result.error_code = ErrorCode.REQUEST_TIMED_OUT
-        elif found is not None:
-            _tell(result, found.offset, found.timestamp, found.leader_epoch, self.call.version)
+        elif step is not None:
+            _tell(result, step.offset, step.timestamp, step.leader_epoch, self.call.version)
         elif leader in self.behind:
             # The leader was still catching up when the lookup began, even if it is not any more.
             result.error_code = not_available(self.call.version)
@@ -179,16 +188,16 @@ class ListOffsetsCall:
         before = turns.spent
         self.partial = self.partial or candidate.search()
         try:
-            found = turns.compute(self.partial)
+            record = turns.compute(self.partial)
         except Interrupted:
             return
         except Refused:
             out.note("records of a batch cannot be read", log=leader.log.name, offset=candidate.header.base_offset)
-            found = None
+            record = None
         finally:
             self.budget -= turns.spent - before + READ_WORK
         self.partial = None
-        lookup.searched(found)
+        lookup.searched(record)
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """A part of a segment was read."""
@@ -219,41 +228,45 @@ class ListOffsetsCall:
 
 
 def list_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ListOffsets request (key 2).  If it may find the latest records, it is served when those are committed;
+    """Handle a ListOffsets request (key 2).  If it may find the latest records, it is served when those are committed;
     with read_committed, also the markers that are on their way."""
     body: ListOffsetsRequest = call.body
-    sought = [
-        broker.led(topic.name, asked.partition_index)
+    leaders = [
+        broker.led(topic.name, requested.partition_index)
         for topic in body.topics
-        for asked in topic.partitions
-        if asked.timestamp not in STARTS
+        for requested in topic.partitions
+        if requested.timestamp not in STARTS
     ]
     timeout_ms = body.timeout_ms if call.version >= TIMEOUT_SINCE else COMMIT_WAIT_MS
     then: Handler = _list
     if body.isolation_level == READ_COMMITTED:
-        then = after_markers(sought, min(timeout_ms, MARKER_WAIT_MS), _list)
-    when_committed(broker, call, sought, timeout_ms, then, now, out)
+        then = after_markers(leaders, min(timeout_ms, MARKER_WAIT_MS), _list)
+    when_committed(broker, call, leaders, timeout_ms, then, now, out)
 
 
 def _list(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: ListOffsetsRequest = call.body
-    looking = ListOffsetsCall(broker, call)
+    task = ListOffsetsCall(broker, call)
     twice = _named_twice(body)
     topics = []
     for topic in body.topics:
         results = []
-        for asked in {one.partition_index: one for one in topic.partitions}.values() if twice else topic.partitions:
-            result = _partition_response(partition_index=asked.partition_index)
+        for requested in (
+            {partition.partition_index: partition for partition in topic.partitions}.values()
+            if twice
+            else topic.partitions
+        ):
+            result = _partition_response(partition_index=requested.partition_index)
             results.append(result)
-            if (topic.name, asked.partition_index) in twice:
+            if (topic.name, requested.partition_index) in twice:
                 result.error_code = ErrorCode.INVALID_REQUEST
             else:
-                looking.unseen.append((topic.name, asked, result))
+                task.unseen.append((topic.name, requested, result))
         topics.append(ListOffsetsTopicResponse(name=topic.name, partitions=tuple(results)))
-    looking.response.topics = tuple(topics)
-    looking.go_on(now, out)
-    if call.answer is None and not broker.park(call, looking, None):
-        looking.abandon(out)
+    task.response.topics = tuple(topics)
+    task.go_on(now, out)
+    if call.answer is None and not broker.park(call, task, None):
+        task.abandon(out)
         call.session.close(out)
 
 
@@ -272,42 +285,42 @@ def _look(
     broker: Broker,
     call: Call,
     name: str,
-    asked: ListOffsetsPartition,
+    requested: ListOffsetsPartition,
     result: ListOffsetsPartitionResponse,
-    looking: ListOffsetsCall,
+    task: ListOffsetsCall,
 ) -> None:
-    """Answer for one partition, or add a lookup in its files.  Raises Refused."""
-    timestamp = asked.timestamp
+    """Fill in the result for one partition, or queue a lookup in its files. Raises Refused."""
+    timestamp = requested.timestamp
     if timestamp < EARLIEST_PENDING_UPLOAD or call.version < SINCE.get(timestamp, 0):
         raise Refused(ErrorCode.UNSUPPORTED_VERSION)
-    leader = broker.leader_of(name, asked.partition_index)
-    check(leader, asked.current_leader_epoch)
+    leader = broker.leader_of(name, requested.partition_index)
+    check(leader, requested.current_leader_epoch)
     log = leader.log
-    isolated = call.body.isolation_level == READ_COMMITTED
-    if isolated and log.rebuild is not None:
+    read_committed = call.body.isolation_level == READ_COMMITTED
+    if read_committed and log.rebuild is not None:
         raise Refused(not_available(call.version))
-    end = log.stable(leader.high) if isolated else leader.high
+    end = log.stable(leader.high) if read_committed else leader.high
     if leader.catching_up:
-        looking.behind[leader] = None
+        task.behind[leader] = None
     if timestamp == LATEST:
         if leader.catching_up:
             raise Refused(not_available(call.version))
-        _end(result, end, leader, asked, call.version)
+        _end(result, end, leader, requested, call.version)
     elif log.config.tiered and timestamp in (EARLIEST, LATEST_TIERED, EARLIEST_PENDING_UPLOAD) and call.version:
         _tiered(result, log, timestamp, call.version)
     elif log.tier is not None and (timestamp >= 0 or timestamp == MAX_TIMESTAMP):
         lookup = broker.use_tiering().lookup(log, timestamp if timestamp >= 0 else None, end)
-        looking.lookups.append((leader, lookup, result))
+        task.lookups.append((leader, lookup, result))
     elif timestamp in STARTS:
-        _end(result, log.start, leader, asked, call.version)
+        _end(result, log.start, leader, requested, call.version)
     elif timestamp == MAX_TIMESTAMP:
-        looking.lookups.append((leader, log.by_max_time(end), result))
+        task.lookups.append((leader, log.by_max_time(end), result))
     elif timestamp >= 0:
-        looking.lookups.append((leader, log.by_time(timestamp, end), result))
+        task.lookups.append((leader, log.by_time(timestamp, end), result))
 
 
 def _tiered(result: ListOffsetsPartitionResponse, log: Log, timestamp: int, version: int) -> None:
-    """The offsets that a tier changes (KIP-405, KIP-1005, KIP-1023)."""
+    """Fill in the result for a special timestamp that depends on tiered storage (KIP-405, KIP-1005, KIP-1023)."""
     tier = log.tier
     if timestamp != LATEST_TIERED:
         offset = log.earliest if tier is None or timestamp == EARLIEST else max(tier.end, log.earliest)
@@ -322,11 +335,11 @@ def not_available(version: int) -> ErrorCode:
 
 
 def _end(
-    result: ListOffsetsPartitionResponse, offset: int, leader: Leader, asked: ListOffsetsPartition, version: int
+    result: ListOffsetsPartitionResponse, offset: int, leader: Leader, requested: ListOffsetsPartition, version: int
 ) -> None:
     """Put the start or the end of the log into the result.  It has no timestamp."""
     if version == 0:
-        result.old_style_offsets = _old_style(leader, asked)
+        result.old_style_offsets = _old_style(leader, requested)
         return
     epoch = leader.log.epochs.at(offset)
     _tell(result, offset, NO_TIMESTAMP, leader.epoch if epoch == NO_EPOCH else epoch, version)
@@ -343,34 +356,34 @@ def _tell(result: ListOffsetsPartitionResponse, offset: int, timestamp: int, epo
         result.leader_epoch = epoch
 
 
-def _old_style(leader: Leader, asked: ListOffsetsPartition) -> tuple[int, ...]:
-    """Version 0 asks for several offsets, newest first.  Here it gets the two ends, at most `max_num_offsets` of
-    them."""
-    ends = [leader.high, leader.log.earliest] if asked.timestamp == LATEST else [leader.log.earliest]
-    return tuple(dict.fromkeys(ends))[: max(0, asked.max_num_offsets)]
+def _old_style(leader: Leader, requested: ListOffsetsPartition) -> tuple[int, ...]:
+    """Return the offsets for version 0, which requests several, newest first. It gets at most the two ends of the log,
+    and at most `max_num_offsets`."""
+    ends = [leader.high, leader.log.earliest] if requested.timestamp == LATEST else [leader.log.earliest]
+    return tuple(dict.fromkeys(ends))[: max(0, requested.max_num_offsets)]
 
 
 def offset_for_leader_epoch(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an OffsetForLeaderEpoch request (key 23): where an epoch ended (KIP-101, KIP-279)."""
+    """Handle an OffsetForLeaderEpoch request (key 23): where an epoch ended (KIP-101, KIP-279)."""
     body: OffsetForLeaderEpochRequest = call.body
     topics = tuple(
         OffsetForLeaderTopicResult(
             topic=topic.topic,
-            partitions=tuple(_epoch_end(broker, topic.topic, asked) for asked in topic.partitions),
+            partitions=tuple(_epoch_end(broker, topic.topic, requested) for requested in topic.partitions),
         )
         for topic in body.topics
     )
     broker.reply(call, OffsetForLeaderEpochResponse(topics=topics), out)
 
 
-def _epoch_end(broker: Broker, name: str, asked: OffsetForLeaderPartition) -> EpochEndOffset:
-    result = EpochEndOffset(partition=asked.partition, leader_epoch=NO_EPOCH, end_offset=NO_OFFSET)
+def _epoch_end(broker: Broker, name: str, requested: OffsetForLeaderPartition) -> EpochEndOffset:
+    result = EpochEndOffset(partition=requested.partition, leader_epoch=NO_EPOCH, end_offset=NO_OFFSET)
     try:
-        leader = broker.leader_of(name, asked.partition)
-        check(leader, asked.current_leader_epoch)
-        log, epoch = leader.log, asked.leader_epoch
-        found = log.end_of_epoch(epoch) if log.tier is None else broker.use_tiering().end_of_epoch(log, epoch)
-        result.leader_epoch, result.end_offset = found
+        leader = broker.leader_of(name, requested.partition)
+        check(leader, requested.current_leader_epoch)
+        log, epoch = leader.log, requested.leader_epoch
+        epoch_and_end = log.end_of_epoch(epoch) if log.tier is None else broker.use_tiering().end_of_epoch(log, epoch)
+        result.leader_epoch, result.end_offset = epoch_and_end
     except Refused as refused:
         result.error_code = refused.code
     return result

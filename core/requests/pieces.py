@@ -1,8 +1,12 @@
-"""Serves a request with a long list as several short ones, in turns, and joins their responses.
+"""This module serves a request that has a long list as several short requests, called pieces, and joins their
+responses.
 
-An API asks for this by declaring `InPieces`, with the work of one entry.
-Invariant: a handler, and the check of rights before it, sees one piece at a time, and the next after it has answered.
-Entries that name the same thing are in the same piece.
+One long request would otherwise block the node for all clients.  Each piece runs in a turn of the scheduler
+(`work.py`), and looks like an ordinary request to its handler.  An API opts in by declaring `InPieces`, with the work
+of one entry.
+
+Invariant: a handler, and the authorization before it, sees one piece at a time, and the next only after it has
+responded.  Entries that name the same resource are in the same piece.
 """
 
 from collections import deque
@@ -28,9 +32,10 @@ from odradek.core.wire.refusal import Answered, lists_of, refusal
 from odradek.core.work import Sliced
 
 PIECE_WORK: Final = 7_500
+"""The work of one piece, in the units of `work.py`."""
 
 PARTITIONS_PER_ENTRY: Final = 2
-"""An entry that creates or deletes partitions counts once more for each so many of them."""
+"""An entry that creates or deletes partitions counts as one more entry for every this many partitions."""
 
 TOO_LARGE: Final = "The response is too large: ask for less in one request."
 
@@ -44,20 +49,21 @@ _LISTS: Final[dict[tuple[int, int], list[Answered]]] = {}
 
 
 def _serve(declared: Api, entry_work: int, handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """A short request is served as it is, but a flood of them waits for turns too."""
+    """Serve a short request at once if the turn has budget left. Queue any other request as a task, so that a flood of
+    short requests waits for turns too."""
     api, turns = (call.api_key, call.version), broker.turns
     if api not in _LISTS:
         _LISTS[api] = lists_of(call.body, call.version)
         if call.api_key == ApiKey.ALTER_CLIENT_QUOTAS:
             # The inner list is the name of an entity: it must stay whole.
-            _LISTS[api] = [one._replace(inner=None) for one in _LISTS[api]]
+            _LISTS[api] = [request_list._replace(inner=None) for request_list in _LISTS[api]]
     if not _LISTS[api]:
         handler(broker, call, now, out)
         return
     answered = _LISTS[api][0]
-    asked = getattr(call.body, answered.asked)
+    entries = getattr(call.body, answered.asked)
     inner = answered.inner
-    count = len(asked) if inner is None else sum([1 + len(getattr(one, inner.asked)) for one in asked])
+    count = len(entries) if inner is None else sum([1 + len(getattr(entry, inner.asked)) for entry in entries])
     work = count * entry_work
     turns.begin(now)
     if work <= PIECE_WORK and turns.left > 0:
@@ -72,8 +78,7 @@ def _serve(declared: Api, entry_work: int, handler: Handler, broker: Broker, cal
 
 
 class PiecewiseCall:
-    """One request (see `work.Task`).  `entries` are those that are not served yet, each with those that name the same
-    thing.  `piece` is the call that a handler has."""
+    """This is the task that serves one request piece by piece (see `work.Task`)."""
 
     __slots__ = (
         "advancing", "answered", "api", "broker", "call", "entries", "entry_work", "handler", "last", "partial",
@@ -89,17 +94,23 @@ class PiecewiseCall:
         self.entry_work = entry_work
         self.handler = handler
         self.answered = answered
+        """Describes the list that is split: its field in the request, and its field in the response."""
         self.split = split
+        """False for a short request, which only waits for a turn and is then served whole."""
         self.entries: deque[list[Any]] | None = None
+        """The entries that are not served yet, grouped by the resource that they name. None before the grouping."""
         self.spliced = SplicedResponse(call, answered.told)
         self.piece: Call | None = None
+        """The call of the piece that the handler is serving."""
         self.last: Any = None
         """The response to the last piece."""
         self.partial: Sliced[Any] | None = None
         self.advancing = False
+        """True while `advance` runs the handler. A response that arrives later must schedule the task again."""
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Serve one piece.  The task also ends when it waits for the response to that."""
+        """Serve one piece. Returns True when the response is sent, and also when the task must wait for the response to
+        the piece."""
         broker, call = self.broker, self.call
         if not self.split:
             broker.unpark(call)
@@ -147,7 +158,7 @@ class PiecewiseCall:
         return 1 + changed_partitions(self.broker, quota, entry)[1] // PARTITIONS_PER_ENTRY
 
     def answered_with(self, answer: Chunks) -> None:
-        """The handler has answered the piece."""
+        """Add the handler's response to a piece to the whole response."""
         call, encoded = self.call, payload(answer)
         self.piece = None
         self.last = decode_response(call.api_key, call.version, memoryview(encoded))[1]
@@ -194,34 +205,34 @@ class PieceSession(Session):
         self.whole.call.session.close(out)
 
 
-def _grouped(asked: Sequence[Any], answered: Answered, key: int, entry_work: int) -> deque[list[Any]]:
-    """The entries, with at most two that name the same thing: enough for a handler to refuse them.  A topic with more
-    partitions than fit into a piece becomes several entries."""
+def _grouped(entries: Sequence[Any], answered: Answered, key: int, entry_work: int) -> deque[list[Any]]:
+    """Group the entries by the resource that they name. A group keeps at most two, which is enough for a handler to
+    reject duplicates. A topic with more partitions than fit into a piece becomes several entries."""
     if answered.inner is not None:
-        field, most = answered.inner.asked, PIECE_WORK // entry_work
+        field, inner_max = answered.inner.asked, PIECE_WORK // entry_work
         parts: deque[list[Any]] = deque()
         if key == ApiKey.DESCRIBE_PRODUCERS:
             # As in its handler: a partition that is named many times makes the response no larger.
-            asked = list({topic.name: topic for topic in asked}.values())
-            for topic in asked:
+            entries = list({topic.name: topic for topic in entries}.values())
+            for topic in entries:
                 topic.partition_indexes = tuple(dict.fromkeys(topic.partition_indexes))
-        for entry in asked:
+        for entry in entries:
             inner = getattr(entry, field)
-            if len(inner) <= most:
+            if len(inner) <= inner_max:
                 parts.append([entry])
                 continue
-            for at in range(0, len(inner), most):
+            for at in range(0, len(inner), inner_max):
                 parts.append([copy(entry)])
-                setattr(parts[-1][0], field, inner[at : at + most])
+                setattr(parts[-1][0], field, inner[at : at + inner_max])
         return parts
     name_of: Callable[[Any], Hashable] = _entity
     if key != ApiKey.ALTER_CLIENT_QUOTAS:
-        name_of = str if isinstance(asked[0], str) else attrgetter(*answered.keys.split())
+        name_of = str if isinstance(entries[0], str) else attrgetter(*answered.keys.split())
     groups: dict[Hashable, list[Any]] = {}
-    for entry in asked:
-        same = groups.setdefault(name_of(entry), [])
-        if len(same) < 2:
-            same.append(entry)
+    for entry in entries:
+        duplicates = groups.setdefault(name_of(entry), [])
+        if len(duplicates) < 2:
+            duplicates.append(entry)
     return deque(groups.values())
 
 

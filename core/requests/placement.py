@@ -1,6 +1,7 @@
-"""AlterPartition, ElectLeaders, reassignments, UpdateFeatures: which nodes hold and lead partitions.
+"""This module handles the requests that change which nodes hold and lead partitions, and UpdateFeatures.
 
-Knows: which decision answers which request.  Does not know: the rules (`quorum`).
+These are AlterPartition, AssignReplicasToDirs, ElectLeaders, AlterPartitionReassignments and
+ListPartitionReassignments.  Each handler passes its request to the active controller, whose rules are in `quorum`.
 """
 
 from odradek.core.broker import Broker
@@ -20,41 +21,43 @@ from odradek.core.wire.placement import (
 
 
 def alter_partition(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AlterPartition request (key 56)."""
+    """Handle an AlterPartition request (key 56)."""
     respond(broker, call, lambda controller: controller.alter_partitions(call.body), now, out)
 
 
 def assign_directories(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AssignReplicasToDirs request (key 73)."""
+    """Handle an AssignReplicasToDirs request (key 73)."""
     respond(broker, call, lambda controller: controller.assign_directories(call.body), now, out)
 
 
 def elect_leaders(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an ElectLeaders request (key 43)."""
+    """Handle an ElectLeaders request (key 43)."""
     settle(broker, call, lambda controller: controller.elect_leaders(call.body), None, _elected, now, out)
 
 
 def _elected(broker: Broker, call: Call, reply: ElectLeadersResponse | None, code: ErrorCode | None, out: Out) -> None:
     """An error is also set for every partition, because version 0 has no other field for it."""
     if code is not None:
-        rows = tuple(
+        results = tuple(
             ReplicaElectionResult(
                 topic=topic.topic,
-                partition_result=tuple(PartitionResult(partition_id=one, error_code=code) for one in topic.partitions),
+                partition_result=tuple(
+                    PartitionResult(partition_id=index, error_code=code) for index in topic.partitions
+                ),
             )
             for topic in call.body.topic_partitions or ()
         )
-        reply = narrowed(ElectLeadersResponse(error_code=code, replica_election_results=rows), call.version)
+        reply = narrowed(ElectLeadersResponse(error_code=code, replica_election_results=results), call.version)
     broker.reply(call, reply, out)
 
 
 def alter_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AlterPartitionReassignments request (key 45)."""
+    """Handle an AlterPartitionReassignments request (key 45)."""
     respond(broker, call, lambda controller: controller.alter_reassignments(call.body), now, out, SPREAD_MS)
 
 
 def list_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ListPartitionReassignments request (key 46)."""
+    """Handle a ListPartitionReassignments request (key 46)."""
     try:
         response = controller_of(broker).list_reassignments(call.body)
     except Refused as refused:
@@ -63,7 +66,7 @@ def list_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def update_features(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an UpdateFeatures request (key 57)."""
+    """Handle an UpdateFeatures request (key 57)."""
     raft = broker.metadata.raft
     fixed = {QUORUM_FEATURE: 0 if raft is None else raft.history.level}
     respond(broker, call, lambda controller: controller.update_features(call.body, fixed), now, out, SPREAD_MS)

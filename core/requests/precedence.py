@@ -1,7 +1,9 @@
-"""The errors of an entry that come before the denial of a right, in Kafka's order.
+"""This module chooses the error of an unauthorized entry where Kafka checks something else before the authorization.
 
-Knows: those few errors, by API.  Does not know: how rights are checked (`guard`).
-Invariant: it only chooses the error of an entry that is refused anyway, and no error tells more than the client may
+For example, CreateTopics reports a duplicate topic as INVALID_REQUEST even if the client may not create it.  `guard.py`
+checks the rights, and consults this module for each entry that it rejects.
+
+Invariant: it only chooses the error of an entry that is rejected anyway, and no error reveals more than the client may
 describe.
 """
 
@@ -26,7 +28,7 @@ DISABLED_SINCE: Final = 3
 
 
 class Precedence:
-    """For the entries of one request."""
+    """This class finds the errors that take precedence over an authorization error, for the entries of one request."""
 
     def __init__(self, broker: Broker, call: Call, entries: Sequence[Any]) -> None:
         self._broker = broker
@@ -34,7 +36,8 @@ class Precedence:
         self.entries = entries
 
     def error_of(self, entry: Any, name: str) -> int:
-        """The error of an entry for the resource `name`, whose right is lacking; 0 if it is the denial."""
+        """Return the error of an entry for the resource `name`, on which the client lacks the right, or 0 if the
+        authorization error applies."""
         key = self._call.api_key
         if key == ApiKey.DELETE_TOPICS and not self._broker.config.delete_topic_enable:
             known = self._call.version >= DISABLED_SINCE
@@ -71,7 +74,7 @@ class Precedence:
 
 def once_each(entries: list[Any]) -> list[Any]:
     """A topic that a request names twice has one result."""
-    return list({_identity(one): one for one in entries}.values())
+    return list({_identity(entry): entry for entry in entries}.values())
 
 
 def _identity(entry: Any) -> tuple[str | None, bytes]:

@@ -1,10 +1,12 @@
-"""Produce: validates and appends records, and answers when they are as safe as the client asked.
+"""This module handles Produce. It validates and appends records, and responds when they are as safe as `acks` requires.
 
-Knows: what each `acks` waits for, and which error each fault becomes.  Does not know: the contents of batches, files,
-sockets.
+A request has two phases.  `ProduceTask` validates and appends its batches, over several turns if that is much work
+(`work.py`).  `ProduceCall` then waits until the leader of each partition reports that the records are safe, or lost.
+`repeated.py` is a fast path for the most common requests.
+
 Invariant: a success is sent only for records that have reached what `acks` and the durability in force promise.  If too
 many requests wait already, nothing is appended.  The batches of a connection are appended in their order, also when a
-request takes several turns (`work`).
+request takes several turns.
 """
 
 from collections.abc import Iterator
@@ -37,8 +39,9 @@ NEW_LEADERS_SINCE = 10
 TOPIC_IDS_SINCE = 13
 
 FINAL = (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,)
-"""Errors after which a producer gives up, but which the next leader may not give, because it knows later batches.  (An
-epoch that is too old, INVALID_PRODUCER_EPOCH, is too old for every leader.)"""
+"""Errors after which a producer gives up, but which a newer leader might not return, because it knows later batches.
+They are sent only after the leader has confirmed that it still leads. (INVALID_PRODUCER_EPOCH is not among them: an
+epoch that is too old is too old for every leader.)"""
 
 EXPECTED = (
     ErrorCode.CORRUPT_MESSAGE,
@@ -50,7 +53,8 @@ EXPECTED = (
     ErrorCode.RECORD_LIST_TOO_LARGE,
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
 )
-"""Errors that Kafka does not count as failed produce requests: these show what is wrong with a broker."""
+"""Errors that Kafka does not count as failed produce requests, because that metric is meant to show faults of the
+broker."""
 
 PARTITION_WORK: Final = 25
 WRITTEN_BYTES_PER_WORK: Final = 1000
@@ -59,7 +63,8 @@ RECORD_ERRORS_PER_CALL: Final = 1000
 """After this many errors of single records, the other partitions of a response have only their messages."""
 
 CLOSED: Final = ConnId(-1)
-"""The lane of requests with acks=0 whose connections closed before their turn: such a client waits for nothing."""
+"""The scheduler lane for requests with acks=0 whose connections closed before they were appended. Such a client may
+close without waiting, and still expects its records to be written."""
 
 CROWDED: Final = "too many requests are waiting, nothing was appended; try again"
 OVER_BUDGET: Final = (
@@ -69,7 +74,7 @@ OVER_BUDGET: Final = (
 
 
 class TxnGuard(Protocol):
-    """Decides about the transactional batches of one request."""
+    """This is the interface that decides whether the transactional batches of one request may be appended."""
 
     def check(self, leader: Leader, header: Header) -> None:
         """Refuse a batch that may not be appended now."""
@@ -93,11 +98,7 @@ _partition_response = maker(PartitionProduceResponse)
 
 
 class ProduceCall:
-    """A Produce whose records are appended, and not all safe yet.
-
-    `outstanding` holds the partitions that are still awaited, by their number in this call; `open` is True while more
-    may be added.
-    """
+    """This is a Produce request whose records are appended, but not all as safe as `acks` requires yet."""
 
     __slots__ = ("acks", "broker", "call", "count", "misdirected", "open", "outstanding", "topics")
 
@@ -107,8 +108,11 @@ class ProduceCall:
         self.acks = acks
         self.topics: list[TopicProduceResponse] = []
         self.outstanding: dict[int, PartitionProduceResponse] = {}
+        """The results of the partitions that are still awaited, by their number in this call."""
         self.count = 0
+        """The number that the next awaited partition gets."""
         self.open = True
+        """True while batches are still being appended, so that more partitions may be awaited."""
         self.misdirected = False
         """Whether another node leads some of the partitions."""
 
@@ -120,7 +124,7 @@ class ProduceCall:
         return index
 
     def reached(self, index: int, out: Out) -> None:
-        """The records of one partition are as safe as the client asked."""
+        """The records of one partition are as safe as `acks` requires."""
         if self.outstanding.pop(index, None) is not None and not self.outstanding and not self.open:
             self.answer(out)
 
@@ -154,9 +158,9 @@ class ProduceCall:
 
     def _results(self) -> Iterator[tuple[Topic | None, int, PartitionProduceResponse]]:
         by_id = self.call.version >= TOPIC_IDS_SINCE
-        for told in self.topics:
-            topic = self.broker.topic_of(told.name, told.topic_id, by_id)
-            for result in told.partition_responses:
+        for topic_response in self.topics:
+            topic = self.broker.topic_of(topic_response.name, topic_response.topic_id, by_id)
+            for result in topic_response.partition_responses:
                 yield topic, result.index, result
 
     def abandon(self, out: Out) -> None:
@@ -165,7 +169,7 @@ class ProduceCall:
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None = None) -> None:
-    """Answer a Produce request (key 0).  One with a transactional id comes here a second time, with its `guard`."""
+    """Handle a Produce request (key 0).  One with a transactional id comes here a second time, with its `guard`."""
     body: ProduceRequest = call.body
     if body.transactional_id is not None and guard is None:
         _serve_transactional(broker, call, now, out)
@@ -179,8 +183,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None
 
 
 class ProduceTask:
-    """The partitions of a Produce that are not appended yet (see `work.Task`).  `results` has those of the topic in
-    progress.  `work` is what its batches have cost so far."""
+    """This is the task that validates and appends the batches of one Produce request (see `work.Task`)."""
 
     __slots__ = (
         "body", "broker", "crowded", "guard", "lane", "partial", "pending", "record_errors", "results", "work",
@@ -193,8 +196,11 @@ class ProduceTask:
         self.lane = call.session.conn
         self.pending = ProduceCall(broker, call, self.body.acks)
         self.results: list[PartitionProduceResponse] = []
+        """The results so far for the partitions of the topic in progress."""
         self.partial: Sliced[Any] | None = None
+        """The validation of a batch's records, if the end of a turn has interrupted it."""
         self.crowded = self.body.acks != 0 and broker.crowded
+        """Whether too many requests are waiting on this node. The remaining batches are then rejected."""
         self.work = self.record_errors = 0
 
     def advance(self, now: Now, out: Out) -> bool:
@@ -217,8 +223,8 @@ class ProduceTask:
                 except Interrupted:
                     return False
                 begun, self.partial = True, None
-            told = _topic_response(name=data.name, topic_id=data.topic_id, partition_responses=tuple(results))
-            pending.topics.append(told)
+            topic_response = _topic_response(name=data.name, topic_id=data.topic_id, partition_responses=tuple(results))
+            pending.topics.append(topic_response)
             self.results = []
         self._finish(now, out)
         return True
@@ -254,24 +260,25 @@ class ProduceTask:
             self.guard.check(leader, header)
 
         log = leader.log
-        got = log.stage(buffer, header, leader.epoch, now, out)
-        if isinstance(got, int):
+        staged = log.stage(buffer, header, leader.epoch, now, out)
+        if isinstance(staged, int):
             log.write_staged(out)
-            first, end, stamped = got, log.end, now.wall
+            first, end, append_time = staged, log.end, now.wall
         else:
-            first, end, stamped = got.first, got.last + 1, got.timestamp
+            first, end, append_time = staged.first, staged.last + 1, staged.timestamp
         topic.traffic.produces += 1
         broker.turns.left -= PARTITION_WORK + len(buffer) // WRITTEN_BYTES_PER_WORK
 
         result = _partition_response(index=data.index, base_offset=first, log_start_offset=log.earliest)
         if topic.log_append_time:
-            result.log_append_time_ms = stamped
+            result.log_append_time_ms = append_time
         if acks:
             leader.wait(acks, made(Wait, (end, pending, pending.await_one(result))), out)
         return result
 
     def _refusal(self, topic: Topic | None) -> Refused:
-        """For what is wrong with a request whatever its partitions are."""
+        """Return the error for an unknown topic, an overloaded node or invalid `acks`, none of which depends on the
+        partition."""
         if topic is None:
             return Refused(_unknown(self.pending.call.version))
         if self.crowded:
@@ -288,8 +295,8 @@ class ProduceTask:
         if isinstance(refused, InvalidRecords) and self.record_errors < RECORD_ERRORS_PER_CALL:
             self.record_errors += len(refused.errors)
             result.record_errors = tuple(
-                BatchIndexAndErrorMessage(batch_index=one.batch_index, batch_index_error_message=one.message)
-                for one in refused.errors
+                BatchIndexAndErrorMessage(batch_index=error.batch_index, batch_index_error_message=error.message)
+                for error in refused.errors
             )
         _count_refusal(topic, data, refused.code)
         pending.misdirected |= refused.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -300,7 +307,8 @@ class ProduceTask:
         return result
 
     def _may_walk(self) -> None:
-        """The budget is tested between batches, so each retry of a request gains."""
+        """Raise Refused if the request has spent its work budget, or Interrupted if the turn is over. The budget is
+        tested between batches, so each retry of a request makes progress."""
         limits = self.broker.limits
         if self.work > limits.request_work_floor + limits.request_work_per_byte * self.pending.call.size:
             raise Refused(ErrorCode.REQUEST_TIMED_OUT, OVER_BUDGET)

@@ -1,9 +1,10 @@
-"""Produce requests of one step that wait together: they share one timeout, and one place in their leader's queue.
+"""This module lets Produce requests for one partition that arrive in the same step wait together, as a run.
 
-Knows: the response of each request if all goes well.  Does not know: frames, batches, errors: for any other outcome a
-request is handed to the general way (`produce`).
-Invariant: the batches of a run are in one `Append`, so a full disk refuses all of them or none.  No request is answered
-with success before the last record of the run is as safe as their common `acks` demands.
+A run has one timeout and one entry in its leader's queue of waiters.  It belongs to the fast path (`repeated.py`), and
+builds only successful responses.  For any other outcome its requests are handed to the general path (`produce.py`).
+
+Invariant: the batches of a run are in one `Append`, so a full disk rejects all of them or none.  No request gets a
+success before the last record of the run is as safe as their common `acks` requires.
 """
 
 from typing import Final
@@ -20,13 +21,16 @@ from odradek.core.wire.produce import PartitionProduceResponse, TopicProduceResp
 from odradek.core.wire.produce_form import ProduceForm
 
 RUN_BYTES_MAX: Final = 256 << 10
-"""Less than a follower fetches at once, so that the first request seldom waits for another fetch because of the
-last."""
+"""The largest size of a run. It is less than a follower fetches at once, so that the first request of a run seldom
+waits for another fetch because of the last."""
 
 
 class ProduceRun:
-    """It is a `Waiter`, its own timer, and the `Parked` of its calls.  A call that is no longer parked has lost its
-    connection."""
+    """This is a sequence of Produce requests for one partition, with the same `acks` and timeout, that wait together.
+
+    It is a `Waiter` of the leader, its own timer, and the `Parked` of its calls.  A call that is no longer parked has
+    lost its connection.
+    """
 
     __slots__ = ("abandoned", "acks", "broker", "calls", "leader", "size", "staged", "start", "timeout_ms", "upto")
 
@@ -38,8 +42,10 @@ class ProduceRun:
         self.acks: int = call.body.acks
         self.timeout_ms: int = call.body.timeout_ms
         self.start = log.earliest
+        """The log start offset for the responses."""
         self.size = call.size
         self.abandoned = 0
+        """The number of calls whose connections have closed."""
         self.staged: list[memoryview] | None
         """The log's list of staged batches, while more calls may join."""
         if isinstance(got, int):
@@ -47,6 +53,7 @@ class ProduceRun:
         else:
             first, self.upto, self.staged = got.first, got.last + 1, None
         self.calls = [(call, form, first)]
+        """Each call, with its form and the base offset of its batch."""
         broker.parked[call] = self
 
     def joined(self, call: Call, form: ProduceForm, got: Offset | Duplicate) -> bool:
@@ -76,7 +83,7 @@ class ProduceRun:
         self.leader.wait(self.acks, made(Wait, (self.upto, self, 0)), out)
 
     def reached(self, index: int, out: Out) -> None:
-        """The records are as safe as the clients asked."""
+        """The records are as safe as `acks` requires: respond to all calls."""
         parked, partition, start = self.broker.parked, self.leader.partition[1], self.start
         for call, form, first in self._end():
             if call.amends:
@@ -107,10 +114,10 @@ class ProduceRun:
         """Stop waiting.  Returns the calls that need an answer."""
         calls, self.calls = self.calls, []
         self.broker.timers.cancel(self)
-        return [one for one in calls if one[0] in self.broker.parked] if self.abandoned else calls
+        return [entry for entry in calls if entry[0] in self.broker.parked] if self.abandoned else calls
 
     def _general(self, call: Call, form: ProduceForm, first: Offset) -> ProduceCall:
-        """Hand a call over to the general way."""
+        """Hand a call over to the general path, as a `ProduceCall` that awaits its one partition."""
         partition = self.leader.partition.partition
         result = PartitionProduceResponse(index=partition, base_offset=first, log_start_offset=self.start)
         topic = TopicProduceResponse(name=form.name, topic_id=form.topic_id, partition_responses=(result,))

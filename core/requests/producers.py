@@ -1,6 +1,7 @@
-"""InitProducerId and DescribeProducers: idempotent producers.
+"""This module handles InitProducerId and DescribeProducers for idempotent producers.
 
-Knows: how a producer id is requested and shown.  Does not know: how retries are recognised (`log.producers`).
+An InitProducerId with a transactional id is passed to `txns.py`.  Retried batches are detected in `log.producers`.
+
 Invariant: two producers never get the same id.
 """
 
@@ -45,7 +46,7 @@ class InitProducerIdCall:
 
 
 def init_producer_id(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an InitProducerId request (key 22).
+    """Handle an InitProducerId request (key 22).
 
     An idempotent producer gets a new id with each request.
     """
@@ -63,7 +64,7 @@ def _refused(code: ErrorCode) -> InitProducerIdResponse:
 
 
 def describe_producers(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeProducers request (key 61, KIP-664).  Any replica can answer it; a leader first waits for
+    """Handle a DescribeProducers request (key 61, KIP-664).  Any replica can answer it; a leader first waits for
     markers that may be on their way."""
     body: DescribeProducersRequest = call.body
     leaders = [broker.led(topic.name, index) for topic in body.topics for index in topic.partition_indexes]
@@ -91,10 +92,10 @@ def _producers(broker: Broker, name: str, index: int) -> PartitionResponse:
         replica = broker.replica_at(topic, index)
     except Refused as refused:
         return PartitionResponse(partition_index=index, error_code=refused.code, error_message=refused.message)
-    known = replica.log.producers.by_id
+    producers_by_id = replica.log.producers.by_id
     active = []
-    for producer_id in sorted(known):
-        producer = known[producer_id]
+    for producer_id in sorted(producers_by_id):
+        producer = producers_by_id[producer_id]
         active.append(
             ProducerState(
                 producer_id=producer_id,

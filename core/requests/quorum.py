@@ -1,7 +1,8 @@
-"""Requests among the nodes of the metadata quorum, and requests about it.
+"""This module handles the requests between the nodes of the metadata quorum, and the requests that describe the quorum.
 
-Knows: which method of the quorum answers which request.  Does not know: elections, logs.
-Invariant: the quorum answers each call once, at once or later, by the facts that it tells.
+Most handlers only pass their request to a method of `Raft`.
+
+Invariant: the quorum responds to each call exactly once, at once or later, by emitting a fact.
 """
 
 from collections.abc import Callable
@@ -22,7 +23,7 @@ from odradek.core.wire.quorum import DescribeQuorumResponse
 ENDPOINT_BROKERS, ENDPOINT_CONTROLLERS = 1, 2
 
 DESCRIBED_MAX: Final = 200
-"""Topics and partitions in a DescribeQuorum."""
+"""A DescribeQuorum request that names this many topics and partitions together, or more, is rejected."""
 
 
 def _raft(broker: Broker) -> Raft:
@@ -51,7 +52,7 @@ update_voter = _answered_by(Raft.update_voter)
 
 
 def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a Fetch (key 1) of the metadata log."""
+    """Handle a Fetch (key 1) of the metadata log."""
     body: FetchRequest = call.body
     node = body.replica_id if body.replica_state is None else body.replica_state.replica_id
     _raft(broker).fetch(body, call, now, out)
@@ -59,7 +60,7 @@ def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def describe_quorum(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeQuorum request (key 55).  There is one quorum, so a long list is refused without a look."""
+    """Handle a DescribeQuorum request (key 55).  There is one quorum, so a long list is refused without a look."""
     if sum([1 + len(topic.partitions) for topic in call.body.topics[:DESCRIBED_MAX]]) >= DESCRIBED_MAX:
         broker.reply(call, DescribeQuorumResponse(error_code=ErrorCode.INVALID_REQUEST), out)
         return
@@ -67,7 +68,7 @@ def describe_quorum(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def describe_controllers(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeCluster request (key 60) on a controller's listener: the voters, with their addresses on the
+    """Handle a DescribeCluster request (key 60) on a controller's listener: the voters, with their addresses on the
     listener of the same name (KIP-919)."""
     body: DescribeClusterRequest = call.body
     response = DescribeClusterResponse(endpoint_type=body.endpoint_type, cluster_id=broker.cluster_id)
@@ -86,7 +87,7 @@ def describe_controllers(broker: Broker, call: Call, now: Now, out: Out) -> None
     broker.reply(call, response, out)
 
 
-def endpoint_error(asked: int) -> ErrorCode:
+def endpoint_error(endpoint_type: int) -> ErrorCode:
     """The error of a DescribeCluster for a type of endpoint that its listener does not serve."""
-    known = asked in (ENDPOINT_BROKERS, ENDPOINT_CONTROLLERS)
+    known = endpoint_type in (ENDPOINT_BROKERS, ENDPOINT_CONTROLLERS)
     return ErrorCode.MISMATCHED_ENDPOINT_TYPE if known else ErrorCode.UNSUPPORTED_ENDPOINT_TYPE

@@ -1,9 +1,13 @@
-"""The short way for a Produce that repeats the form of an earlier one of its connection: one partition of one topic.
+"""This module is the fast path for a Produce to one partition that has the same form as an earlier one on its
+connection.
 
-Knows: when nothing is special about such a request.  Does not know: errors.  A request that would be refused takes the
-general way (`produce`), and so does one whose records take longer to check than the turn lasts, and a response that is
-no plain success.
-Invariant: a client and the disk get the same bytes on both ways.  Only the form is kept: topic, leader, rights and
+The form of a request is the bytes that stay the same from one request to the next, such as the version, the client id,
+`acks` and the topic (`ProduceForm`).  A frame that matches it is not decoded, and gets a prepared response.
+
+The fast path handles no errors.  A request that would be rejected takes the general path (`produce.py`).  So does a
+request whose records take longer to check than the turn lasts, and any response that is not a plain success.
+
+Invariant: a client and the disk get the same bytes on both paths.  Only the form is cached: topic, leader, rights and
 quotas are looked up in each step.
 """
 
@@ -27,17 +31,17 @@ from odradek.core.wire.produce_form import FORM_SINCE, PRODUCE, ProduceForm
 from odradek.core.work import Interrupted
 
 LEARN_EVERY: Final = 64
-"""A connection takes a new form at its first produce, and then after this many that took the general way."""
+"""A connection learns a form at its first produce, and again after every this many that took the general path."""
 
 NAME_CHARS_MAX: Final = 512
-"""Topic and client id together, in a form."""
+"""The longest topic name and client id, together, for which a form is kept."""
 
 _WRITE: Final = int(Operation.WRITE)
 _TOPIC: Final = int(ResourceType.TOPIC)
 
 
 def learn(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> None:
-    """A Produce takes the general way: from time to time, expect more of its form."""
+    """Count a Produce that takes the general path, and from time to time remember its form for the fast path."""
     session, body = call.session, call.body
     session.unlike += 1
     if session.unlike % LEARN_EVERY != 1 or call.version < FORM_SINCE or len(body.topic_data) != 1:
@@ -50,7 +54,8 @@ def learn(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> No
 
 
 def take(broker: Broker, offered: dict[ConnId, list[memoryview]], now: Now, out: Out) -> None:
-    """Serve the offered frames that can take the short way."""
+    """Serve the offered frames that can take the fast path, and report their number for each connection with
+    `Taken`."""
     runs: dict[Leader, ProduceRun] = {}
     counts = []
     for conn, frames in offered.items():
@@ -65,7 +70,7 @@ def take(broker: Broker, offered: dict[ConnId, list[memoryview]], now: Now, out:
 
 
 class ExpectedProduce:
-    """What a connection keeps of one request."""
+    """This is what a connection remembers of one Produce, in order to serve later requests of the same form."""
 
     __slots__ = ("body", "broker", "client_id", "decoded_bytes", "form", "served")
 
@@ -77,9 +82,10 @@ class ExpectedProduce:
         self.form = ProduceForm(body, call.version, call.client_id)
         self.body = ProduceRequest(acks=body.acks, timeout_ms=body.timeout_ms)
         self.decoded_bytes = call.size - frame_bytes
+        """What a request of this form counts for the backlog, beyond the size of its frame."""
 
     def serve(self, session: Session, frame: memoryview, now: Now, out: Out) -> bool:
-        """Serve a frame.  Returns False, and has changed nothing, if it must take the general way."""
+        """Serve a frame. Returns False, and has changed nothing, if it must take the general path."""
         runs: dict[Leader, ProduceRun] = {}
         if not self.stage(session, [frame], runs, now, out):
             return False
@@ -89,16 +95,16 @@ class ExpectedProduce:
     def stage(
         self, session: Session, frames: list[memoryview], runs: dict[Leader, ProduceRun], now: Now, out: Out
     ) -> int:
-        """Add frames to the `runs` of their partitions, until one must take the general way or the connection is
-        paused.  Returns their number."""
+        """Add frames to the `runs` of their partitions, until one must take the general path or the connection is
+        paused. Returns the number of frames taken."""
         broker, form, served, mono = self.broker, self.form, self.served, now.mono
         topic: Topic | None = None
-        taken, room = 0, broker.limits.parked_requests - len(broker.parked)
+        taken, free_slots = 0, broker.limits.parked_requests - len(broker.parked)
         for frame in frames:
-            found = form.read(frame)
-            if found is None or taken >= room or (topic is None and (topic := self._topic(session)) is None):
+            fields = form.read(frame)
+            if fields is None or taken >= free_slots or (topic is None and (topic := self._topic(session)) is None):
                 break
-            correlation_id, index, records = found
+            correlation_id, index, records = fields
             rules = topic.rules
             try:
                 leader = broker.leader_at(topic, index)

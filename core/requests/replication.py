@@ -1,9 +1,10 @@
-"""Fetch by a replica: it reads records that are not committed yet, and its offsets tell how far it has replicated.
+"""This module handles the Fetch of a follower, and passes the fetches of clients on to `wide_fetch.py`.
 
-Knows: which replica is asking.  Does not know: the budgets of a fetch and what makes it wait (`fetch`), or what a
-follower's progress means (`replica`).
+A follower reads records that are not committed yet, and its fetch offsets report to the leader how far it has
+replicated.  Budgets and waiting are the same as for clients (`fetch.py`).
+
 Invariant: only a registered broker can move a high watermark (CVE-2018-1288).  A request with any other replica id is
-refused.
+rejected.
 """
 
 from collections.abc import Iterable, Mapping
@@ -34,20 +35,25 @@ BY_REPLICAS: Final = "FetchFollower"
 
 
 class ReplicaView:
-    """A replica sees everything that its leader has written, unless it is throttled.  `epoch` is its broker's epoch
-    (KIP-903), `asked_at` the time of its fetch."""
+    """This is the `FetchView` of a follower, which reads everything that its leader has written, unless it is
+    throttled."""
 
     __slots__ = ("asked_at", "epoch", "node")
 
     def __init__(self, node: NodeId, epoch: int, asked_at: Instant) -> None:
         self.node = node
         self.epoch = epoch
+        """The follower's broker epoch (KIP-903)."""
         self.asked_at = asked_at
+        """The time of the fetch."""
 
     def find(self, broker: Broker, key: Key, asked: FetchPartition) -> Leader:
-        """Refuses a replica that does not follow in this leader epoch and with this broker epoch: see
-        `Leader.admit`.  Refuses one that has lost its log while it may be elected: it deletes its log after an answer
-        without an error, and its own metadata may be old."""
+        """Return the leader of a requested partition. Rejects a follower with the wrong leader epoch or broker epoch
+        (see `Leader.admit`).
+
+        Also rejects a follower that has lost its log while it may still be elected.  It would delete its log after a
+        response without an error, and its own metadata may be out of date.
+        """
         leader = broker.leader_by_key(key)
         leader.admit(self.node, self.epoch, asked.current_leader_epoch)
         if reports_loss(asked):
@@ -66,20 +72,20 @@ class ReplicaView:
         return self.node in state.elr or _followers(leader).counts(self.node)
 
     def elsewhere(self, replica: Replica, offset: Offset) -> int:
-        """None: a replica follows this leader only."""
+        """Return -1: a follower fetches only from the leader."""
         return -1
 
     def end(self, replica: Replica) -> Offset:
-        """The end of the log.  A replica whose disk is full, or that is out of sync and throttled (KIP-73), gets no
-        records: for it this is its own end."""
-        one = _followers(replica).by_node[self.node]
-        if not one.takes:
-            return one.end
+        """Return the written end of the log. A follower whose disk is full, or that is out of sync and throttled
+        (KIP-73), gets its own end offset, and so no records."""
+        follower = _followers(replica).by_node[self.node]
+        if not follower.takes:
+            return follower.end
         throttle = replica.throttle
         if throttle is not None and throttle.is_over(self.asked_at):
             assert isinstance(replica, Leader), "followers have none"
             if self.node not in replica.isr:
-                return one.end
+                return follower.end
         return replica.log.written
 
     def sends(self, broker: Broker, asked: Iterable[TopicPartition], sizes: Mapping[TopicPartition, int]) -> None:
@@ -94,15 +100,15 @@ class ReplicaView:
                 replica.throttle.record(size, self.asked_at)
 
     def watched(self, replica: Replica) -> Watched:
-        """The followers of a leader are told of every write."""
+        """Return the leader's `Followers`, which notifies its listeners of every write."""
         return _followers(replica)
 
     def is_quiet(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
-        """It can, if `offset` is the end of the log, and the leader knows that from this session.  A late request of an
-        older session may have moved the replica's offset back while this fetch waited; then this session must report it
-        again."""
-        one = _followers(replica).by_node[self.node]
-        return replica.log.written <= offset == one.end and one.session is session
+        """The session can ignore the partition if `offset` is the end of the log, and the leader has learned that from
+        this session. A late request of an older session may have moved the follower's offset back while this fetch
+        waited; then this session must report the offset again."""
+        follower = _followers(replica).by_node[self.node]
+        return replica.log.written <= offset == follower.end and follower.session is session
 
 
 def _followers(replica: Replica) -> Followers:
@@ -112,7 +118,7 @@ def _followers(replica: Replica) -> Followers:
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a Fetch request (key 1), of a client or of a replica."""
+    """Handle a Fetch request (key 1), of a client or of a replica."""
     body: FetchRequest = call.body
     state = body.replica_state
     node = body.replica_id if state is None else state.replica_id
@@ -125,7 +131,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         _serve(broker, call, ReplicaView(NodeId(node), epoch, now.mono), now, out)
 
 
-def _serve(broker: Broker, call: Call, eyes: ReplicaView, now: Now, out: Out) -> None:
+def _serve(broker: Broker, call: Call, view: ReplicaView, now: Now, out: Out) -> None:
     _count(broker, call)
     try:
         session, incremental = broker.replica_sessions.open(call.body, call.version >= 13, now.mono)
@@ -134,10 +140,10 @@ def _serve(broker: Broker, call: Call, eyes: ReplicaView, now: Now, out: Out) ->
         return
     for waiting in list(session.waiting) if session.waiting else ():
         waiting.give_way(out)
-    _tell_anew(session, call.body)
+    _resend_high_watermarks(session, call.body)
     if session.loud:
-        _hear(broker, session, eyes, now, out)
-    FetchCall(broker, call, session, incremental, eyes).begin(now, out)
+        _hear(broker, session, view, now, out)
+    FetchCall(broker, call, session, incremental, view).begin(now, out)
 
 
 def _count(broker: Broker, call: Call) -> None:
@@ -148,22 +154,22 @@ def _count(broker: Broker, call: Call) -> None:
         call.session.timed.name = BY_REPLICAS
 
 
-def _tell_anew(session: FetchSession, body: FetchRequest) -> None:
-    """When a partition is named again, its follower may be a new one, which was not told the high watermark: after an
-    election there is a new follower object."""
+def _resend_high_watermarks(session: FetchSession, body: FetchRequest) -> None:
+    """Make the session send the high watermark again for each partition that the request names. After an election the
+    fetching broker has a new follower object, which has not received it."""
     for topic in body.topics:
         for partition in topic.partitions:
             session.wanted[topic.topic, topic.topic_id, partition.partition].high = -1
 
 
-def _hear(broker: Broker, session: FetchSession, eyes: ReplicaView, now: Now, out: Out) -> None:
-    """Take in how far the replica has come.  Partitions without changes in the session keep their last offsets.  Each
-    refused partition carries its error code in the response."""
+def _hear(broker: Broker, session: FetchSession, view: ReplicaView, now: Now, out: Out) -> None:
+    """Report the follower's fetch offsets to the leaders. Partitions without changes in the session keep their last
+    offsets. Errors are ignored here, because each rejected partition gets its error code in the response."""
     clock = None if session.id == NO_SESSION else session
     for key, wanted in list(session.loud.items()):
         try:
             leader = broker.leader_by_key(key)
-            leader.fetched(eyes.node, eyes.epoch, wanted.partition, clock, now, out)
+            leader.fetched(view.node, view.epoch, wanted.partition, clock, now, out)
         except Refused:
             continue
 
@@ -178,8 +184,10 @@ def _refuse(broker: Broker, call: Call, out: Out) -> None:
             topic=topic.topic,
             topic_id=topic.topic_id,
             partitions=tuple(
-                PartitionData(partition_index=p.partition, error_code=code, high_watermark=-1, records=NO_RECORDS)
-                for p in topic.partitions
+                PartitionData(
+                    partition_index=partition.partition, error_code=code, high_watermark=-1, records=NO_RECORDS
+                )
+                for partition in topic.partitions
             ),
         )
         for topic in body.topics

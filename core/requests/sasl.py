@@ -1,7 +1,7 @@
-"""SaslHandshake and SaslAuthenticate.
+"""This module handles SaslHandshake and SaslAuthenticate by passing them to the connection's login
+(`connections.login`).
 
-Knows: that only a listener with SASL has logins.  Does not know: their steps (`connections.login`).
-Invariant: on any other listener both get ILLEGAL_SASL_STATE, so that a client can tell its user what is wrong.
+Invariant: on a listener without SASL both get ILLEGAL_SASL_STATE, so that a client can show its user what is wrong.
 """
 
 from odradek.core.broker import Broker
@@ -13,7 +13,7 @@ from odradek.core.wire.registry import APIS
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a SaslHandshake (key 17) or SaslAuthenticate (key 36) request."""
+    """Handle a SaslHandshake (key 17) or SaslAuthenticate (key 36) request."""
     login = call.session.login
     if login is None or not login.serve(call, now, out):
         broker.reply(call, APIS[call.api_key].response(error_code=ErrorCode.ILLEGAL_SASL_STATE), out)

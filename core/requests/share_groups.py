@@ -1,7 +1,8 @@
-"""ShareGroupHeartbeat and ShareGroupDescribe (KIP-932), and the deletion of a share group.
+"""This module handles ShareGroupHeartbeat and ShareGroupDescribe (KIP-932), and the deletion of a share group.
 
-Knows: which topics a request or a group names.  Does not know: the rules of groups.
-Invariant: a client neither subscribes to a topic, nor sees one assigned, that it may not describe.
+The handlers check the client's rights on topics.  The rules of share groups are in `coordinator.shares`.
+
+Invariant: a client can neither subscribe to a topic that it may not describe, nor see such a topic assigned.
 """
 
 from functools import partial
@@ -35,8 +36,8 @@ def _refusal(code: ErrorCode, message: str | None = None) -> ShareGroupHeartbeat
 
 
 def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ShareGroupHeartbeat request (key 76).  Partitions without state get it meanwhile, and a later heartbeat
-    is assigned them."""
+    """Handle a ShareGroupHeartbeat request (key 76). Partitions without share state are initialized in the background,
+    and a later heartbeat gets them assigned."""
     body = call.body
     try:
         check_shares(broker)
@@ -63,7 +64,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ShareGroupDescribe request (key 77)."""
+    """Handle a ShareGroupDescribe request (key 77)."""
     describe_groups(_DESCRIBE, broker, call, now, out)
 
 
@@ -75,7 +76,7 @@ _DESCRIBE = DescribeApi(check_shares, ShareGroupDescribeResponse, DescribedGroup
 
 
 def delete(broker: Broker, group_id: str, ticket: ShardAsker, now: Now, out: Out) -> None:
-    """One share group of a DeleteGroups: its state is deleted first."""
+    """Delete one share group of a DeleteGroups request. Its share state is deleted first."""
     Provision(broker, group_id, partial(_state_deleted, ticket)).delete(None, now, out)
 
 

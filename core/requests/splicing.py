@@ -1,6 +1,9 @@
-"""A response whose one long list is encoded part by part, in several turns.
+"""This module encodes a response with one long list part by part, so that the work can be spread over several turns.
 
-Knows: where a list lies in the bytes of a response.  Does not know: what its entries mean.
+Each part is encoded as a small response of its own, and the bytes of its entries are cut out.  They are located by
+comparing that response with the same response without entries.  At the end, all parts are spliced into an empty
+response, with the total count.
+
 Invariant: the client gets the bytes that encoding the whole response at once would give.  The parts count for the
 node's backlog until they are sent.
 """
@@ -24,8 +27,11 @@ SHORT_WORK: Final = 50
 
 
 class SplicedResponse:
-    """The entries so far of the list at a dotted `path`, on which every other list has one entry.  The fields after it
-    must have a fixed size."""
+    """This class collects the encoded entries of a response's long list.
+
+    The list is at the dotted `path`.  Every other list on that path must have exactly one entry, and the fields after
+    the list must have a fixed size.
+    """
 
     __slots__ = ("_call", "_count", "_field", "_flexible", "_parts", "_path", "_tail", "size")
 
@@ -81,20 +87,20 @@ class SplicedResponse:
 
 
 class ListedResponse(NamedTuple):
-    """How to make a response that lists a part of the node's state.
-
-    `items()` are the things to list.  `describe(item, out)` returns the entry of one, None if it is hidden or gone, and
-    the work for it.  `response(entries)` is a response with these at `path`.
-    """
+    """This is the recipe for a response that lists a part of the node's state."""
 
     path: str
+    """The dotted path of the list in the response."""
     items: Callable[[], Iterable[Any]]
+    """Returns the items to list."""
     describe: Callable[[Any, Out], tuple[Any, int]]
+    """Returns the entry for an item, or None if the item is hidden or gone, and the work that this took."""
     response: Callable[[tuple[Any, ...]], Any]
+    """Builds a response that has the given entries at `path`."""
 
 
 def fits_turn(turns: Turns, work: int) -> bool:
-    """Whether this turn has room for a response; if so, its work is charged."""
+    """Return whether this turn has the budget for a response. If so, its work is charged."""
     if work > turns.left and work > SHORT_WORK:
         return False
     turns.left -= work
@@ -102,11 +108,11 @@ def fits_turn(turns: Turns, work: int) -> bool:
 
 
 def reply_listed(broker: Broker, call: Call, listed: ListedResponse, work: int, out: Out) -> None:
-    """Answer at once if this turn has room for the expected `work`, else in the next turns."""
+    """Respond at once if this turn has the budget for the expected `work`, and otherwise over the next turns."""
     turns = broker.turns
     if fits_turn(turns, work):
         described = [listed.describe(item, out)[0] for item in listed.items()]
-        broker.reply(call, listed.response(tuple([one for one in described if one is not None])), out)
+        broker.reply(call, listed.response(tuple([entry for entry in described if entry is not None])), out)
     elif not call.session.closing:
         task = ListingCall(broker, call, listed)
         if broker.park(call, task, None):
@@ -116,7 +122,7 @@ def reply_listed(broker: Broker, call: Call, listed: ListedResponse, work: int, 
 
 
 class ListingCall:
-    """`items` are those that are not described yet (see `work.Task`)."""
+    """This is the task that builds a `ListedResponse` over several turns (see `work.Task`)."""
 
     __slots__ = ("broker", "call", "items", "listed", "partial", "spliced")
 
@@ -125,6 +131,7 @@ class ListingCall:
         self.call = call
         self.listed = listed
         self.items: deque[Any] | None = None
+        """The items that are not described yet, or None before the first turn."""
         self.spliced = SplicedResponse(call, listed.path)
         self.partial: Sliced[Any] | None = None
 

@@ -1,6 +1,8 @@
-"""StreamsGroupHeartbeat and StreamsGroupDescribe (KIP-1071).
+"""This module handles StreamsGroupHeartbeat and StreamsGroupDescribe (KIP-1071).
 
-Knows: the rights on the topics of a topology.  Does not know: the rules of groups.
+The handlers check the client's rights on the topics of a topology, and request missing internal topics.  The rules of
+streams groups are in `coordinator.streams`.
+
 Invariant: a client neither joins with a topology, nor sees one, that has a topic which it may not describe.  Internal
 topics are created only with the rights and the quota of a member.
 """
@@ -47,7 +49,7 @@ def _refusal(code: ErrorCode, message: str | None = None) -> StreamsGroupHeartbe
 
 
 def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a StreamsGroupHeartbeat request (key 88)."""
+    """Handle a StreamsGroupHeartbeat request (key 88)."""
     body: StreamsGroupHeartbeatRequest = call.body
     if drops_delayed(broker, call, out):
         return
@@ -92,7 +94,8 @@ def _creation_obstacle(broker: Broker, call: Call, now: Now, out: Out, group: St
 
 
 def _create_internal_topics(broker: Broker, call: Call, group: StreamsGroup, now: Now, out: Out) -> None:
-    """No heartbeat waits for this: a later one sees the topics, or the failure."""
+    """Request the group's missing topics from the controller. No heartbeat waits for this: a later one sees the topics,
+    or the failure."""
     creation = group.creation
     topics = creation.begin(group.layout, broker.limits.auto_created_topics_per_request, now)
     if not topics:
@@ -105,7 +108,7 @@ def _create_internal_topics(broker: Broker, call: Call, group: StreamsGroup, now
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a StreamsGroupDescribe request (key 89)."""
+    """Handle a StreamsGroupDescribe request (key 89)."""
     described = partial(viewing.described, with_description=call.body.include_topology_description)
     describe_groups(_DESCRIBE._replace(described=described), broker, call, now, out)
 

@@ -1,7 +1,9 @@
-"""GetTelemetrySubscriptions and PushTelemetry: the metrics that clients keep about themselves (KIP-714).
+"""This module handles GetTelemetrySubscriptions and PushTelemetry, with which clients report their own metrics
+(KIP-714).
 
-Knows: the two responses.  Does not know: the rules (`connections.telemetry`).
-Invariant: both are answered at once, by any broker.
+The rules are in `connections.telemetry`.
+
+Invariant: any broker responds to both requests at once.
 """
 
 from odradek.core.broker import Broker
@@ -14,7 +16,7 @@ from odradek.core.wire.telemetry import GetTelemetrySubscriptionsResponse, PushT
 
 
 def subscribe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a GetTelemetrySubscriptions request (key 71).  A client without an id gets one."""
+    """Handle a GetTelemetrySubscriptions request (key 71).  A client without an id gets one."""
     given = bytes(call.body.client_instance_id)
     try:
         instance = _telemetry(broker).subscribe(call, given if any(given) else broker.rng.randbytes(16))
@@ -34,7 +36,7 @@ def subscribe(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def push(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a PushTelemetry request (key 72)."""
+    """Handle a PushTelemetry request (key 72)."""
     code = ErrorCode.NONE
     try:
         _telemetry(broker).push(call, broker.config.telemetry_max_bytes)

@@ -1,6 +1,7 @@
-"""AlterTiers, DescribeTiers: leaders propose what is in the store, and tools ask for it.
+"""This module handles AlterTiers and DescribeTiers.
 
-Knows: which decision answers the request.  Does not know: the rules (`quorum.tiers`).
+With AlterTiers, leaders propose to the controller which parts of their logs are in the object store; the rules are in
+`quorum.tiers`.  With DescribeTiers, tools read that state.
 """
 
 from functools import partial
@@ -20,17 +21,17 @@ ENTRY_WORK: Final = 3
 
 
 def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AlterTiers request (key 20010)."""
+    """Handle an AlterTiers request (key 20010)."""
     rule = partial(tiers.alter, broker.metadata.log.end)
     respond(broker, call, lambda controller: controller.decide(rule, call.body), now, out)
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeTiers request (key 20011).  Topics that the client may not describe are left out."""
+    """Handle a DescribeTiers request (key 20011).  Topics that the client may not describe are left out."""
     image = broker.metadata.image
     names = sorted(image.topics) if image.tiers else []
     listed = ListedResponse(
-        "topics", names.copy, partial(_topic, broker, call), lambda some: DescribeTiersResponse(topics=some)
+        "topics", names.copy, partial(_topic, broker, call), lambda topics: DescribeTiersResponse(topics=topics)
     )
     broker.turns.begin(now)
     reply_listed(broker, call, listed, ENTRY_WORK * (image.partition_count if names else 0), out)

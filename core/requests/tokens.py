@@ -1,7 +1,8 @@
-"""The requests that create, renew, expire and describe delegation tokens.
+"""This module handles the requests that create, renew, expire and describe delegation tokens.
 
-Knows: who may ask, and who may see a token.  Does not know: the rules of its times (`quorum.tokens`).
-Invariant: a client that has not proven who it is, or did so with a token, gets and changes no token.
+It checks which clients may send these requests and see a token.  The rules for lifetimes are in `quorum.tokens`.
+
+Invariant: a client that has not authenticated, or has authenticated with a token, gets and changes no token.
 """
 
 from typing import Any
@@ -20,7 +21,7 @@ from odradek.core.wire import tokens as w
 
 
 def create(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a CreateDelegationToken request (key 38)."""
+    """Handle a CreateDelegationToken request (key 38)."""
     requester = call.session.principal
 
     def decide(view: View, body: Any) -> Decision[w.CreateDelegationTokenResponse]:
@@ -38,11 +39,11 @@ def create(broker: Broker, call: Call, now: Now, out: Out) -> None:
         )
         return Decision(records, response)
 
-    respond(broker, call, lambda it: it.decide(decide, call.body), now, out, SPREAD_MS)
+    respond(broker, call, lambda controller: controller.decide(decide, call.body), now, out, SPREAD_MS)
 
 
 def renew(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a RenewDelegationToken request (key 39)."""
+    """Handle a RenewDelegationToken request (key 39)."""
     session = call.session
 
     def decide(view: View, body: Any) -> Decision[w.RenewDelegationTokenResponse]:
@@ -50,11 +51,11 @@ def renew(broker: Broker, call: Call, now: Now, out: Out) -> None:
         records, end = rules.renew(view.image, session.principal, body.hmac, body.renew_period_ms, now.wall)
         return Decision(records, w.RenewDelegationTokenResponse(expiry_timestamp_ms=end))
 
-    respond(broker, call, lambda it: it.decide(decide, call.body), now, out, SPREAD_MS)
+    respond(broker, call, lambda controller: controller.decide(decide, call.body), now, out, SPREAD_MS)
 
 
 def expire(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an ExpireDelegationToken request (key 40)."""
+    """Handle an ExpireDelegationToken request (key 40)."""
     session = call.session
 
     def decide(view: View, body: Any) -> Decision[w.ExpireDelegationTokenResponse]:
@@ -62,11 +63,11 @@ def expire(broker: Broker, call: Call, now: Now, out: Out) -> None:
         records, end = rules.expire(view.image, session.principal, body.hmac, period_ms, now.wall)
         return Decision(records, w.ExpireDelegationTokenResponse(expiry_timestamp_ms=end))
 
-    respond(broker, call, lambda it: it.decide(decide, call.body), now, out, SPREAD_MS)
+    respond(broker, call, lambda controller: controller.decide(decide, call.body), now, out, SPREAD_MS)
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeDelegationToken request (key 41): the valid tokens that the client may see."""
+    """Handle a DescribeDelegationToken request (key 41): the valid tokens that the client may see."""
     try:
         rules = _rules(broker, call.session)
     except Refused as refused:
@@ -75,16 +76,16 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     named = None if call.body.owners is None else frozenset(_principals(call.body.owners))
     tokens = tuple(
         w.DescribedDelegationToken(
-            issue_timestamp=one.issue_timestamp,
-            expiry_timestamp=one.expiration_timestamp,
-            max_timestamp=one.max_timestamp,
-            renewers=tuple(w.DescribedDelegationTokenRenewer(**_parts(renewer)) for renewer in one.renewers),
-            **_identity(one, rules, call.version),
+            issue_timestamp=token.issue_timestamp,
+            expiry_timestamp=token.expiration_timestamp,
+            max_timestamp=token.max_timestamp,
+            renewers=tuple(w.DescribedDelegationTokenRenewer(**_parts(renewer)) for renewer in token.renewers),
+            **_identity(token, rules, call.version),
         )
-        for one in broker.metadata.image.credentials.tokens.values()
-        if one.expiration_timestamp > now.wall
-        and (named is None or not named.isdisjoint((one.owner, one.requester, *one.renewers)))
-        and _may_see(broker, call.session, one)
+        for token in broker.metadata.image.credentials.tokens.values()
+        if token.expiration_timestamp > now.wall
+        and (named is None or not named.isdisjoint((token.owner, token.requester, *token.renewers)))
+        and _may_see(broker, call.session, token)
     )
     broker.reply(call, w.DescribeDelegationTokenResponse(tokens=tokens), out)
 
@@ -106,7 +107,7 @@ def _may_see(broker: Broker, session: Session, token: DelegationTokenRecord) -> 
 
 
 def _principals(named: tuple[Any, ...]) -> tuple[str, ...]:
-    return tuple(f"{one.principal_type}:{one.principal_name}" for one in named)
+    return tuple(f"{principal.principal_type}:{principal.principal_name}" for principal in named)
 
 
 def _parts(principal: str, prefix: str = "") -> dict[str, str]:

@@ -1,7 +1,9 @@
-"""CreateTopics, DeleteTopics, CreatePartitions: answered when their result can be used.
+"""This module handles CreateTopics, DeleteTopics and CreatePartitions, and creates topics automatically for other
+requests.
 
-Knows: how a decision about topics becomes a response.  Does not know: the rules of decisions (`quorum`).
-Invariant: a success is answered when every live broker knows of it, or after the client's timeout.
+The active controller decides, by the rules in `quorum`, and the handlers turn its results into responses.
+
+Invariant: a success is sent when every live broker knows of the change, or after the client's timeout.
 """
 
 from collections.abc import Callable
@@ -33,9 +35,9 @@ from odradek.core.wire.topics import (
 
 
 def create_topics(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a CreateTopics request (key 19)."""
+    """Handle a CreateTopics request (key 19)."""
     body: CreateTopicsRequest = call.body
-    blank = tuple(CreatableTopicResult(name=one.name) for one in body.topics)
+    blank = tuple(CreatableTopicResult(name=topic.name) for topic in body.topics)
 
     def decide(controller: Controller) -> Decision[tuple[CreatableTopicResult, ...]]:
         return controller.create_topics(body.topics, body.validate_only)
@@ -48,17 +50,22 @@ def _created(
 ) -> None:
     if code is not None:
         results = tuple(
-            [CreatableTopicResult(name=one.name, error_code=code, error_message=None, configs=()) for one in results]
+            [
+                CreatableTopicResult(name=result.name, error_code=code, error_message=None, configs=())
+                for result in results
+            ]
         )
     broker.reply(call, CreateTopicsResponse(topics=results), out)
 
 
 def delete_topics(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DeleteTopics request (key 20)."""
+    """Handle a DeleteTopics request (key 20)."""
     body: DeleteTopicsRequest = call.body
-    wanted = body.topics if call.version >= 6 else tuple(DeleteTopicState(name=name) for name in body.topic_names)
-    blank = tuple(DeletableTopicResult(name=one.name, topic_id=one.topic_id) for one in wanted)
-    settle(broker, call, lambda it: it.delete_topics(wanted), blank, _deleted, now, out, body.timeout_ms)
+    topics = body.topics if call.version >= 6 else tuple(DeleteTopicState(name=name) for name in body.topic_names)
+    blank = tuple(DeletableTopicResult(name=topic.name, topic_id=topic.topic_id) for topic in topics)
+    settle(
+        broker, call, lambda controller: controller.delete_topics(topics), blank, _deleted, now, out, body.timeout_ms
+    )
 
 
 def _deleted(
@@ -66,15 +73,15 @@ def _deleted(
 ) -> None:
     if code is not None:
         results = tuple(
-            [DeletableTopicResult(name=one.name, topic_id=one.topic_id, error_code=code) for one in results]
+            [DeletableTopicResult(name=result.name, topic_id=result.topic_id, error_code=code) for result in results]
         )
     broker.reply(call, DeleteTopicsResponse(responses=results), out)
 
 
 def create_partitions(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a CreatePartitions request (key 37)."""
+    """Handle a CreatePartitions request (key 37)."""
     body: CreatePartitionsRequest = call.body
-    blank = tuple(CreatePartitionsTopicResult(name=one.name) for one in body.topics)
+    blank = tuple(CreatePartitionsTopicResult(name=topic.name) for topic in body.topics)
 
     def decide(controller: Controller) -> Decision[tuple[CreatePartitionsTopicResult, ...]]:
         closed = {topic.name: None for topic in body.topics if is_closed_to(call, controller.image, topic.name)}
@@ -93,7 +100,7 @@ def _grown(
     broker: Broker, call: Call, results: tuple[CreatePartitionsTopicResult, ...], code: ErrorCode | None, out: Out
 ) -> None:
     if code is not None:
-        results = tuple([CreatePartitionsTopicResult(name=one.name, error_code=code) for one in results])
+        results = tuple([CreatePartitionsTopicResult(name=result.name, error_code=code) for result in results])
     broker.reply(call, CreatePartitionsResponse(results=results), out)
 
 
@@ -102,7 +109,8 @@ Resume = Callable[[Broker, Call, dict[str, ErrorCode], Out], None]
 
 
 class AutoCreateCall:
-    """A request that continues when the topics that it needs exist."""
+    """This is a request that waits for the controller to create the topics that it needs, and then continues with
+    `resume`."""
 
     __slots__ = ("broker", "call", "names", "resume")
 
@@ -115,8 +123,8 @@ class AutoCreateCall:
     def answered(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
         """The controller has decided (see `Asker`).  A topic that another request created meanwhile is no error."""
         errors = {result.name: ErrorCode(result.error_code) for result in body.topics if result.error_code}
-        there = [name for name, code in errors.items() if code == ErrorCode.TOPIC_ALREADY_EXISTS]
-        for name in there:
+        existing = [name for name, code in errors.items() if code == ErrorCode.TOPIC_ALREADY_EXISTS]
+        for name in existing:
             del errors[name]
         self.resume(self.broker, self.call, errors, out)
 

@@ -1,6 +1,10 @@
-"""TxnOffsetCommit: offsets of a group that count when their transaction commits.
+"""This module handles TxnOffsetCommit, which commits offsets of a group that take effect when their transaction
+commits.
 
-Knows: that it is an OffsetCommit by a producer.  Does not know: who may commit (`coordinator.groups.commits`).
+The request is first admitted: the transaction coordinator must have the group's partition of the offsets topic in the
+transaction.  It is then converted to an OffsetCommit for the group's shard, which decides whether the member may commit
+(`coordinator.groups.commits`).
+
 Invariant: offsets are written only into a partition that the transaction's coordinator knows of.
 """
 
@@ -35,7 +39,7 @@ TOPIC_IDS_SINCE: Final = 6
 
 
 def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a TxnOffsetCommit request (key 28)."""
+    """Handle a TxnOffsetCommit request (key 28)."""
     body: TxnOffsetCommitRequest = call.body
     try:
         if not body.group_id:
@@ -52,49 +56,56 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
 def _admitted(admission: Admission, now: Now, out: Out) -> None:
     broker, version = admission.broker, admission.call.version
     ticket, request = _as_offset_commit(broker, admission.call)
-    again = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if version >= LOADING_SINCE else ErrorCode.COORDINATOR_NOT_AVAILABLE
+    retriable_error = (
+        ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if version >= LOADING_SINCE else ErrorCode.COORDINATOR_NOT_AVAILABLE
+    )
     try:
         host = broker.coordinator.host_of(request.group_id)
         if host.loading:
-            raise Refused(again)
-        admission.check(host.leader, again, version >= ABORTABLE_SINCE)
+            raise Refused(retriable_error)
+        admission.check(host.leader, retriable_error, version >= ABORTABLE_SINCE)
     except Refused as refused:
         ticket.told(commit_refused(request, refused.code), out)
         return
     step = ShardOut()
-    like = GROUP_ID_MISSING_SINCE if version >= TOPIC_IDS_SINCE else version  # The shard counts as OffsetCommit does.
-    host.shard.commit(request, like, ticket, now, step, (admission.producer_id, admission.epoch))
+    commit_version = (
+        GROUP_ID_MISSING_SINCE if version >= TOPIC_IDS_SINCE else version
+    )  # The shard counts as OffsetCommit does.
+    host.shard.commit(request, commit_version, ticket, now, step, (admission.producer_id, admission.epoch))
     host.perform(step, now, out)
     if admission.producer_id in host.shard.ledger.by_producer:
         host.shard.txn_ids[admission.producer_id] = admission.txn_id
 
 
 def _as_offset_commit(broker: Broker, call: Call) -> tuple[PartitionOutcomes, OffsetCommitRequest]:
-    """The ticket of the call, and its partitions that exist in the form that shards take."""
+    """Return the ticket of the call, and an OffsetCommit request with those of its partitions that exist."""
     body: TxnOffsetCommitRequest = call.body
     ticket = PartitionOutcomes(broker, call)
     by_id = call.version >= TOPIC_IDS_SINCE
     unknown = ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    answers, topics = [], []
-    for asked in body.topics:
-        outcomes = [TxnOffsetCommitResponsePartition(partition_index=one.partition_index) for one in asked.partitions]
-        answers.append(
-            TxnOffsetCommitResponseTopic(name=asked.name, topic_id=asked.topic_id, partitions=tuple(outcomes))
+    topic_responses, topics = [], []
+    for requested in body.topics:
+        outcomes = [
+            TxnOffsetCommitResponsePartition(partition_index=partition.partition_index)
+            for partition in requested.partitions
+        ]
+        topic_responses.append(
+            TxnOffsetCommitResponseTopic(name=requested.name, topic_id=requested.topic_id, partitions=tuple(outcomes))
         )
-        topic = broker.topic_of(asked.name, asked.topic_id, by_id)
+        topic = broker.topic_of(requested.name, requested.topic_id, by_id)
         exist = ticket.existing(topic, outcomes, unknown)
         partitions = [
             OffsetCommitRequestPartition(
-                partition_index=one.partition_index,
-                committed_offset=one.committed_offset,
-                committed_leader_epoch=one.committed_leader_epoch,
-                committed_metadata=one.committed_metadata,
+                partition_index=partition.partition_index,
+                committed_offset=partition.committed_offset,
+                committed_leader_epoch=partition.committed_leader_epoch,
+                committed_metadata=partition.committed_metadata,
             )
-            for one in compress(asked.partitions, exist)
+            for partition in compress(requested.partitions, exist)
         ]
         if topic is not None:
             topics.append(OffsetCommitRequestTopic(name=topic.name, partitions=tuple(partitions)))
-    ticket.response = TxnOffsetCommitResponse(topics=tuple(answers))
+    ticket.response = TxnOffsetCommitResponse(topics=tuple(topic_responses))
     return ticket, OffsetCommitRequest(
         group_id=body.group_id,
         generation_id_or_member_epoch=body.generation_id,

@@ -1,8 +1,10 @@
-"""WriteTxnMarkers: a coordinator ends transactions in partitions of this node, or an operator aborts one that hangs.
+"""This module handles WriteTxnMarkers, with which a coordinator ends transactions in partitions of this node, or an
+operator aborts a hanging transaction.
 
-Knows: which markers of a request have their result.  Does not know: how one is written (`coordinator.txns.markers`).
+The markers themselves are written by `coordinator.txns.markers`.
+
 Invariant: the results are in the order of the request.  A request that its coordinator has given up and sent again is
-not served: it could end the producer's next transaction.
+not served, because it could end the producer's next transaction.
 """
 
 import re
@@ -28,6 +30,7 @@ from odradek.core.wire.transactions import (
 )
 
 COMMIT_MS: Final = 5_000
+"""The longest wait for the markers of a request to be committed."""
 MARKERS_MAX: Final = 1_000
 """Markers that one request appends.  The others get REQUEST_TIMED_OUT, and their coordinator sends them again."""
 
@@ -36,7 +39,7 @@ OF_BROKER: Final = re.compile(r"node-[0-9]{1,10}")
 
 
 class MarkersCall:
-    """`awaited` are the results that are not known yet, by their number.  Until then they say REQUEST_TIMED_OUT."""
+    """This is a WriteTxnMarkers request that waits until its markers are committed."""
 
     __slots__ = ("awaited", "broker", "by_broker", "call", "count", "response")
 
@@ -44,25 +47,29 @@ class MarkersCall:
         self.broker = broker
         self.call = call
         self.awaited: dict[int, WritableTxnMarkerPartitionResult] = {}
+        """The results that are not known yet, by their number. Until they are, they hold REQUEST_TIMED_OUT."""
         self.by_broker = OF_BROKER.fullmatch(call.client_id or "") is not None
+        """Whether the client id is that of a broker, as opposed to an operator's tool."""
         self.count = 0
+        """The last key used in `awaited`."""
         self.response: WriteTxnMarkersResponse | None = None
+        """The response, or None while markers are still being appended."""
 
-    def write(self, asked: WritableTxnMarker, now: Now, out: Out) -> WritableTxnMarkerResult:
+    def write(self, requested: WritableTxnMarker, now: Now, out: Out) -> WritableTxnMarkerResult:
         """Append one marker to each of its partitions."""
         marker = TxnMarker(
-            producer_id=asked.producer_id,
-            epoch=asked.producer_epoch,
-            commit=asked.transaction_result,
-            coordinator_epoch=asked.coordinator_epoch,
-            bumped=asked.transaction_version >= BUMPING,
+            producer_id=requested.producer_id,
+            epoch=requested.producer_epoch,
+            commit=requested.transaction_result,
+            coordinator_epoch=requested.coordinator_epoch,
+            bumped=requested.transaction_version >= BUMPING,
         )
-        named = {(topic.name, index): None for topic in asked.topics for index in topic.partition_indexes}
+        named = {(topic.name, index): None for topic in requested.topics for index in topic.partition_indexes}
         topics = []
         for name, indexes in by_topic(named):
             results = [self._write_one((name, index), marker, now, out) for index in indexes]
             topics.append(WritableTxnMarkerTopicResult(name=name, partitions=tuple(results)))
-        return WritableTxnMarkerResult(producer_id=asked.producer_id, topics=tuple(topics))
+        return WritableTxnMarkerResult(producer_id=requested.producer_id, topics=tuple(topics))
 
     def _write_one(self, to: TxnPartition, marker: TxnMarker, now: Now, out: Out) -> WritableTxnMarkerPartitionResult:
         result = WritableTxnMarkerPartitionResult(partition_index=to[1], error_code=ErrorCode.REQUEST_TIMED_OUT)
@@ -83,7 +90,7 @@ class MarkersCall:
         self.lost(index, ErrorCode.NONE, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """The result of one marker."""
+        """Record the error code of one marker, and respond if it was the last."""
         if index in self.awaited:
             self.awaited.pop(index).error_code = code
             if self.response is not None and not self.awaited:
@@ -107,7 +114,7 @@ class MarkersCall:
 def _is_current(broker: Broker, call: Call, out: Out) -> bool:
     """Whether the coordinator cannot have sent these markers again; if not, the connection is closed.  It may have
     sent them on a newer connection, or to a node that led a partition between two epochs of this one."""
-    topics = [topic for asked in call.body.markers if asked.transaction_version < BUMPING for topic in asked.topics]
+    topics = [topic for marker in call.body.markers if marker.transaction_version < BUMPING for topic in marker.topics]
     for leader in [broker.led(topic.name, index) for topic in topics for index in topic.partition_indexes]:
         if leader is not None and leader.epoch >= 2 and leader.since > call.session.opened:
             drop_delayed(call, out)
@@ -116,14 +123,14 @@ def _is_current(broker: Broker, call: Call, out: Out) -> bool:
 
 
 def write(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a WriteTxnMarkers request (key 27)."""
+    """Handle a WriteTxnMarkers request (key 27)."""
     if len(call.body.markers) > broker.limits.txns_per_request:
         broker.reply(call, refusal(call.body, call.version, ErrorCode.INVALID_REQUEST), out)
         return
     writing = MarkersCall(broker, call)
     if writing.by_broker and not _is_current(broker, call, out):
         return
-    results = [writing.write(asked, now, out) for asked in call.body.markers]
+    results = [writing.write(marker, now, out) for marker in call.body.markers]
     writing.response = WriteTxnMarkersResponse(markers=tuple(results))
     if not writing.awaited or not broker.park(call, writing, now.mono + COMMIT_MS * MS):
         writing.answer(out)

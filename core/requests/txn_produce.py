@@ -1,8 +1,9 @@
-"""Produce with a transactional id: its batches are appended when their coordinator knows their partitions.
+"""This module handles a Produce that has a transactional id.
 
-Knows: which partitions a request writes to, and as which producer.  Does not know: how records are appended
-(`produce`), how the coordinator is asked (`coordinator.txns.admission`).
-Invariant: a later batch never takes the place of a first batch that has to be sent again (KAFKA-14904).
+Its batches are appended only when the transaction coordinator has their partitions in the transaction.  This check is
+called admission (`coordinator.txns.admission`).  After it, `produce.py` appends the batches as usual.
+
+Invariant: a later batch is never appended in place of a first batch that has to be sent again (KAFKA-14904).
 """
 
 from typing import Final, NamedTuple
@@ -25,7 +26,7 @@ AGAIN: Final = ErrorCode.NOT_ENOUGH_REPLICAS
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a Produce request (key 0) that has a transactional id."""
+    """Handle a Produce request (key 0) that has a transactional id."""
     body: ProduceRequest = call.body
     leaders: list[Leader] = []
     producer = (NO_PRODUCER, NO_EPOCH)
@@ -51,7 +52,8 @@ def _admitted(admission: Admission, now: Now, out: Out) -> None:
 
 
 class AdmittedBatches(NamedTuple):
-    """See `produce.TxnGuard`.  A marker between two turns of the request makes the coordinator's answer void."""
+    """This is the `produce.TxnGuard` of an admitted request. A marker that is written between two turns of the request
+    invalidates the coordinator's response, so the admission is watched while the request is paused."""
 
     admission: Admission
 

@@ -1,6 +1,6 @@
-"""DescribeTransactions and ListTransactions: the state of transactional ids, for operators (KIP-664).
+"""This module handles DescribeTransactions and ListTransactions, which show the state of transactional ids to operators
+(KIP-664).
 
-Knows: filters, and how a state is shown.  Does not know: how it changes.
 Invariant: only committed states are shown.
 """
 
@@ -27,11 +27,11 @@ from odradek.core.wire.rows import with_rows
 Described = wire.DescribeTransactionsResponseTransactionState
 
 KNOWN_STATES: Final = (*STATE_NAMES.values(), "Dead", "PrepareEpochFence")
-"""Kafka has two more states, which no id is ever in here."""
+"""The valid state filters. The last two are states of Kafka that no transactional id ever has here."""
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeTransactions request (key 65)."""
+    """Handle a DescribeTransactions request (key 65)."""
     MarkerWait(broker, call, _describe, txn_ids=dict.fromkeys(call.body.transactional_ids)).begin(now, out)
 
 
@@ -77,12 +77,12 @@ def _described(txn_id: str, entry: TxnEntry | TxnAnswer) -> Described:
         transaction_start_time_ms=entry.started,
         producer_id=entry.producer_id,
         producer_epoch=entry.epoch,
-        topics=tuple([wire.TopicData(topic=name, partitions=some) for name, some in by_topic(entry.partitions)]),
+        topics=tuple([wire.TopicData(topic=name, partitions=indexes) for name, indexes in by_topic(entry.partitions)]),
     )
 
 
 def list_all(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a ListTransactions request (key 66) from all shards of this node."""
+    """Handle a ListTransactions request (key 66) from all shards of this node."""
     try:
         listing = TxnListing(broker, call, _listed)
     except Refused as refused:

@@ -1,6 +1,10 @@
-"""InitProducerId with a transactional id, AddPartitionsToTxn, AddOffsetsToTxn, EndTxn: requests to a coordinator.
+"""This module handles the requests to a transaction coordinator: InitProducerId with a transactional id,
+AddPartitionsToTxn, AddOffsetsToTxn and EndTxn.
 
-Knows: what each version of a request can say.  Does not know: the rules of transactions (`coordinator.txns.rules`).
+The handlers translate each version of a request into a version-independent `TxnAsk` for the coordinator's shard, which
+applies the rules (`coordinator.txns.rules`).  The shard's response is delivered to the method `told` of the ticket that
+was passed with the request.
+
 Invariant: a client gets no error code that its version lacks (KAFKA-9911).
 """
 
@@ -53,7 +57,8 @@ _added_topic, _added_partition = maker(AddPartitionsToTxnTopicResult), maker(Add
 
 
 class TxnCall:
-    """The ticket of a request with one result.  It gets a new producer id if the shard needs one."""
+    """This is the ticket of a request that has a single result. If the shard needs a new producer id, the ticket
+    obtains one and sends the request again."""
 
     __slots__ = ("ask", "broker", "call")
 
@@ -63,11 +68,11 @@ class TxnCall:
         self.ask = ask
 
     def send(self, broker: Broker, call: Call, now: Now, out: Out) -> None:
-        """Ask the shard."""
+        """Send the request to the shard."""
         broker.transactions.ask(call.body.transactional_id, self.ask, self, now, out)
 
     def told(self, body: TxnAnswer, out: Out) -> None:
-        """Take the shard's answer."""
+        """Respond to the client with the shard's result, or obtain the producer id that the shard needs."""
         call = self.call
         if body.needs_id:
             out.tell(ItsTurn(call, self._want_id))
@@ -104,7 +109,7 @@ def _known(call: Call, code: ErrorCode) -> ErrorCode:
 
 
 def init(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an InitProducerId request (key 22) that has a transactional id."""
+    """Handle an InitProducerId request (key 22) that has a transactional id."""
     body: InitProducerIdRequest = call.body
     pair = (body.producer_id, body.producer_epoch)
     if pair == (0, 0):
@@ -121,7 +126,7 @@ def init(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def end(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an EndTxn request (key 26) when the outcome is committed.  The markers follow."""
+    """Handle an EndTxn request (key 26) when the outcome is committed.  The markers follow."""
     body: EndTxnRequest = call.body
     ask = EndAsk(body.producer_id, body.producer_epoch, body.committed, call.version >= BUMPS_SINCE)
     if not ask.bumps and broker.transactions.returned_since(body.transactional_id, call.session.opened):
@@ -139,7 +144,7 @@ def _may_add(broker: Broker, call: Call, txn_id: str, producer: tuple[int, int],
 
 
 def add_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AddOffsetsToTxn request (key 25).  Clients send it before they look for the group's coordinator, so it
+    """Handle an AddOffsetsToTxn request (key 25).  Clients send it before they look for the group's coordinator, so it
     may have to create `__consumer_offsets`."""
     if OFFSETS_TOPIC in broker.topics:
         _add_offsets(broker, call, now, out)
@@ -162,7 +167,7 @@ def _add_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 class AddPartitionsCall:
-    """The ticket of one transaction of an AddPartitionsToTxn.  `wrong` are the partitions that cannot be added."""
+    """This is the ticket for one transaction of an AddPartitionsToTxn request."""
 
     __slots__ = ("ask", "call", "part", "wrong")
 
@@ -171,9 +176,10 @@ class AddPartitionsCall:
         self.part = part
         self.ask = ask
         self.wrong: dict[TxnPartition, ErrorCode] = {}
+        """The partitions that cannot be added, each with its error."""
 
     def send(self, broker: Broker, txn_id: str, now: Now, out: Out) -> None:
-        """Ask the shard, unless a partition is wrong: then none is added."""
+        """Send the request to the shard. If any partition is invalid, none is added."""
         of_broker = self.call.version >= BATCHES_SINCE
         for name, index in self.ask.partitions:
             topic = broker.topics.get(name)
@@ -187,7 +193,7 @@ class AddPartitionsCall:
             broker.transactions.ask(txn_id, self.ask, self, now, out, BROKER_PATIENCE_MS if of_broker else PATIENCE_MS)
 
     def told(self, body: TxnAnswer, out: Out) -> None:
-        """Take the shard's answer."""
+        """Turn the shard's response into a result for each partition."""
         topics = []
         for name, indexes in by_topic(self.ask.partitions):
             results = []
@@ -199,14 +205,19 @@ class AddPartitionsCall:
 
 
 def add_partitions(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AddPartitionsToTxn request (key 24): of a client, or of a broker for many clients (KIP-890)."""
+    """Handle an AddPartitionsToTxn request (key 24): of a client, or of a broker for many clients (KIP-890)."""
     body: AddPartitionsToTxnRequest = call.body
     if len(body.transactions) > broker.limits.txns_per_request:
         broker.reply(call, AddPartitionsToTxnResponse(error_code=ErrorCode.INVALID_REQUEST), out)
         return
     asks = [
-        (one.transactional_id, AddAsk(one.producer_id, one.producer_epoch, _named(one.topics), one.verify_only))
-        for one in body.transactions
+        (
+            transaction.transactional_id,
+            AddAsk(
+                transaction.producer_id, transaction.producer_epoch, _named(transaction.topics), transaction.verify_only
+            ),
+        )
+        for transaction in body.transactions
     ]
     if call.version < BATCHES_SINCE:
         producer = (body.v3_and_below_producer_id, body.v3_and_below_producer_epoch)
@@ -228,7 +239,7 @@ def _all_added(call: Call, parts: list[tuple[AddPartitionsToTxnTopicResult, ...]
     if call.version < BATCHES_SINCE:
         return _added(results_by_topic_v3_and_below=parts[0])
     results = [
-        AddPartitionsToTxnResult(transactional_id=one.transactional_id, topic_results=topics)
-        for one, topics in zip(call.body.transactions, parts, strict=True)
+        AddPartitionsToTxnResult(transactional_id=transaction.transactional_id, topic_results=topics)
+        for transaction, topics in zip(call.body.transactions, parts, strict=True)
     ]
     return _added(results_by_transaction=tuple(results))

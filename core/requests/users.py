@@ -1,6 +1,7 @@
-"""DescribeUserScramCredentials and AlterUserScramCredentials.
+"""This module handles DescribeUserScramCredentials and AlterUserScramCredentials.
 
-Knows: the responses.  Does not know: the rules (`quorum.users`).
+The active controller decides changes, by the rules in `quorum.users`.
+
 Invariant: a response has mechanisms and iterations, never a salt or a key.
 """
 
@@ -18,38 +19,39 @@ from odradek.core.wire import scram as w
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeUserScramCredentials request (key 50).  Without names it is about all users."""
+    """Handle a DescribeUserScramCredentials request (key 50).  Without names it is about all users."""
     known = broker.metadata.image.credentials.users
-    named = Counter(one.name for one in call.body.users or ()) or {name: 1 for name, _ in sorted(known)}
+    named = Counter(user.name for user in call.body.users or ()) or {name: 1 for name, _ in sorted(known)}
     results = []
     for name, times in named.items():
         result = w.DescribeUserScramCredentialsResult(user=name, error_message=None)
-        found = [known[name, code] for code in BY_CODE if (name, code) in known]
+        credentials = [known[name, code] for code in BY_CODE if (name, code) in known]
         if times > 1:
             result.error_code, result.error_message = ErrorCode.DUPLICATE_RESOURCE, "The user is named twice."
-        elif not found:
+        elif not credentials:
             result.error_code, result.error_message = ErrorCode.RESOURCE_NOT_FOUND, "The user does not exist."
         else:
             result.credential_infos = tuple(
-                w.CredentialInfo(mechanism=one.mechanism, iterations=one.iterations) for one in found
+                w.CredentialInfo(mechanism=credential.mechanism, iterations=credential.iterations)
+                for credential in credentials
             )
         results.append(result)
     broker.reply(call, w.DescribeUserScramCredentialsResponse(error_message=None, results=tuple(results)), out)
 
 
 def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AlterUserScramCredentials request (key 51)."""
+    """Handle an AlterUserScramCredentials request (key 51)."""
     body = call.body
     blank = tuple(w.AlterUserScramCredentialsResult(user=name) for name in users.by_user(body))
-    settle(broker, call, lambda it: it.decide(users.alter, body), blank, _altered, now, out)
+    settle(broker, call, lambda controller: controller.decide(users.alter, body), blank, _altered, now, out)
 
 
 def _altered(
     broker: Broker, call: Call, results: tuple[w.AlterUserScramCredentialsResult, ...], code: ErrorCode | None, out: Out
 ) -> None:
-    for one in results:
+    for result in results:
         if code is not None:
-            one.error_code, one.error_message = code, None
-        elif not one.error_code:
-            out.note("credential changed", user=one.user, by=call.session.principal)
+            result.error_code, result.error_message = code, None
+        elif not result.error_code:
+            out.note("credential changed", user=result.user, by=call.session.principal)
     broker.reply(call, w.AlterUserScramCredentialsResponse(results=results), out)

@@ -1,7 +1,8 @@
-"""ApiVersions: what this node serves, and the one response that every client must be able to read.
+"""This module handles ApiVersions, which lists the APIs, versions and features that this node supports.
 
-Knows: the versions advertised, and why some differ from the declared ones.  Does not know: how a request is served.
-Invariant: an API is advertised only if it has a handler; one that is forwarded, only if the active controller has it
+It also builds the fallback response to an unknown version of ApiVersions, which every client must be able to read.
+
+Invariant: an API is advertised only if it has a handler, and a forwarded API only if the active controller supports it
 too.
 """
 
@@ -50,7 +51,7 @@ def advertised(keys: tuple[int, ...]) -> tuple[ApiVersion, ...]:
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an ApiVersions request (key 18)."""
+    """Handle an ApiVersions request (key 18)."""
     body = call.body
     handlers = call.session.handlers
     at_controllers = handlers is not broker.served[0]
@@ -63,10 +64,10 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     by_key = {served.key: served for served in handlers.values()}
     listed = [key for key, served in by_key.items() if served.advertised_if is None or served.advertised_if(broker)]
     ranges = advertised(tuple(listed))
-    agreed = levels(broker.metadata.image)
+    finalized = levels(broker.metadata.image)
     raft = broker.metadata.raft
     if raft is not None and raft.history.level:
-        agreed[QUORUM_FEATURE] = raft.history.level
+        finalized[QUORUM_FEATURE] = raft.history.level
     features = [*supported(broker.limits), (QUORUM_FEATURE, *QUORUM_VERSIONS)]  # A voter needs the last (KIP-853).
     if body.client_software_name == RELEASE_QUERY:
         features.append((f"{RELEASE_QUERY}={VERSION}", 1, 1))
@@ -81,7 +82,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         finalized_features_epoch=broker.metadata.applied,
         finalized_features=tuple(
             FinalizedFeatureKey(name=name, min_version_level=level, max_version_level=level)
-            for name, level in sorted(agreed.items())
+            for name, level in sorted(finalized.items())
         ),
     )
     broker.reply(call, response, out)
@@ -115,16 +116,16 @@ def fall_back(call: Call, out: Out) -> None:
 def _as_the_controller(broker: Broker, handlers: Handlers, ranges: tuple[ApiVersion, ...]) -> Iterator[ApiVersion]:
     """Forwarded APIs are advertised only in versions that the active controller supports too: in a rolling upgrade it
     may be older than this node, or newer."""
-    where = broker.metadata.controller_at
-    known = {} if where is None else broker.links.ranges(CONTROL, where.host, where.port)
-    for one in ranges:
-        if not known or not handlers[one.api_key, one.max_version].forwarded:
-            yield one
+    controller = broker.metadata.controller_at
+    controller_ranges = {} if controller is None else broker.links.ranges(CONTROL, controller.host, controller.port)
+    for api in ranges:
+        if not controller_ranges or not handlers[api.api_key, api.max_version].forwarded:
+            yield api
             continue
-        least, most = known.get(one.api_key, (0, -1))
-        low, high = max(one.min_version, least), min(one.max_version, most)
+        controller_min, controller_max = controller_ranges.get(api.api_key, (0, -1))
+        low, high = max(api.min_version, controller_min), min(api.max_version, controller_max)
         if low <= high:
-            yield ApiVersion(api_key=one.api_key, min_version=low, max_version=high)
+            yield ApiVersion(api_key=api.api_key, min_version=low, max_version=high)
 
 
 def _is_software(name: str) -> bool:

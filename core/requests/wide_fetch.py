@@ -1,9 +1,12 @@
-"""The short way for a Fetch that names many partitions and has no fetch session, as those of librdkafka do.
+"""This module is the fast path for a Fetch that names many partitions and has no fetch session, as those of librdkafka
+do.
 
-Knows: when a partition is quiet: this node leads it, the client may read it, and asks for its high watermark.  Does not
-know: records, errors, budgets.  Every other partition takes the general way (`fetch`).
-Invariant: a client gets the same bytes on both ways.  Nothing is kept between requests, and leaders, marks and rights
-are looked up again before the response is made.
+Most partitions of such a fetch are usually quiet: this node leads them, the client may read them, and its fetch offset
+is the high watermark.  Their responses are filled in without reading the log.  Every other partition takes the general
+path (`fetch.py`), which handles records, errors and budgets.
+
+Invariant: a client gets the same bytes on both paths.  Nothing is kept between requests, and leaders, high watermarks
+and rights are looked up again before the response is built.
 """
 
 from collections.abc import Collection
@@ -22,7 +25,7 @@ from odradek.core.wire.fetch import FetchPartition, FetchRequest, PartitionData
 from odradek.core.wire.schema import maker
 
 PARTITIONS_MIN: Final = 8
-"""With fewer, the short way saves nothing."""
+"""The fewest partitions for the fast path. With fewer it saves nothing."""
 
 TopicKey = tuple[str, TopicId]
 """The first two parts of a `Key`."""
@@ -33,37 +36,41 @@ _data = maker(PartitionData)
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a client's Fetch request (key 1), on the way that fits."""
+    """Handle a client's Fetch request (key 1), on the fast path if possible."""
     named = _named(call.body, broker.limits.fetch_partitions_max)
-    if named and (eyes := fetch.view_of(broker, call)) in (ANYWHERE, AT_LEADERS):
-        WideFetch(broker, call, named, eyes).serve(now, out)
+    if named and (view := fetch.view_of(broker, call)) in (ANYWHERE, AT_LEADERS):
+        WideFetch(broker, call, named, view).serve(now, out)
     else:
         fetch.serve(broker, call, now, out)
 
 
-def _named(body: FetchRequest, most: int) -> dict[TopicKey, list[int]] | None:
+def _named(body: FetchRequest, partitions_max: int) -> dict[TopicKey, list[int]] | None:
     """The partitions of each topic, in the order of the response.  None for a request that uses a session, has too few
     or too many partitions, or names one twice."""
     if body.session_epoch != FINAL_EPOCH or body.session_id != NO_SESSION:
         return None
-    if not PARTITIONS_MIN <= sum([len(entry.partitions) for entry in body.topics]) <= most:
+    if not PARTITIONS_MIN <= sum([len(entry.partitions) for entry in body.topics]) <= partitions_max:
         return None
     named: dict[TopicKey, list[int]] = {}
     for entry in body.topics:
         if entry.partitions:
-            named.setdefault((entry.topic, entry.topic_id), []).extend([one.partition for one in entry.partitions])
+            named.setdefault((entry.topic, entry.topic_id), []).extend(
+                [partition.partition for partition in entry.partitions]
+            )
     return named if all(len(set(indexes)) == len(indexes) for indexes in named.values()) else None
 
 
 class WideFetch(FetchCall):
-    """A fetch whose temporary session holds only the partitions that are not `quiet`."""
+    """This is a fetch whose temporary session holds only the partitions that are not quiet."""
 
     __slots__ = ("named", "quiet")
 
     def __init__(self, broker: Broker, call: Call, named: dict[TopicKey, list[int]], eyes: ClientView) -> None:
         super().__init__(broker, call, FetchSession(NO_SESSION, False), False, eyes)
         self.named = named
+        """The requested partitions of each topic, in the order of the response."""
         self.quiet: dict[Leader, FetchPartition] = {}
+        """The partitions that had nothing to read in the last `collect`, each with its entry in the request."""
 
     def collect(self, out: Out) -> list[tuple[Key, Wanted, PartitionData]]:
         """Set the quiet partitions aside, and read the others."""
@@ -76,18 +83,18 @@ class WideFetch(FetchCall):
             if topic is not None and broker.authorizer.allows(self.call.session, _READ, _TOPIC, topic.name):
                 leaders = topic.leaders
             count = len(leaders)
-            for asked in entry.partitions:
+            for requested in entry.partitions:
                 if (
-                    0 <= asked.partition < count
-                    and (leader := leaders[asked.partition]) is not None
-                    and leader.log.start <= asked.fetch_offset == leader.high <= asked.high_watermark
+                    0 <= requested.partition < count
+                    and (leader := leaders[requested.partition]) is not None
+                    and leader.log.start <= requested.fetch_offset == leader.high <= requested.high_watermark
                     and leader.failure is None
-                    and asked.current_leader_epoch in (leader.epoch, NO_EPOCH)
-                    and asked.last_fetched_epoch == NO_EPOCH
+                    and requested.current_leader_epoch in (leader.epoch, NO_EPOCH)
+                    and requested.last_fetched_epoch == NO_EPOCH
                 ):
-                    quiet[leader] = asked
+                    quiet[leader] = requested
                 else:
-                    loud[entry.topic, entry.topic_id, asked.partition] = Wanted(asked)
+                    loud[entry.topic, entry.topic_id, requested.partition] = Wanted(requested)
         return super().collect(out)
 
     def among(self, leaders: Collection[Leader]) -> list[Leader]:
@@ -96,7 +103,7 @@ class WideFetch(FetchCall):
         return fetch.led_among(self.broker, keys, leaders)
 
     def is_empty(self) -> bool:
-        """It is not, even if its session is."""
+        """Return False: a wide fetch always has partitions, even if its session has none."""
         return False
 
     def listen(self) -> None:
@@ -114,8 +121,8 @@ class WideFetch(FetchCall):
     def wanted_at(self, partition: TopicPartition) -> Wanted | None:
         """What the client wants of a partition that this fetch waits for."""
         leader = self.broker.replicas.by_partition.get(partition)
-        asked = self.quiet.get(leader) if isinstance(leader, Leader) else None
-        return super().wanted_at(partition) if asked is None else Wanted(asked)
+        requested = self.quiet.get(leader) if isinstance(leader, Leader) else None
+        return super().wanted_at(partition) if requested is None else Wanted(requested)
 
     def completed(self, topics: ByTopic) -> ByTopic:
         """Put the quiet partitions between the others.  This happens in the same step as the last `collect`."""

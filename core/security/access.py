@@ -1,7 +1,8 @@
-"""The ACLs and quotas of a cluster: their part of the metadata image.
+"""This module holds the ACLs and quotas of a cluster, as a part of the metadata image.
 
-Knows: all entries, and how to find those of a resource without reading the others.  Does not know: any client.
-Invariant: only `apply` and `clear` change it, and `changes` grows whenever they do.
+ACLs are indexed by resource pattern, so that those of one resource are found without reading the others.
+
+Invariant: only `apply` and `clear` change the rules, and `changes` grows whenever they do.
 """
 
 from collections.abc import Collection, Iterator
@@ -12,14 +13,17 @@ from odradek.core.security.quota import Entity, entity_of
 
 
 class AccessRules:
-    """`acls` has the id of each entry."""
+    """This is the set of all ACLs and client quotas."""
 
     __slots__ = ("_by_id", "_by_pattern", "_prefixes", "acls", "changes", "quotas")
 
     def __init__(self) -> None:
         self.acls: dict[Acl, bytes] = {}
+        """The id of each ACL."""
         self.quotas: dict[Entity, dict[str, float]] = {}
+        """The quota values of each entity, by quota key."""
         self.changes = 0
+        """A counter of changes, by which caches detect that they are out of date."""
         self._by_id: dict[bytes, Acl] = {}
         self._by_pattern: dict[tuple[int, str, int], dict[Acl, None]] = {}
         self._prefixes: dict[int, int] = {}
@@ -32,11 +36,11 @@ class AccessRules:
 
     def copy(self) -> "AccessRules":
         """An independent copy."""
-        made = AccessRules()
-        made.acls, made._by_id, made._prefixes = self.acls.copy(), self._by_id.copy(), self._prefixes.copy()
-        made._by_pattern = {pattern: acls.copy() for pattern, acls in self._by_pattern.items()}
-        made.quotas = {entity: values.copy() for entity, values in self.quotas.items()}
-        return made
+        rules = AccessRules()
+        rules.acls, rules._by_id, rules._prefixes = self.acls.copy(), self._by_id.copy(), self._prefixes.copy()
+        rules._by_pattern = {pattern: acls.copy() for pattern, acls in self._by_pattern.items()}
+        rules.quotas = {entity: values.copy() for entity, values in self.quotas.items()}
+        return rules
 
     def clear(self) -> None:
         """Remove everything."""
@@ -54,15 +58,19 @@ class AccessRules:
         patterns += [(name[:length], PatternType.PREFIXED) for length in self._prefixes if length <= len(name)]
         return [acl for pattern in patterns for acl in self._by_pattern.get((resource_type, *pattern), ())]
 
-    def candidates(self, wanted: AclFilter) -> Collection[Acl]:
+    def candidates(self, acl_filter: AclFilter) -> Collection[Acl]:
         """The entries that a filter may find: all, unless it names one pattern."""
-        if wanted.name is None or wanted.resource_type == ResourceType.ANY or wanted.pattern_type < PatternType.LITERAL:
+        if (
+            acl_filter.name is None
+            or acl_filter.resource_type == ResourceType.ANY
+            or acl_filter.pattern_type < PatternType.LITERAL
+        ):
             return self.acls
-        return self._by_pattern.get((wanted.resource_type, wanted.name, wanted.pattern_type), ())
+        return self._by_pattern.get((acl_filter.resource_type, acl_filter.name, acl_filter.pattern_type), ())
 
-    def patterns(self, wanted: AclFilter) -> list[tuple[int, str, int]]:
+    def patterns(self, acl_filter: AclFilter) -> list[tuple[int, str, int]]:
         """The patterns of the `candidates`, in order."""
-        candidates = self.candidates(wanted)
+        candidates = self.candidates(acl_filter)
         return sorted(self._by_pattern if candidates is self.acls else {acl[:3]: None for acl in candidates})
 
     def apply(self, record: r.AccessRecord) -> None:

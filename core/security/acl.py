@@ -1,7 +1,8 @@
-"""One access control entry, and the words that it is made of, with Kafka's codes.
+"""This module defines an access control entry (ACL), its filter, and their enums, with Kafka's codes.
 
-Knows: which entries are valid, which operations an entry covers, which entries a filter finds.  Does not know: where
-entries are kept (`access`), what a request needs.
+It decides which entries are valid, which operations an entry covers, and which entries a filter matches.  The entries
+of a cluster are stored in `access.py`.
+
 Invariant: names and principals are compared as text, hosts as addresses; only a whole `*` is a wildcard.
 """
 
@@ -72,7 +73,7 @@ class Permission(IntEnum):
 
 def bits(*operations: int) -> int:
     """A set of operations as the protocol writes it (KIP-430): bit n for the operation with code n."""
-    return sum(1 << one for one in operations)
+    return sum(1 << operation for operation in operations)
 
 
 def _named(operations: str) -> int:
@@ -212,24 +213,24 @@ def as_fields(values: Sequence[Any], names: Sequence[str]) -> dict[str, Any]:
     return dict(zip(names, values, strict=True))
 
 
-def _check_codes(one: Acl | AclFilter, *lowest: IntEnum) -> None:
-    codes = (one.resource_type, one.pattern_type, one.operation, one.permission)
+def _check_codes(acl_or_filter: Acl | AclFilter, *lowest: IntEnum) -> None:
+    codes = (acl_or_filter.resource_type, acl_or_filter.pattern_type, acl_or_filter.operation, acl_or_filter.permission)
     for code, first in zip(codes, lowest, strict=True):
         if not first <= code <= max(type(first)):
-            names = ", ".join(word.name for word in type(first) if word >= first)
+            names = ", ".join(member.name for member in type(first) if member >= first)
             raise Refused(ErrorCode.INVALID_REQUEST, f"{code} is not a valid {type(first).__name__}: use {names}.")
 
 
 def address(text: str) -> str | None:
-    """The one spelling of an IP address; None if the text is none.  Java writes `::1` as `0:0:0:0:0:0:0:1`, and a
-    socket for both families reports an IPv4 client as `::ffff:A.B.C.D`."""
+    """Return the canonical spelling of an IP address, or None if the text is not an address. Java writes `::1` as
+    `0:0:0:0:0:0:0:1`, and a dual-stack socket reports an IPv4 client as `::ffff:A.B.C.D`."""
     from ipaddress import ip_address  # noqa: PLC0415 - a node without ACLs and quotas starts without it
 
     try:
-        found = ip_address(text.partition("%")[0])
+        parsed = ip_address(text.partition("%")[0])
     except ValueError:
         return None
-    return str(getattr(found, "ipv4_mapped", None) or found)
+    return str(getattr(parsed, "ipv4_mapped", None) or parsed)
 
 
 class Network(NamedTuple):
@@ -252,10 +253,10 @@ def network(text: str) -> Network | None:
 
     host, slash, bits = text.partition("/")
     try:
-        found = ip_network(host.partition("%")[0] + slash + bits, strict=False)
+        parsed = ip_network(host.partition("%")[0] + slash + bits, strict=False)
     except ValueError:
         return None
-    first, last = int(found.network_address), int(found.broadcast_address)
+    first, last = int(parsed.network_address), int(parsed.broadcast_address)
     if first >> 32 == last >> 32 == 0xFFFF:
         return Network(4, first % 2**32, last % 2**32)
-    return Network(found.version, first, last) if bits.isdigit() or not slash else None
+    return Network(parsed.version, first, last) if bits.isdigit() or not slash else None

@@ -1,8 +1,9 @@
-"""Decides what the principal of a session may do with a resource.
+"""This module decides what the principal of a session may do with a resource.
 
-Knows: the order of Kafka's StandardAuthorizer: super users, DENY, ALLOW, the default.  Does not know: what a request
-needs (`rights`).
-Invariant: a decision is that of the committed ACLs; a node that does not have them yet allows super users only.
+The order is that of Kafka's StandardAuthorizer: super users, DENY, ALLOW, and then the default.  The rights that a
+request needs are declared separately (`rights.py`).
+
+Invariant: a decision follows the committed ACLs; a node that does not have them yet allows super users only.
 """
 
 from __future__ import annotations
@@ -37,12 +38,12 @@ REMEMBERED_CHARS_MAX: Final = 256
 """Decisions about longer names are not remembered."""
 
 _UNNAMED: Final = "\U0010ffff"
-"""No character: with it, a name is in no pattern but those that cover the name without it and all that follows."""
+"""A Unicode noncharacter. A prefix with this appended stands for an arbitrary resource under that prefix: it matches
+only the patterns that cover all such resources."""
 
 
 class Authorizer:
-    """`is_current()` tells whether `rules` has the ACLs that were committed before this process started.  Without
-    `authorizer.class.name` it is not `enabled`, and allows everything."""
+    """This is the authorizer of one node. It caches its decisions until the ACLs change."""
 
     __slots__ = (
         "_decided",
@@ -60,11 +61,13 @@ class Authorizer:
 
     def __init__(self, config: BrokerConfig, limits: Limits, rules: AccessRules) -> None:
         self.enabled = bool(config.authorizer_class_name)
+        """False without `authorizer.class.name`. Everything is then allowed."""
         self.denials = 0
-        self._super_users = frozenset(one.strip() for one in config.super_users.split(";"))
+        self._super_users = frozenset(user.strip() for user in config.super_users.split(";"))
         self._default = EVERYTHING if config.allow_everyone_if_no_acl_found else 0
         self._rules = rules
         self.is_current: Callable[[], bool] = lambda: False
+        """Returns whether this node has the ACLs that were committed before this process started."""
         self._loaded = False
         self._decided: dict[tuple[str, str, int, str | None], int] = {}
         """Operations by principal, host and resource, as of the change `_seen` of the rules."""
@@ -86,7 +89,7 @@ class Authorizer:
         """All that the session may do with a resource, for the fields of KIP-430."""
         if not self.enabled:
             return APPLICABLE[resource_type]
-        allowed = sum(1 << one for one in Operation if self.allows(session, one, resource_type, name))
+        allowed = sum(1 << operation for operation in Operation if self.allows(session, operation, resource_type, name))
         return allowed & APPLICABLE[resource_type]
 
     def admits(self, call: Call, operation: int, resource_type: int, name: str | None, out: Out) -> bool:
@@ -94,9 +97,15 @@ class Authorizer:
         if self.allows(call.session, operation, resource_type, name):
             return True
         self.denials += 1
-        who, host, short = call.session.principal, call.session.peer[0], (name or WILDCARD)[:REMEMBERED_CHARS_MAX]
+        principal, host, resource = (
+            call.session.principal,
+            call.session.peer[0],
+            (name or WILDCARD)[:REMEMBERED_CHARS_MAX],
+        )
         why = f"needs {right(operation, resource_type)}" if self._loaded else NOT_LOADED
-        out.note(DENIED, **self._repeats.fields(call.received, principal=who, peer=host, resource=short, why=why))
+        out.note(
+            DENIED, **self._repeats.fields(call.received, principal=principal, peer=host, resource=resource, why=why)
+        )
         return False
 
     def _remember(self, key: tuple[str, str, int, str | None]) -> int:
@@ -111,8 +120,8 @@ class Authorizer:
             return 0
         else:
             operations = 0
-            for one in self._examples(principal, host, resource_type) if name is None else (name,):
-                operations |= self._decide(principal, host, resource_type, one)
+            for candidate in self._examples(principal, host, resource_type) if name is None else (name,):
+                operations |= self._decide(principal, host, resource_type, candidate)
         if len(name or "") <= REMEMBERED_CHARS_MAX:
             self._decided[key] = operations
         return operations
@@ -121,14 +130,14 @@ class Authorizer:
         covering = self._rules.covering(resource_type, name)
         if not covering:  # An entry for another principal ends the default too (KAFKA-14435).
             return self._default
-        found: dict[int, int] = {Permission.ALLOW: 0, Permission.DENY: 0}
+        by_permission: dict[int, int] = {Permission.ALLOW: 0, Permission.DENY: 0}
         for acl in covering:
             if _is_for(acl, principal, host):
-                found[acl.permission] |= acl.operations
-        return found[Permission.ALLOW] & ~found[Permission.DENY]
+                by_permission[acl.permission] |= acl.operations
+        return by_permission[Permission.ALLOW] & ~by_permission[Permission.DENY]
 
     def _examples(self, principal: str, host: str, resource_type: int) -> list[str]:
-        """Names among which is an allowed resource, if there is any."""
+        """Return sample resource names, at least one of which is allowed if any resource of the type is."""
         own = [acl for acl in self._rules.acls if acl.resource_type == resource_type and _is_for(acl, principal, host)]
         return [_UNNAMED, *(acl.name + _UNNAMED * (acl.pattern_type == PatternType.PREFIXED) for acl in own)]
 

@@ -1,6 +1,7 @@
-"""What a quota is: its entity, its key, and which one applies to a client (KIP-546).
+"""This module defines client quotas: their entities, their keys, and which quota applies to a client (KIP-546).
 
-Knows: which quotas are valid, and their precedence.  Does not know: what clients have used (`throttling`).
+What clients have used is tracked in `throttling.py`.
+
 Invariant: each key is resolved on its own, and the most specific entity that has it wins.
 """
 
@@ -32,8 +33,8 @@ Quotas = Mapping[Entity, Mapping[str, float]]
 
 def entity_of(parts: Iterable[Any]) -> Entity:
     """The entity of a request, a response or a record, with an IP address in its one spelling."""
-    found = [(one.entity_type, one.entity_name) for one in sorted(parts, key=lambda one: one.entity_type)]
-    return tuple((kind, (address(name) or name) if kind == IP and name else name) for kind, name in found)
+    pairs = [(one.entity_type, one.entity_name) for one in sorted(parts, key=lambda one: one.entity_type)]
+    return tuple((kind, (address(name) or name) if kind == IP and name else name) for kind, name in pairs)
 
 
 def check_types(kinds: list[str]) -> None:
@@ -64,7 +65,8 @@ def _invalid(why: str) -> Refused:
 
 
 def of_client(quotas: Quotas, key: str, user: str, client_id: str) -> tuple[Entity, float] | None:
-    """The quota of a client, and who shares it: a default gives each user or client id an allowance of its own."""
+    """Return the entity that shares a client's allowance for `key`, and the quota's value; None if there is no quota. A
+    default quota gives each user or client id an allowance of its own."""
     names = {USER: user, CLIENT_ID: client_id}
     users: tuple[Entity, ...] = (((USER, user),), ((USER, None),), ())
     clients: tuple[Entity, ...] = (((CLIENT_ID, client_id),), ((CLIENT_ID, None),), ())

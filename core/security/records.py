@@ -1,6 +1,6 @@
-"""The records of the metadata log for ACLs and quotas, in Kafka's schemas.
+"""This module declares the records of the metadata log for ACLs and quotas, in Kafka's schemas.
 
-Knows: their fields.  Does not know: their frames (`quorum.records`), what they mean (`access`).
+`quorum.records` frames them, and `access.py` applies them.
 """
 
 from odradek.core.wire.schema import array, boolean, float64, int8, record, string, struct, uuid

@@ -1,7 +1,6 @@
-"""Keeps a failure that repeats from filling the log.
+"""This module keeps a failure that repeats from filling the log.
 
-Knows: which failures were reported in the current minute.  Does not know: what they are.
-Invariant: in a minute, each failure is a warning once, and at most `WARNINGS_MAX` are.
+Invariant: within a minute, each distinct failure is logged as a warning once, and at most `WARNINGS_MAX` failures are.
 """
 
 from collections.abc import Hashable
@@ -14,7 +13,7 @@ WARNINGS_MAX: Final = 50
 
 
 class Repeats:
-    """The failures of one kind."""
+    """This class remembers which failures of one kind were logged in the current minute."""
 
     __slots__ = ("_hidden", "_seen", "_until")
 

@@ -1,8 +1,11 @@
-"""Charges requests to quotas, and stops reading from connections that are over one (KIP-13, KIP-124, KIP-219).
+"""This module charges requests to quotas, and stops reading from connections that are over one (KIP-13, KIP-124,
+KIP-219).
 
-Knows: what each user, client id and address has used.  Does not know: what a request does, or how time is measured.
-Invariant: a request is never refused here.  It is served, its response names the delay, and the next one is read after
-that delay.
+Each user, client id or address has an `Allowance` for each of its quotas.  Usage is converted to time at the quota's
+rate.  If that time reaches into the future, the connection is muted until then.
+
+Invariant: a request is never rejected here.  It is served, its response reports the throttle time, and the next request
+is read after that delay.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ DEBT_MAX: Final = 60 * SECOND
 
 DELAY_MS_MAX: Final = 2**31 - 1
 NAME_CHARS: Final = 256
-"""Clients whose names begin with the same characters, this many, share the allowance of a default."""
+"""Clients whose names agree in this many leading characters share one allowance of a default quota."""
 
 MEASURE: Final = "request time is measured"
 """The note that asks the driver for `Spent` events, or with `wanted=False` no longer does."""
@@ -67,18 +70,21 @@ class Quota(NamedTuple):
 
 
 class Allowance:
-    """What one user, client id or address has used of one quota.  All of it is paid for at the instant `paid`.  A unit
-    takes `price` nanoseconds, and unused time is saved up to `burst`."""
+    """This is what one user, client id or address has used of one quota: a token bucket, kept as a single instant."""
 
     __slots__ = ("burst", "paid", "price")
 
     def __init__(self, rate: float, burst: int, now: Instant) -> None:
         self.price = SECOND / rate
+        """The nanoseconds that one unit of usage costs."""
         self.burst = burst
+        """The most unused time that can be saved up, in nanoseconds."""
         self.paid = now - burst
+        """The instant at which all usage so far is paid for. The client is over its quota while this is in the
+        future."""
 
     def charge(self, units: int, now: Instant) -> Instant:
-        """Use some of it; returns `paid`."""
+        """Charge this many units, and return the new `paid`."""
         paid, oldest = self.paid, now - self.burst
         if paid < oldest:
             paid = oldest
@@ -122,7 +128,8 @@ class OverRate(NamedTuple):
 
 
 class Throttler:
-    """The allowances on one node.  It need not be called while `rules` has no quotas."""
+    """This class holds the allowances on one node, and mutes connections. It need not be called while `rules` has no
+    quotas."""
 
     __slots__ = (
         "_allowances",
@@ -174,7 +181,7 @@ class Throttler:
             self.delay(call, min(time.paid, now + self._config.quota_window_size_seconds * SECOND), out)
 
     def covers(self, call: Call, size: int, now: Instant) -> bool:
-        """The short way of `charge`, for a Produce that stays within its quotas.  If it returns False, nothing is
+        """Charge a Produce that stays within its quotas, as a fast path of `charge`. If this returns False, nothing was
         charged."""
         account = call.session.account
         if account is None or account.client_id != call.client_id or account.changes != self._rules.changes:
@@ -198,7 +205,8 @@ class Throttler:
             time.charge(nanoseconds, now)
 
     def opened(self, session: Session, now: Instant, out: Out) -> None:
-        """A client connected.  Over the rate of its address it waits; if a second is not enough, it is closed then."""
+        """Charge a new connection to its address. A connection over the rate is muted; if a delay of a second is not
+        enough, it is closed after that second."""
         allowance = self._allowance(quota.CONNECTION_RATE, quota.of_host(self._rules.quotas, session.peer[0]), now)
         if allowance is None:
             return
@@ -211,8 +219,8 @@ class Throttler:
 
     def of(self, key: str, session: Session, client_id: str | None, now: Instant) -> Allowance | None:
         """The allowance of a client for one quota; None if it has no limit."""
-        found = quota.of_client(self._rules.quotas, key, session.principal.partition(":")[2], client_id or "")
-        return self._allowance(key, found, now)
+        entity_and_rate = quota.of_client(self._rules.quotas, key, session.principal.partition(":")[2], client_id or "")
+        return self._allowance(key, entity_and_rate, now)
 
     def delay(self, call: Call, until: Instant, out: Out) -> None:
         """Do not read from the connection of a call before an instant, and say so in its response."""
@@ -244,8 +252,8 @@ class Throttler:
         account = call.session.account
         allowance = account.allowances[1] if account is not None and account.client_id == call.client_id else None
         allowance = allowance or self.of(quota.FETCH_RATE, call.session, call.client_id, call.received)
-        chunks = [one for topic in response.responses for part in topic.partitions for one in part.records or ()]
-        size = sum(one.size if isinstance(one, FileSlice) else len(one) for one in chunks)
+        chunks = [chunk for topic in response.responses for part in topic.partitions for chunk in part.records or ()]
+        size = sum(chunk.size if isinstance(chunk, FileSlice) else len(chunk) for chunk in chunks)
         if allowance is not None and allowance.charge(size, call.received) > call.received:
             self._mute(call.session, allowance.paid, call.received, out)
             _name_delay(call, response, out)
@@ -267,28 +275,35 @@ class Throttler:
             self._measuring = wanted
             out.note(MEASURE, wanted=wanted)
 
-    def _allowance(self, key: str, found: tuple[quota.Entity, float] | None, now: Instant) -> Allowance | None:
+    def _allowance(
+        self, key: str, entity_and_rate: tuple[quota.Entity, float] | None, now: Instant
+    ) -> Allowance | None:
         """When the table is full, all further clients with the same rate share one allowance."""
-        if found is None:
+        if entity_and_rate is None:
             return None
-        entity, rate = found
-        whose = (key, tuple((kind, name and name[:NAME_CHARS]) for kind, name in entity), rate)
-        if whose not in self._allowances and not self._make_room(now):
-            whose = (key, (), rate)
-        if whose not in self._allowances:
+        entity, rate = entity_and_rate
+        table_key = (key, tuple((kind, name and name[:NAME_CHARS]) for kind, name in entity), rate)
+        if table_key not in self._allowances and not self._make_room(now):
+            table_key = (key, (), rate)
+        if table_key not in self._allowances:
             config = self._config
             seconds = max(1, config.quota_window_num - 1) * config.quota_window_size_seconds
             if key == quota.MUTATION_RATE:
                 seconds = config.controller_quota_window_num * config.controller_quota_window_size_seconds
             units = rate * SECOND / 100 if key == quota.REQUEST_PERCENTAGE else rate
-            self._allowances[whose] = Allowance(units, seconds * SECOND, now)
-        return self._allowances[whose]
+            self._allowances[table_key] = Allowance(units, seconds * SECOND, now)
+        return self._allowances[table_key]
 
     def _make_room(self, now: Instant) -> bool:
-        """An allowance that has saved all it can is equal to a new one, and is dropped."""
+        """Return whether the table can take another allowance. A full table first drops the allowances that have saved
+        up their whole burst, because they equal new ones."""
         if len(self._allowances) >= self._limits.quota_allowances and now - self._swept >= SECOND:
             self._swept = now
-            self._allowances = {whose: one for whose, one in self._allowances.items() if one.paid > now - one.burst}
+            self._allowances = {
+                table_key: allowance
+                for table_key, allowance in self._allowances.items()
+                if allowance.paid > now - allowance.burst
+            }
             for session in self._sessions.values():
                 if session.account is not None:
                     session.account.changes = -1
