@@ -33,7 +33,9 @@ Quotas = Mapping[Entity, Mapping[str, float]]
 
 def entity_of(parts: Iterable[Any]) -> Entity:
     """The entity of a request, a response or a record, with an IP address in its one spelling."""
-    pairs = [(one.entity_type, one.entity_name) for one in sorted(parts, key=lambda one: one.entity_type)]
+    pairs = [
+        (part.entity_type, part.entity_name) for part in sorted(parts, key=lambda entity_part: entity_part.entity_type)
+    ]
     return tuple((kind, (address(name) or name) if kind == IP and name else name) for kind, name in pairs)
 
 

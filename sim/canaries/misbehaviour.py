@@ -52,7 +52,7 @@ RIGHTS, FORGED, UNSERVED, TOKENS = "RightsAsGranted", "ForgedLoginIsRefused", "N
 GUARD, SCRAM, LOGIN = "requests.guard", "security.sasl.scram", "connections.login"
 WEB, THROTTLING, THROTTLED = "security.sasl.web_tokens", "security.throttling", "ThrottledByQuota"
 COMMITS, LEDGER = "coordinator.groups.commits", "coordinator.groups.ledger"
-NONCE: Final = "final[3] not in (theirs + self._nonce, theirs + theirs + self._nonce)"
+NONCE: Final = "final[3] not in (client_nonce + self._nonce, client_nonce + client_nonce + self._nonce)"
 SAME_USER: Final = "(proven.principal, proven.by_token) != (session.principal, session.by_token)"
 OWN_GENERATION: Final = "    if generation != group.generation:\n        raise Refused(ErrorCode.ILLEGAL_GENERATION)\n"
 BEAT: Final = "request.generation_id != group.generation:\n        raise Refused(ErrorCode.ILLEGAL_GENERATION)\n\n"
@@ -70,7 +70,8 @@ MISBEHAVIOUR_CANARIES: Final = (
             NONCE, "not final[3].endswith(self._nonce)"),
     _forger("L2", "the channel binding is not compared", FORGED, SCRAM,
             " or _decoded(final[2]) != header.encode()", ""),
-    _forger("L3", "PLAIN may act as another user", FORGED, "security.sasl.plain", 'acting not in ("", user)', "False"),
+    _forger("L3", "PLAIN may act as another user", FORGED, "security.sasl.plain",
+            'authorization_id not in ("", user)', "False"),
     _forger("L4", "a renewal changes the principal", FORGED, LOGIN, SAME_USER, "False"),
     _forger("L5", "a session goes on after a refused renewal", UNSERVED, LOGIN,
             "self.stage, self._session.gate = LoginStage.REFUSED, self", "self.stage = LoginStage.REFUSED"),
@@ -80,7 +81,7 @@ MISBEHAVIOUR_CANARIES: Final = (
     _bearer("L8", "a token's session gets tokens", TOKENS, "requests.tokens", "session.by_token or ", ""),
     _bearer("L9", "anyone may change a token", TOKENS, "quorum.tokens", "not may_change(token, principal)", "False"),
     _bearer("L10", "a deleted user logs in", FORGED, "security.sasl.records",
-            "del self.users[one.name, one.mechanism]", "pass"),
+            "del self.users[change.name, change.mechanism]", "pass"),
     _holder("L11", "a web token for any audience logs in", FORGED, WEB, ": self._checks_audience,", ": False,"),
     _holder("L12", "a web token logs in after its end", TOKENS, WEB, "wall >= end + self._skew_ms", "False"),
     _holder("L13", "a withdrawn key stays trusted", f"{FORGED} {TOKENS}", WEB, "keys = signing", "keys |= signing"),

@@ -9,7 +9,7 @@ from odradek.sim.run import perform
 from odradek.sim.workloads.acls import ALLOWED, REFUSED
 
 WRONG = {
-    "a denial is ignored": Edit("odradek.core.security.authorizer", " & ~found[Permission.DENY]", ""),
+    "a denial is ignored": Edit("odradek.core.security.authorizer", " & ~by_permission[Permission.DENY]", ""),
     "a filter misses prefixes": Edit("odradek.core.security.acl", "acl.covers(self.name)", "acl.name == self.name"),
     "a deletion is not enforced": Edit("odradek.core.security.access", "del self._by_pattern[acl[:3]][acl]", "pass"),
     "any host": Edit("odradek.core.security.authorizer", " and acl.covers_host(host)", ""),

@@ -1,8 +1,9 @@
-"""The mechanism OAUTHBEARER (RFC 7628, KIP-255): the client shows a token.
+"""This module implements the SASL mechanism OAUTHBEARER (RFC 7628, KIP-255), in which the client presents a token.
 
-Knows: the message around a token.  Does not know: what makes a token valid (`web_tokens`).
-Invariant: a refusal is an error code at once.  Kafka first answers with code 0 and a JSON object, which aiokafka and
-kafkajs take for success.
+It builds and parses the message around the token.  `web_tokens.py` validates the token itself.
+
+Invariant: a rejected token gets an error code at once.  Kafka first responds with code 0 and a JSON object, which
+aiokafka and kafkajs take for success.
 """
 
 import json
@@ -27,7 +28,8 @@ class UnknownKey(LoginFailed):
 
 
 class BearerVerifier:
-    """See `Verifier`.  `check(token, wall)` gives the identity in a token, or raises `LoginFailed`."""
+    """This is the server's side of OAUTHBEARER (see `Verifier`). `check(token, wall)` returns the identity in a token,
+    or raises `LoginFailed`."""
 
     __slots__ = ("_check",)
 
@@ -35,19 +37,19 @@ class BearerVerifier:
         self._check = check
 
     def step(self, message: bytes, wall: int) -> tuple[bytes, Proven | None]:
-        found = _MESSAGE.fullmatch(text_of(message))
-        token = _TOKEN.search(found[2]) if found else None
-        if found is None or token is None:
+        parsed = _MESSAGE.fullmatch(text_of(message))
+        token = _TOKEN.search(parsed[2]) if parsed else None
+        if parsed is None or token is None:
             raise LoginFailed("the OAUTHBEARER message is invalid, or has no bearer token")
         proven = self._check(token[1], wall)
         user = proven.principal.removeprefix("User:")
-        if found[1] and unescaped(found[1]) != user:
+        if parsed[1] and unescaped(parsed[1]) != user:
             raise LoginFailed(OTHER_USER, user=user)
         return b"", proven
 
 
 class BearerProver:
-    """See `Prover`.  `extensions`: KIP-342."""
+    """This is the client's side of OAUTHBEARER (see `Prover`). `extensions` are the SASL extensions of KIP-342."""
 
     __slots__ = ("_pairs",)
 

@@ -1,7 +1,8 @@
-"""Bytes that no client can predict, for nonces and the ids of tokens.
+"""This module generates bytes that no client can predict, for nonces and the ids of tokens.
 
-Knows: a key.  Does not know: where it is from: the operating system in production, a seed in the simulator.
-Invariant: without the key, no output says anything about another.  That is not true of `random.Random`.
+They are derived from a key, which comes from the operating system in production, and from the seed in the simulator.
+
+Invariant: without the key, no output reveals anything about another.  That is not true of `random.Random`.
 """
 
 import hmac
@@ -9,7 +10,7 @@ from random import Random
 
 
 class Entropy:
-    """HMAC-SHA-256 of a counter."""
+    """This is a random generator whose outputs are the HMAC-SHA-256 of a counter."""
 
     __slots__ = ("_count", "_key")
 

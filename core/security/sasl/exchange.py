@@ -1,6 +1,5 @@
-"""What all mechanisms share: the two sides of an exchange, and its results.
+"""This module defines what all SASL mechanisms share: the two sides of an exchange of messages, and its results.
 
-Knows: that an exchange is a series of messages.  Does not know: their content, the requests that carry them.
 Invariant: no result and no error contains a secret.
 """
 
@@ -13,7 +12,8 @@ OTHER_USER: Final = "the authorization id differs from the user name: leave it e
 
 
 class LoginFailed(Exception):
-    """The text is for the other side.  `why` and `user` are for the log only: they may tell whether a user exists."""
+    """This exception ends a failed login. Its text may be sent to the peer. `why` and `user` are for the log only,
+    because they may reveal whether a user exists."""
 
     def __init__(self, text: str, why: str = "", user: str = "") -> None:
         super().__init__(text)
@@ -22,18 +22,20 @@ class LoginFailed(Exception):
 
 
 class Proven(NamedTuple):
-    """The identity of a client.  `until`: when its credential expires, in milliseconds since 1970; None for never."""
+    """This is the identity of an authenticated client."""
 
     principal: str
     until: int | None = None
+    """When the credential expires, in milliseconds since 1970, or None for never."""
     by_token: bool = False
+    """Whether the client authenticated with a delegation token."""
 
 
 class Verifier(Protocol):
     """The server's side of one exchange."""
 
     def step(self, message: bytes, wall: int) -> tuple[bytes, Proven | None]:
-        """The answer to a message and, after the last one, the identity.  Raises `LoginFailed`."""
+        """Return the response to a message and, after the last message, the identity. Raises `LoginFailed`."""
 
 
 class Prover(Protocol):
@@ -62,5 +64,5 @@ def escaped(name: str) -> str:
 
 
 def unescaped(name: str) -> str:
-    """The reverse of `escaped`.  Any other `=` stays: kafka-python escapes nothing."""
+    """Decode a user name that `escaped` has encoded. Any other `=` stays, because kafka-python escapes nothing."""
     return name.replace("=2C", ",").replace("=3D", "=")

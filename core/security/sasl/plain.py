@@ -1,7 +1,6 @@
-"""The mechanism PLAIN (RFC 4616): the client sends its password.
+"""This module implements the SASL mechanism PLAIN (RFC 4616), in which the client sends its password in one message.
 
-Knows: the one message.  Does not know: where the users come from.
-Invariant: an unknown user and a wrong password take the same work and get the same answer.
+Invariant: an unknown user and a wrong password take the same work and get the same response.
 """
 
 from collections.abc import Mapping
@@ -12,7 +11,8 @@ from odradek.core.security.sasl.exchange import OTHER_USER, LoginFailed, Proven,
 
 
 class PlainVerifier:
-    """See `Verifier`.  It has no state of an exchange, so one serves all connections."""
+    """This is the server's side of PLAIN (see `Verifier`). It keeps no state of an exchange, so one instance serves all
+    connections."""
 
     __slots__ = ("_digests",)
 
@@ -23,8 +23,8 @@ class PlainVerifier:
         parts = text_of(message).split("\0", 3)
         if len(parts) != 3 or not all(parts[1:]):
             raise LoginFailed("a PLAIN message needs a user name and a password")
-        acting, user, password = parts
-        if acting not in ("", user):
+        authorization_id, user, password = parts
+        if authorization_id not in ("", user):
             raise LoginFailed(OTHER_USER, user=user)
         if not compare_digest(_digest(password), self._digests.get(user, bytes(32))):
             why = "wrong password" if user in self._digests else "unknown user"
@@ -38,7 +38,7 @@ def _digest(password: str) -> bytes:
 
 
 class PlainProver:
-    """See `Prover`."""
+    """This is the client's side of PLAIN (see `Prover`)."""
 
     __slots__ = ("_message",)
 

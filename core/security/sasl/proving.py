@@ -1,7 +1,10 @@
-"""The client's side of a login, as requests and responses: for nodes, commands and simulated clients alike.
+"""This module is the client's side of a SASL login, used by nodes, commands and simulated clients alike.
 
-Knows: a client's credentials, the order of SaslHandshake and SaslAuthenticate.  Does not know: connections.
-Invariant: a login is complete only when the mechanism says so; with SCRAM, after the server has proven itself too.
+It produces the SaslHandshake and SaslAuthenticate requests and consumes their responses.  The caller owns the
+connection.
+
+Invariant: a login is complete only when the mechanism is; with SCRAM, only after the server has authenticated itself
+too.
 """
 
 from functools import lru_cache, partial
@@ -23,15 +26,16 @@ RENEW_PERCENT: Final = 80
 
 
 class LoginAttempt:
-    """One login.  `request` is to be sent next; None when the login is complete.  Then `renew_ms` is the time after
-    which the client must log in again; 0 for never."""
+    """This is one login in progress."""
 
     __slots__ = ("_prover", "renew_ms", "request")
 
     def __init__(self, mechanism: str, prover: Prover) -> None:
         self._prover = prover
         self.request: Any = SaslHandshakeRequest(mechanism=mechanism)
+        """The request to send next, or None when the login is complete."""
         self.renew_ms = 0
+        """The time after a complete login at which the client must log in again, or 0 for never."""
 
     def answered(self, body: Any) -> None:
         """The response to `request`.  Raises `LoginFailed`."""
@@ -50,11 +54,12 @@ class LoginAttempt:
 
 
 class OwnCredentials:
-    """What a client logs in with.  `token` is its current token for OAUTHBEARER, which its owner sets."""
+    """This class holds the credentials with which a client logs in."""
 
     def __init__(self, settings: ListenerSettings, entropy: Entropy) -> None:
         self.mechanism = settings.mechanism
         self.token = ""
+        """The current token for OAUTHBEARER. The owner of this object sets it."""
         self._options = options(settings)
         self._entropy = entropy
         if self.mechanism in SCRAMS:
@@ -67,8 +72,8 @@ class OwnCredentials:
     def _prover(self, wall: int) -> Prover:
         given = self._options
         if self.mechanism == OAUTHBEARER:
-            more = {key.removeprefix("extension_"): given[key] for key in given if key.startswith("extension_")}
-            return BearerProver(self.token or unsigned_token(given.get(UNSIGNED_USER, ""), wall), more)
+            extensions = {key.removeprefix("extension_"): given[key] for key in given if key.startswith("extension_")}
+            return BearerProver(self.token or unsigned_token(given.get(UNSIGNED_USER, ""), wall), extensions)
         if self.mechanism == PLAIN:
             return PlainProver(given["username"], given["password"])
         is_token = given.get("tokenauth", "").lower() == "true"

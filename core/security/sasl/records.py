@@ -1,6 +1,6 @@
-"""The metadata records of SCRAM users and delegation tokens, in Kafka's schemas, and the state that they make.
+"""This module declares the metadata records of SCRAM users and delegation tokens, in Kafka's schemas, and the state
+that results from applying them.
 
-Knows: four records.  Does not know: the rules by which they are written, how a login uses them.
 Invariant: no record contains a password, a salted password or the HMAC of a token.
 """
 
@@ -70,16 +70,16 @@ class Credentials:
     users: dict[tuple[str, int], UserScramCredentialRecord] = attrs.Factory(dict)
     tokens: dict[str, DelegationTokenRecord] = attrs.Factory(dict)
 
-    def apply(self, one: CredentialRecord) -> None:
+    def apply(self, change: CredentialRecord) -> None:
         """Apply one record."""
-        if isinstance(one, UserScramCredentialRecord):
-            self.users[one.name, one.mechanism] = one
-        elif isinstance(one, RemoveUserScramCredentialRecord):
-            del self.users[one.name, one.mechanism]
-        elif isinstance(one, DelegationTokenRecord):
-            self.tokens[one.token_id] = one
+        if isinstance(change, UserScramCredentialRecord):
+            self.users[change.name, change.mechanism] = change
+        elif isinstance(change, RemoveUserScramCredentialRecord):
+            del self.users[change.name, change.mechanism]
+        elif isinstance(change, DelegationTokenRecord):
+            self.tokens[change.token_id] = change
         else:
-            del self.tokens[one.token_id]
+            del self.tokens[change.token_id]
 
     def records(self) -> Iterator[CredentialRecord]:
         """All of it as records, in an order that depends on the content only."""

@@ -1,6 +1,7 @@
-"""The mechanisms SCRAM-SHA-256 and -512 (RFC 5802, KIP-84): both sides prove that they know a password.
+"""This module implements the SASL mechanisms SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, KIP-84).
 
-Knows: the four messages, and the keys made from a password.  Does not know: where credentials are kept.
+In four messages, both sides prove that they have the keys derived from a password, without sending the password.
+
 Invariant: an exchange for an unknown user looks like one with a wrong password, up to its last message.
 """
 
@@ -73,7 +74,8 @@ Account = tuple[ScramKeys, Proven | None]
 
 
 class ScramVerifier:
-    """See `Verifier`.  `find(name, is_token, wall)` gives the account of a user or of a delegation token."""
+    """This is the server's side of one SCRAM exchange (see `Verifier`). `find(name, is_token, wall)` returns the
+    account of a user or of a delegation token."""
 
     __slots__ = ("_challenge", "_find", "_first", "_nonce", "_scram")
 
@@ -89,37 +91,38 @@ class ScramVerifier:
         first = self._first or _CLIENT_FIRST.fullmatch(text)
         if first is None:
             raise LoginFailed("the first SCRAM message is invalid, or asks for channel binding")
-        _, acting, _, name, theirs, more = first.groups()
+        _, authorization_id, _, name, client_nonce, extensions = first.groups()
         user = unescaped(name)
-        if acting and unescaped(acting) != user:
+        if authorization_id and unescaped(authorization_id) != user:
             raise LoginFailed(OTHER_USER, user=user)
         # Found for each message: a credential that was changed or deleted between the two no longer counts.
-        account = self._find(user, "tokenauth=true" in more.lower().split(","), wall)
+        account = self._find(user, "tokenauth=true" in extensions.lower().split(","), wall)
         if self._first is not None:
             return self._verify(first, text, account)
         self._first, keys = first, account[0]
-        self._challenge = f"r={theirs}{self._nonce},s={b64encode(keys.salt).decode()},i={keys.iterations}"
+        self._challenge = f"r={client_nonce}{self._nonce},s={b64encode(keys.salt).decode()},i={keys.iterations}"
         return self._challenge.encode(), None
 
     def _verify(self, first: re.Match[str], text: str, account: Account) -> tuple[bytes, Proven]:
-        header, _, bare, name, theirs, _ = first.groups()
+        header, _, bare, name, client_nonce, _ = first.groups()
         scram, user, (keys, proven) = self._scram, unescaped(name), account
         final = _CLIENT_FINAL.fullmatch(text)
         if final is None or _decoded(final[2]) != header.encode():
             raise LoginFailed("the last SCRAM message is invalid, or has another channel binding", user=user)
         # librdkafka before 2.6.1 sends its own part twice.  Nothing else is accepted (CVE-2024-56128).
-        if final[3] not in (theirs + self._nonce, theirs + theirs + self._nonce):
+        if final[3] not in (client_nonce + self._nonce, client_nonce + client_nonce + self._nonce):
             raise LoginFailed("the last SCRAM message has another nonce", user=user)
-        said = f"{bare},{self._challenge},{final[1]}"
-        client_key = _xor(_decoded(final[5]), scram.signed(keys.stored_key, said))
+        auth_message = f"{bare},{self._challenge},{final[1]}"
+        client_key = _xor(_decoded(final[5]), scram.signed(keys.stored_key, auth_message))
         if not hmac.compare_digest(scram.hashed(client_key), keys.stored_key) or proven is None:
             why = "wrong password" if proven else "no such user or token for this mechanism"
             raise LoginFailed(f"invalid user name or password for {scram.name}", why, user)
-        return b"v=" + b64encode(scram.signed(keys.server_key, said)), proven
+        return b"v=" + b64encode(scram.signed(keys.server_key, auth_message)), proven
 
 
 class ScramProver:
-    """See `Prover`.  `salted(salt, iterations)` gives the salted password."""
+    """This is the client's side of one SCRAM exchange (see `Prover`). `salted(salt, iterations)` returns the salted
+    password."""
 
     __slots__ = ("_bare", "_nonce", "_salted", "_scram", "_signature")
 
@@ -140,17 +143,17 @@ class ScramProver:
             if not hmac.compare_digest(answer.partition(b",")[0], self._signature):
                 raise LoginFailed("the server does not know the password: it may be an impostor")
             return None
-        scram, found = self._scram, _SERVER_FIRST.fullmatch(text_of(answer))
-        if found is None or not found[1].startswith(self._nonce):
+        scram, server_first = self._scram, _SERVER_FIRST.fullmatch(text_of(answer))
+        if server_first is None or not server_first[1].startswith(self._nonce):
             raise LoginFailed("the server's SCRAM message is invalid, or has another nonce")
-        salt, iterations = _decoded(found[2]), int(found[3])
+        salt, iterations = _decoded(server_first[2]), int(server_first[3])
         if not ITERATIONS_MIN <= iterations <= ITERATIONS_MAX:
             raise LoginFailed(f"the server asks for {iterations} iterations, not {ITERATIONS_MIN} to {ITERATIONS_MAX}")
         salted = self._salted(salt, iterations)
-        keys, final = scram.keys(salted, salt, iterations), f"c=biws,r={found[1]}"
-        said = f"{self._bare},{found[0]},{final}"
-        self._signature = b"v=" + b64encode(scram.signed(keys.server_key, said))
-        proof = _xor(scram.signed(salted, "Client Key"), scram.signed(keys.stored_key, said))
+        keys, final = scram.keys(salted, salt, iterations), f"c=biws,r={server_first[1]}"
+        auth_message = f"{self._bare},{server_first[0]},{final}"
+        self._signature = b"v=" + b64encode(scram.signed(keys.server_key, auth_message))
+        proof = _xor(scram.signed(salted, "Client Key"), scram.signed(keys.stored_key, auth_message))
         return f"{final},p=".encode() + b64encode(proof)
 
 
@@ -161,5 +164,5 @@ def _decoded(text: str) -> bytes:
         raise LoginFailed("a SCRAM message has invalid base64") from None
 
 
-def _xor(one: bytes, other: bytes) -> bytes:
-    return (int.from_bytes(one) ^ int.from_bytes(other)).to_bytes(max(len(one), len(other)))
+def _xor(left: bytes, right: bytes) -> bytes:
+    return (int.from_bytes(left) ^ int.from_bytes(right)).to_bytes(max(len(left), len(right)))

@@ -1,9 +1,11 @@
-"""Checks JSON Web Tokens (KIP-768).  PyJWT checks signatures, issuer and audience; times are checked here, because the
-core has no clock of its own.
+"""This module validates JSON Web Tokens (KIP-768) against the issuer's public keys and the claims that a listener
+expects.
 
-Knows: the public keys of the issuer, the claims that a listener expects.  Does not know: where the keys come from.
-Invariant: a token counts only with a signature by one of these keys, unless the setting for tests says otherwise.
-Nothing in a token names a key or an address to load (CVE-2026-33557).
+PyJWT checks signatures, issuer and audience.  Times are checked here, because the core has no clock of its own.  The
+driver loads the keys.
+
+Invariant: a token is valid only with a signature by one of these keys, unless the setting for tests allows unsigned
+tokens.  Nothing in a token names a key or an address to load (CVE-2026-33557).
 """
 
 import json
@@ -42,16 +44,16 @@ SigningKeys = dict[str | None, tuple[Any, list[str]]]
 
 def signing_keys(text: str) -> SigningKeys:
     """The keys for signatures in a JSON Web Key Set.  Raises ValueError if there is none."""
-    found: SigningKeys = {}
+    keys: SigningKeys = {}
     with suppress(*_INVALID):
-        for one in json.loads(text)["keys"][:KEYS_MAX]:
+        for jwk in json.loads(text)["keys"][:KEYS_MAX]:
             with suppress(*_INVALID):
-                algorithms = [name for name in _ALGORITHMS[one["kty"]] if one.get("alg", name) == name]
-                if algorithms and one.get("use", "sig") == "sig" and "d" not in one:
-                    found[one.get("kid")] = jwt.PyJWK(one).key, algorithms
-    if not found:
+                algorithms = [name for name in _ALGORITHMS[jwk["kty"]] if jwk.get("alg", name) == name]
+                if algorithms and jwk.get("use", "sig") == "sig" and "d" not in jwk:
+                    keys[jwk.get("kid")] = jwt.PyJWK(jwk).key, algorithms
+    if not keys:
         raise ValueError('it is not a JSON Web Key Set {"keys": [...]} with a public RSA, EC or OKP key for signatures')
-    return found
+    return keys
 
 
 class WebTokens:
