@@ -1,4 +1,4 @@
-"""`kafka-acls.sh`.
+"""This shim implements `kafka-acls.sh`.
 
 Unlike `odradek acl`, and as in Kafka, a missing option means the operation All, the host * and a literal name, also
 when entries are removed.
@@ -80,7 +80,7 @@ def _entries(chosen: argparse.Namespace, pattern: Pattern) -> list[Acl]:
     roles = [rights for role, rights in ROLES.items() if getattr(chosen, role)]
     if chosen.idempotent:
         roles.append({ResourceType.CLUSTER: (Operation.IDEMPOTENT_WRITE,)})
-    granted = dict.fromkeys(one for rights in roles for one in rights.get(pattern[0], ()))
+    granted = dict.fromkeys(operation for rights in roles for operation in rights.get(pattern[0], ()))
     operations = granted if roles else chosen.operation or [Operation.ALL]
     allowed = product(chosen.allow_principal, chosen.allow_host or [WILDCARD], operations, [Permission.ALLOW])
     denied = product(chosen.deny_principal, chosen.deny_host or [WILDCARD], operations, [Permission.DENY])
@@ -91,17 +91,17 @@ def _remove(client: Client, pattern: Pattern, entries: Sequence[Acl], force: boo
     if not force:
         what = f"remove ACLs: \n {_lines(entries)} \n from" if entries else "delete all ACLs for"
         print(f"Are you sure you want to {what} resource filter `{_pattern(pattern)}`? (y/n)", flush=True)
-        answer = sys.stdin.buffer.readline(100)
-        if not answer:
+        reply = sys.stdin.buffer.readline(100)
+        if not reply:
             raise Failed("there was no answer: use --force")
-        if answer.strip().lower() != b"y":
+        if reply.strip().lower() != b"y":
             return
-    delete_acls(client, [AclFilter(*one) for one in entries] or [AclFilter(*pattern)])
+    delete_acls(client, [AclFilter(*acl) for acl in entries] or [AclFilter(*pattern)])
 
 
 def _list(client: Client, patterns: Sequence[Pattern], principals: Sequence[str]) -> None:
     filters = [AclFilter(*pattern) for pattern in patterns] or [AclFilter()]
-    acls = sorted({acl for one in filters for acl in list_acls(client, one)})
+    acls = sorted({acl for acl_filter in filters for acl in list_acls(client, acl_filter)})
     for principal in principals:
         print(f"ACLs for principal `{principal}`")
         _show("Current", [acl for acl in acls if acl.principal == principal])
@@ -121,7 +121,7 @@ def _pattern(pattern: Pattern) -> str:
 
 def _lines(acls: Iterable[Acl]) -> str:
     return "\n".join(
-        f"\t(principal={shown(one.principal)}, host={shown(one.host)}, operation={Operation(one.operation).name}, "
-        f"permissionType={Permission(one.permission).name})"
-        for one in acls
+        f"\t(principal={shown(acl.principal)}, host={shown(acl.host)}, operation={Operation(acl.operation).name}, "
+        f"permissionType={Permission(acl.permission).name})"
+        for acl in acls
     )

@@ -1,4 +1,4 @@
-"""`kafka-groups.sh`: the groups of all types (KIP-1043)."""
+"""This shim implements `kafka-groups.sh`, which lists the groups of all types (KIP-1043)."""
 
 from odradek.io.base.errors import Usage
 from odradek.io.cli.shims.groups import is_consumer_group
@@ -23,8 +23,12 @@ def main(argv: list[str]) -> None:
     with connect(chosen) as client:
         groups = list_groups(client)
     if chosen.kind == CONSUMER:
-        groups = [one for one in groups if is_consumer_group(one)]
+        groups = [group for group in groups if is_consumer_group(group)]
     elif wanted := chosen.kind or chosen.group_type:
-        groups = [one for one in groups if (one.type.lower() or CLASSIC) == wanted]
-    rows = [(one.name, one.type.title(), one.protocol) for one in groups if chosen.protocol in (None, one.protocol)]
+        groups = [group for group in groups if (group.type.lower() or CLASSIC) == wanted]
+    rows = [
+        (group.name, group.type.title(), group.protocol)
+        for group in groups
+        if chosen.protocol in (None, group.protocol)
+    ]
     put(table(("GROUP", "TYPE", "PROTOCOL"), rows))

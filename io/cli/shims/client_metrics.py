@@ -1,4 +1,4 @@
-"""`kafka-client-metrics.sh`: the subscriptions to the metrics of clients (KIP-714)."""
+"""This shim implements `kafka-client-metrics.sh`, which manages subscriptions to client metrics (KIP-714)."""
 
 import argparse
 from random import SystemRandom
@@ -45,7 +45,7 @@ def _alter(client: Client, chosen: argparse.Namespace) -> None:
 
 def _delete(client: Client, chosen: argparse.Namespace) -> None:
     entries = describe_configs(client, CLIENT_METRICS, [chosen.name])[chosen.name]
-    change_configs(client, CLIENT_METRICS, chosen.name, dict.fromkeys(one.name for one in entries))
+    change_configs(client, CLIENT_METRICS, chosen.name, dict.fromkeys(entry.name for entry in entries))
     print(f"Deleted client metrics config for {shown(chosen.name)}.")
 
 
@@ -55,8 +55,8 @@ def _describe(client: Client, chosen: argparse.Namespace) -> None:
         print(f"The client metric resource {shown(chosen.name)} doesn't exist and doesn't have dynamic config.")
     for name, entries in describe_configs(client, CLIENT_METRICS, names).items():
         print(f"Client metrics configs for {shown(name)} are:")
-        for one in entries:
-            print(f"  {one.name}={shown(one.value or '')}")
+        for entry in entries:
+            print(f"  {entry.name}={shown(entry.value or '')}")
 
 
 def _list(client: Client, chosen: argparse.Namespace) -> None:

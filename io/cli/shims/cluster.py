@@ -1,5 +1,7 @@
-"""`kafka-broker-api-versions.sh`, `kafka-cluster.sh` and `kafka-metadata-quorum.sh`.  Health checks of containers use
-them."""
+"""These shims implement `kafka-broker-api-versions.sh`, `kafka-cluster.sh` and `kafka-metadata-quorum.sh`.
+
+Health checks of containers use them.
+"""
 
 import argparse
 from time import time
@@ -66,9 +68,9 @@ def _endpoints(client: Client, fenced_too: bool) -> None:
     nodes = describe_cluster(client, with_quorum=False).nodes
     if nodes is not None:
         rows = [
-            (one.id, *one.address, one.rack or "null", "fenced" if one.fenced else "unfenced", "broker")
-            for one in nodes
-            if fenced_too or not one.fenced
+            (broker.id, *broker.address, broker.rack or "null", "fenced" if broker.fenced else "unfenced", "broker")
+            for broker in nodes
+            if fenced_too or not broker.fenced
         ]
         put(table((*head, "STATE", "ENDPOINT_TYPE"), rows))
     elif fenced_too:
@@ -94,13 +96,13 @@ def quorum(argv: list[str]) -> None:
 
 
 def _describe_quorum(client: Client, chosen: argparse.Namespace) -> None:
-    found = describe_cluster(client)
-    if found.quorum is None:
+    description = describe_cluster(client)
+    if description.quorum is None:
         raise Failed("this cluster does not describe its quorum")
-    rows = replication_rows(found.quorum)
+    rows = replication_rows(description.quorum)
     if chosen.human_readable:
         rows = [(*row[:4], *map(_ago, row[4:6]), *row[6:]) for row in rows]
-    put(status_text(found) if chosen.status else table(REPLICATION, rows))
+    put(status_text(description) if chosen.status else table(REPLICATION, rows))
 
 
 def _ago(ms: object) -> object:

@@ -1,4 +1,7 @@
-"""`kafka-configs.sh`: its options, and the settings of resources.  Users and quotas are in `entities`."""
+"""This shim implements `kafka-configs.sh`: its options, and the settings of resources.
+
+Quotas and SCRAM credentials are handled in `entities`.
+"""
 
 import argparse
 import re
@@ -105,7 +108,7 @@ def _existing(client: Client, kind: str) -> list[str]:
     if kind == "client-metrics":
         return config_resources(client, CLIENT_METRICS)
     if kind == "groups":
-        return sorted({*(one.name for one in list_groups(client)), *config_resources(client, GROUP)})
+        return sorted({*(group.name for group in list_groups(client)), *config_resources(client, GROUP)})
     return [*map(str, sorted(client.nodes())), *([DEFAULT] if kind == "brokers" else [])]
 
 
@@ -125,10 +128,11 @@ def _describe(client: Client, kind: str, name: str | None, everything: bool) -> 
     for entity, entries in describe_configs(client, RESOURCES[kind], names, synonyms=True).items():
         head = f"{'All' if everything else 'Dynamic'} configs for {kind[:-1]} {entity}"
         print(f"{head if entity else f'Default configs for {kind} in the cluster'} are:")
-        for one in entries:
-            if everything or one.own:
-                synonyms = ", ".join(f"{source}:{key}={_java(value)}" for source, key, value in one.synonyms)
-                print(f"  {one.name}={_java(one.value)} sensitive={str(one.sensitive).lower()} synonyms={{{synonyms}}}")
+        for entry in entries:
+            if everything or entry.own:
+                synonyms = ", ".join(f"{source}:{key}={_java(value)}" for source, key, value in entry.synonyms)
+                sensitive = str(entry.sensitive).lower()
+                print(f"  {entry.name}={_java(entry.value)} sensitive={sensitive} synonyms={{{synonyms}}}")
 
 
 def _java(value: str | None) -> str:

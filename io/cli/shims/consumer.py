@@ -1,4 +1,4 @@
-"""`kafka-console-consumer.sh`."""
+"""This shim implements `kafka-console-consumer.sh`."""
 
 import argparse
 import sys
@@ -45,11 +45,11 @@ def main(argv: list[str]) -> None:
     )
     with connect(chosen, "console-consumer") as client:
         output = TimedOutput(order, chosen.timeout_ms, properties.get("enable.auto.commit") != "false")
-        with session(client, chosen, formatter, order, output) as found:
-            if found.topics and group:
-                read_as_member(client, group, found, output)
-            elif found.topics:
-                read_alone(client, found, output)
+        with session(client, chosen, formatter, order, output) as subscribed:
+            if subscribed.topics and group:
+                read_as_member(client, group, subscribed, output)
+            elif subscribed.topics:
+                read_alone(client, subscribed, output)
 
 
 def _options(argv: list[str]) -> argparse.Namespace:
@@ -88,7 +88,7 @@ def formatter_of(chosen: argparse.Namespace, skip_errors: bool) -> Formatter:
 
 
 def order_of(chosen: argparse.Namespace, formatter: Formatter) -> Order:
-    """It has no topics yet."""
+    """Build the `Order` for the options. It has no topics yet: `session` adds them."""
     most = EVERYTHING if chosen.max_messages < 0 else chosen.max_messages
     show = formatter.printer(chosen.formatter)
     return Order((), Moment(END), show, most, exit_at_end=False, partitions=(), committed=False)
@@ -117,7 +117,10 @@ def _offset(text: str) -> Moment:
 
 
 class TimedOutput(Output):
-    """Is also full when no record came for a time.  As Java's consumer does, it commits where it began, too."""
+    """This output also counts as full when no record has arrived for `timeout_ms`.
+
+    Like Java's consumer, it also commits the positions at which it began to read.
+    """
 
     def __init__(self, order: Order, timeout_ms: int, commits: bool) -> None:
         super().__init__(order, quiet=True)

@@ -1,4 +1,4 @@
-"""`kafka-dump-log.sh`, for segments.  `odradek log dump` shows the other files of a node."""
+"""This shim implements `kafka-dump-log.sh` for segments. `odradek log dump` shows the other files of a node."""
 
 import argparse
 import json

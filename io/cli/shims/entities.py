@@ -1,4 +1,4 @@
-"""The part of `kafka-configs.sh` for users, clients and addresses: quotas and SCRAM credentials.
+"""This is the part of `kafka-configs.sh` for users, clients and addresses: quotas and SCRAM credentials.
 
 An entity is named by Kafka's word for each of its types, with a name, "" for the default, or None for all.
 """
@@ -40,7 +40,7 @@ def describe(client: Client, named: Named) -> None:
 
 
 def alter(client: Client, named: Named, values: Mapping[str, str | None]) -> None:
-    """None removes a value."""
+    """Set the quotas or SCRAM credentials in `values`; a value of None removes one."""
     if values.keys().isdisjoint(SCRAM):
         try:
             quotas = {key: None if value is None else float(value) for key, value in values.items()}

@@ -1,4 +1,4 @@
-"""`kafka-features.sh` (KIP-584, KIP-1022)."""
+"""This shim implements `kafka-features.sh` (KIP-584, KIP-1022)."""
 
 import argparse
 
@@ -46,7 +46,9 @@ def _describe(client: Client, node: int | None) -> None:
         raise Failed(f"no node with the id {node} is running")
     features, epoch = client.retry(lambda: features_at(client.any() if node is None else client.node(node)))
     for name, *levels in features:
-        lowest, highest, level = (VERSIONS.get(one, f"UNKNOWN {one}") if name == METADATA else one for one in levels)
+        lowest, highest, level = (
+            VERSIONS.get(number, f"UNKNOWN {number}") if name == METADATA else number for number in levels
+        )
         print(
             f"Feature: {name}\tSupportedMinVersion: {lowest}\tSupportedMaxVersion: {highest}\t"
             f"FinalizedVersionLevel: {level}\tEpoch: {'-' if epoch < 0 else epoch}"
@@ -58,7 +60,9 @@ def _levels(chosen: argparse.Namespace) -> dict[str, int]:
         if chosen.metadata or chosen.feature or chosen.verb == "disable":
             raise Usage("Can not specify `release-version` with other feature flags.")
         level = metadata_level(chosen.release_version)
-        others = {name: one for name, one in default_levels(level).items() if one or chosen.verb == "downgrade"}
+        others = {
+            name: default for name, default in default_levels(level).items() if default or chosen.verb == "downgrade"
+        }
         return {METADATA: level, **others}
     pairs = [(text, 0) if chosen.verb == "disable" else _pair(text) for text in chosen.feature]
     if chosen.metadata is not None:

@@ -1,4 +1,4 @@
-"""The lines that `kafka-console-consumer.sh` prints, and the properties that choose their fields."""
+"""This module formats the lines that `kafka-console-consumer.sh` prints, according to the formatter's properties."""
 
 import json
 import os
@@ -34,7 +34,7 @@ class Formatter:
         fields = ("timestamp", "partition", "offset", "delivery", "epoch", "headers", "key", "value")
         self._fields = [name for name in fields if given.get(f"print.{name}", "").strip().lower() == "true"]
         marks = {"key.separator": "\t", "line.separator": "\n", "headers.separator": ",", "null.literal": "null"}
-        self._gap, self._end, self._comma, self._null = (os.fsencode(given.get(*one)) for one in marks.items())
+        self._gap, self._end, self._comma, self._null = (os.fsencode(given.get(*mark)) for mark in marks.items())
         self._layouts = {part: _layout(given.get(f"{part}.deserializer", "String")) for part in fields[-3:]}
         self._skip_errors = skip_errors
         self._epochs: _LeaderEpochs | None = None
@@ -45,7 +45,7 @@ class Formatter:
         self._epochs = _LeaderEpochs(client)
         with suppress(ServerError):
             for name, settings in topic_configs(client, topics if "timestamp" in self._fields else ()).items():
-                self._clocks[name] = {one.name: one.value for one in settings}.get("message.timestamp.type")
+                self._clocks[name] = {setting.name: setting.value for setting in settings}.get("message.timestamp.type")
 
     def printer(self, name: str) -> Callable[[TopicPartition, Record], bytes]:
         """What prints a record for the class `name`."""
@@ -106,14 +106,14 @@ def _committed_offset(place: TopicPartition, record: Record) -> bytes:
             return b""
         value = None
         if record.value is not None:
-            version, one = int.from_bytes(record.value[:2]), schema.read_offset(record.value)
+            version, commit = int.from_bytes(record.value[:2]), schema.read_offset(record.value)
             data = {
-                "offset": one.offset,
-                **({"leaderEpoch": one.leader_epoch} if version >= 3 else {}),
-                "metadata": one.metadata,
-                "commitTimestamp": one.commit_timestamp,
-                **({"expireTimestamp": one.expire_timestamp} if version == 1 else {}),
-                **({"topicId": id_text(TopicId(one.topic_id))} if any(one.topic_id) else {}),
+                "offset": commit.offset,
+                **({"leaderEpoch": commit.leader_epoch} if version >= 3 else {}),
+                "metadata": commit.metadata,
+                "commitTimestamp": commit.commit_timestamp,
+                **({"expireTimestamp": commit.expire_timestamp} if version == 1 else {}),
+                **({"topicId": id_text(TopicId(commit.topic_id))} if any(commit.topic_id) else {}),
             }
             value = {"version": version, "data": data}
     except Refused as refused:
@@ -123,14 +123,17 @@ def _committed_offset(place: TopicPartition, record: Record) -> bytes:
 
 
 class _LeaderEpochs:
-    """Records do not carry the leader epoch of their batch, so their batches are fetched a second time."""
+    """This class looks up the leader epochs of records.
+
+    Records do not carry the leader epoch of their batch, so their batches are fetched a second time.
+    """
 
     def __init__(self, client: Client) -> None:
         self._client = client
         self._batches: dict[TopicPartition, deque[tuple[range, int]]] = {}
 
     def of(self, place: TopicPartition, offset: int) -> int:
-        """-1 if the batch has none, or was deleted meanwhile."""
+        """The leader epoch of the batch at `offset`; -1 if the batch has none, or was deleted meanwhile."""
         for _ in range(EPOCH_FETCHES):
             known = self._batches.get(place)
             while known and offset not in known[0][0]:
@@ -142,4 +145,6 @@ class _LeaderEpochs:
 
     def _note(self, place: TopicPartition, batches: list[memoryview]) -> None:
         heads = map(parse, batches)
-        self._batches[place] = deque((range(one.base_offset, one.last_offset + 1), one.leader_epoch) for one in heads)
+        self._batches[place] = deque(
+            (range(head.base_offset, head.last_offset + 1), head.leader_epoch) for head in heads
+        )

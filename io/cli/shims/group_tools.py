@@ -1,4 +1,4 @@
-"""What the tools for consumer, share and streams groups have in common: options, filters, resets and deletions."""
+"""The tools for consumer, share and streams groups share these options, filters, resets and deletions."""
 
 import argparse
 import csv
@@ -83,7 +83,7 @@ def show_table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
 
 def coordinator(client: Client, address: str) -> str:
     """The cell under COORDINATOR (ID)."""
-    node = next((node for node, one in client.nodes().items() if str(one) == address), -1)
+    node = next((node for node, known in client.nodes().items() if str(known) == address), -1)
     return f"{address} ({node})"
 
 
@@ -92,15 +92,17 @@ def filtered(groups: list[Listed], field: str, text: str, valid: Sequence[str]) 
     wanted = set(text.lower().replace(",", " ").split())
     if unknown := wanted - {value.lower() for value in valid}:
         raise Usage(f"Invalid {field} {min(unknown)[:80]!r}. Valid {field}s are: {', '.join(valid)}")
-    return [one for one in groups if not wanted or getattr(one, field).lower() in wanted]
+    return [group for group in groups if not wanted or getattr(group, field).lower() in wanted]
 
 
 def list_by_state(groups: list[Listed], states: str | None, valid: Sequence[str]) -> None:
     """--list; `states` is the value of --state."""
     if states is None:
-        put("".join(f"{shown(one.name)}\n" for one in groups))
+        put("".join(f"{shown(group.name)}\n" for group in groups))
     else:
-        put(table(("GROUP", "STATE"), [(one.name, one.state) for one in filtered(groups, "state", states, valid)]))
+        put(
+            table(("GROUP", "STATE"), [(group.name, group.state) for group in filtered(groups, "state", states, valid)])
+        )
 
 
 def assignment(places: Iterable[TopicPartition] | None) -> str:
@@ -116,10 +118,11 @@ def delete_group(client: Client, name: str, kind: str) -> None:
 
 
 def forget(client: Client, chosen: argparse.Namespace, name: str) -> None:
+    """Implement --delete-offsets for the group `name`."""
     errors = delete_offsets(client, name, places_named(client, required(chosen, "topic")))
     if not any(errors.values()):
         print(f"Request succeeded for deleting offsets from group {shown(name)}.")
-    rows = [(*place, f"Error: {cause(error)}" if error else "Successful") for place, error in errors.items()]
+    rows = [(*partition, f"Error: {cause(error)}" if error else "Successful") for partition, error in errors.items()]
     show_table(("TOPIC", "PARTITION", "STATUS"), rows)
 
 
@@ -130,18 +133,18 @@ def reset(
     idle = require_empty(client, name, share)
     committed = idle.offsets
     if chosen.from_file:
-        committed = {place: offset for group, place, offset in chosen.from_file if group in ("", name)}
-        places = sorted(committed)
+        committed = {partition: offset for group, partition, offset in chosen.from_file if group in ("", name)}
+        partitions = sorted(committed)
     elif chosen.topic:
-        places = places_named(client, chosen.topic)
+        partitions = places_named(client, chosen.topic)
     else:
-        places = sorted(place for place in committed if inputs is None or place.topic in inputs)
-    client.topics({place.topic for place in places})
-    offsets, warnings = new_offsets(client, chosen.to or Moment(CURRENT), places, committed)
+        partitions = sorted(partition for partition in committed if inputs is None or partition.topic in inputs)
+    client.topics({partition.topic for partition in partitions})
+    offsets, warnings = new_offsets(client, chosen.to or Moment(CURRENT), partitions, committed)
     warn(warnings)
     if chosen.execute:
         idle.move(client, offsets)
-    rows = [(name, *place, offset) for place, offset in offsets.items()]
+    rows = [(name, *partition, offset) for partition, offset in offsets.items()]
     if chosen.export:
         csv.writer(sys.stdout, lineterminator="\n").writerows(row[len(chosen.group) == 1 :] for row in rows)
     else:

@@ -1,4 +1,7 @@
-"""`kafka-consumer-groups.sh`.  As in Kafka, an error about one group is a line of output, and the exit code stays 0."""
+"""This shim implements `kafka-consumer-groups.sh`.
+
+As in Kafka, an error about one group is a line of output, and the exit code stays 0.
+"""
 
 import argparse
 import sys
@@ -49,7 +52,7 @@ def main(argv: list[str]) -> None:
         if chosen.action == "list":
             _list(client, chosen)
             return
-        names = [one.name for one in _consumer_groups(client)] if chosen.all_groups else chosen.group
+        names = [group.name for group in _consumer_groups(client)] if chosen.all_groups else chosen.group
         act = {"describe": _describe, "delete": _delete, "delete-offsets": forget, "reset-offsets": reset}
         for name in names:
             try:
@@ -80,7 +83,7 @@ def _validate(expression: str) -> None:
 
 def _consumer_groups(client: Client) -> list[Listed]:
     """What --list shows and --all-groups means: no groups of Streams, of Connect or of share consumers."""
-    return [one for one in list_groups(client) if is_consumer_group(one)]
+    return [group for group in list_groups(client) if is_consumer_group(group)]
 
 
 def is_consumer_group(group: Listed) -> bool:
@@ -92,7 +95,9 @@ def _list(client: Client, chosen: argparse.Namespace) -> None:
     columns = [name for name in ("type", "state") if getattr(chosen, name) is not None]
     for name in columns:
         groups = filtered(groups, name, getattr(chosen, name), FILTERS[name])
-    rows = [(one.name, *(one.state if name == "state" else one.type.title() for name in columns)) for one in groups]
+    rows = [
+        (group.name, *(group.state if name == "state" else group.type.title() for name in columns)) for group in groups
+    ]
     text = table(("GROUP", *map(str.upper, columns)), rows)
     put(text if columns else text.partition("\n")[2])
 
@@ -138,15 +143,15 @@ def _members(group: Group, verbose: bool) -> None:
     head, _, rows = member_rows(group, verbose=False)
     columns: dict[str, Sequence[object]] = dict(zip(head, zip(*rows, strict=True), strict=True))
     members = group.members
-    if not any(one.instance for one in members):
+    if not any(member.instance for member in members):
         del columns["GROUP-INSTANCE-ID"]
     if verbose:
-        columns["CURRENT-EPOCH"] = [one.epoch for one in members]
-        columns["CURRENT-ASSIGNMENT"] = [assignment(one.assigned) for one in members]
+        columns["CURRENT-EPOCH"] = [member.epoch for member in members]
+        columns["CURRENT-ASSIGNMENT"] = [assignment(member.assigned) for member in members]
         columns["TARGET-EPOCH"] = [group.assignment_epoch] * len(members)
-        columns["TARGET-ASSIGNMENT"] = [assignment(one.target) for one in members]
-        if {True, False} <= {one.upgraded for one in members}:
-            columns["UPGRADED"] = [str(one.upgraded).lower() for one in members]
+        columns["TARGET-ASSIGNMENT"] = [assignment(member.target) for member in members]
+        if {True, False} <= {member.upgraded for member in members}:
+            columns["UPGRADED"] = [str(member.upgraded).lower() for member in members]
     show_table(list(columns), zip(*columns.values(), strict=True))
 
 

@@ -1,6 +1,5 @@
-"""The command `odradek shims DIR`: writes a small shell script for each of Kafka's tools.
+"""The command `odradek shims DIR` writes a small shell script for each of Kafka's tools.
 
-Knows: the text of a script.  Does not know: what a tool does.
 Invariant: a file that this command did not write is replaced only with --force.
 """
 

@@ -1,4 +1,4 @@
-"""`kafka-get-offsets.sh`, `kafka-delete-records.sh` and `kafka-log-dirs.sh`."""
+"""These shims implement `kafka-get-offsets.sh`, `kafka-delete-records.sh` and `kafka-log-dirs.sh`."""
 
 import argparse
 import json
@@ -40,11 +40,11 @@ def offsets(argv: list[str]) -> None:
     with connect(chosen) as client:
         topics = all_topics(client, chosen.exclude_internal_topics)
         leaders = {
-            TopicPartition(name, one.number): one.leader
+            TopicPartition(name, partition.number): partition.leader
             for expression, numbers in chosen.topic_partitions or [(chosen.topic, chosen.partitions or EVERY)]
             for name, topic in matching(topics, expression).items()
-            for one in topic.partitions
-            if one.number in numbers
+            for partition in topic.partitions
+            if partition.number in numbers
         }
         if not leaders:
             raise Failed("Could not match any topic-partitions with the specified filters")
@@ -81,7 +81,9 @@ def delete(argv: list[str]) -> None:
     with connect(chosen) as client:
         print("Executing records delete operation")
         known = {
-            TopicPartition(name, one.number) for name, topic in all_topics(client).items() for one in topic.partitions
+            TopicPartition(name, partition.number)
+            for name, topic in all_topics(client).items()
+            for partition in topic.partitions
         }
         results = delete_records(client, {place: offset for place, offset in wanted.items() if place in known})
     print("Records delete operation completed:")
@@ -103,14 +105,20 @@ def directories(argv: list[str]) -> None:
         print("Querying brokers for log directories information")
         found = log_dirs(client, chosen.broker_list or None)
     print(f"Received log directory information from brokers {joined(found)}")
-    rows = [{"broker": node, "logDirs": [_directory(one, chosen.topic_list) for one in found[node]]} for node in found]
+    rows = [
+        {"broker": node, "logDirs": [_directory(entry, chosen.topic_list) for entry in found[node]]} for node in found
+    ]
     print(json.dumps({"version": 1, "brokers": rows}, separators=(",", ":")))
 
 
-def _directory(one: LogDir, topics: list[str]) -> dict[str, object]:
+def _directory(log_dir: LogDir, topics: list[str]) -> dict[str, object]:
     partitions = [
-        {"partition": str(place), "size": log.size, "offsetLag": log.lag, "isFuture": log.future}
-        for place, log in one.logs.items()
-        if not topics or place.topic in topics
+        {"partition": str(partition), "size": log.size, "offsetLag": log.lag, "isFuture": log.future}
+        for partition, log in log_dir.logs.items()
+        if not topics or partition.topic in topics
     ]
-    return {"logDir": one.path, "error": code_of(one.error).name if one.error else None, "partitions": partitions}
+    return {
+        "logDir": log_dir.path,
+        "error": code_of(log_dir.error).name if log_dir.error else None,
+        "partitions": partitions,
+    }

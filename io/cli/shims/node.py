@@ -1,7 +1,8 @@
-"""`kafka-server-start.sh` and `kafka-server-stop.sh`.
+"""These shims implement `kafka-server-start.sh` and `kafka-server-stop.sh`.
 
-Knows: the directory in which each started node keeps a locked file, named after its process.  Does not know: how a
-node runs.
+Each started node keeps a locked file, named after its process id, in a directory of this user.  `stop` finds the nodes
+through these files.
+
 Invariant: only a process that holds the lock of its file gets a signal, so a reused process id never does.
 """
 
@@ -76,8 +77,8 @@ def _roles(text: str) -> list[str]:
 def _home() -> Path:
     home = Path(tempfile.gettempdir(), f"odradek-servers-{os.getuid()}")
     home.mkdir(mode=0o700, exist_ok=True)
-    found = home.lstat()
-    if found.st_uid != os.getuid() or found.st_mode & 0o022:
+    status = home.lstat()
+    if status.st_uid != os.getuid() or status.st_mode & 0o022:
         raise Failed(f"other users can write to {home}: remove it, or set TMPDIR")
     return home
 
@@ -116,9 +117,9 @@ def _detach(arguments: list[str]) -> int:
     command = [sys.executable, "-P", "-m", "odradek.io.cli.shims.tools", "kafka-server-start", *arguments]
     with _output() as out:
         child = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True)
-    by = monotonic() + DAEMON_WAIT_S
+    deadline = monotonic() + DAEMON_WAIT_S
     while all(pid != child.pid for pid, _, _ in _running()):
-        if child.poll() is not None or monotonic() > by:
+        if child.poll() is not None or monotonic() > deadline:
             raise Failed(f"the node did not start: see {out.name}")
         sleep(DAEMON_LOOK_S)
     print(f"The node is process {child.pid}, and writes to {out.name}.", file=sys.stderr)

@@ -1,6 +1,5 @@
-"""What Kafka's tools share: their way of reading options, connecting, and naming errors.
+"""This module has the conventions that Kafka's tools share: how they read options, connect, and name errors.
 
-Knows: these conventions.  Does not know: any tool.
 Invariant: as Kafka's tools do, a shim waits for a broker that is still starting.
 """
 
@@ -191,7 +190,7 @@ def properties_in(path: str | None) -> dict[str, str]:
 
 
 def client_properties(chosen: argparse.Namespace) -> dict[str, str]:
-    """Those of the file, overridden by those on the command line."""
+    """The client properties of --command-config, overridden by those on the command line."""
     return properties_in(chosen.command_config) | dict(chosen.client_properties)
 
 
@@ -209,14 +208,14 @@ def connect(chosen: argparse.Namespace, client_id: str = "adminclient-1") -> Cli
     _use_jaas_file(chosen)
     client = terminal.client(chosen)
     client.client_id = properties.get("client.id", client_id)
-    by, warned = monotonic() + chosen.timeout, False
+    deadline, warned = monotonic() + chosen.timeout, False
     while True:
         try:
             client.any()
             return client
         except Unreachable as error:
             why = str(error).removesuffix(" Use -b to name another")
-        if monotonic() >= by:
+        if monotonic() >= deadline:
             raise Failed(f"Timed out waiting for a node assignment: {why}")
         if not warned:
             print(f"WARN {why} Trying for {chosen.timeout:g} s.", file=sys.stderr)
@@ -239,7 +238,7 @@ def _use_jaas_file(chosen: argparse.Namespace) -> None:
 
 
 def all_topics(client: Client, exclude_internal: bool = False) -> dict[str, Topic]:
-    """By name, in order."""
+    """All topics of the cluster, sorted by name."""
     topics = client.retry(lambda: client.cluster(None)).topics
     return {name: topics[name] for name in sorted(topics) if not (exclude_internal and topics[name].internal)}
 

@@ -1,4 +1,4 @@
-"""`kafka-console-producer.sh`."""
+"""This shim implements `kafka-console-producer.sh`."""
 
 import os
 import re
@@ -20,7 +20,7 @@ TUNING = (
     "batch-size max-block-ms max-memory-bytes max-partition-memory-bytes message-send-max-retries metadata-expiry-ms "
     "request-timeout-ms retry-backoff-ms socket-buffer-size"
 )
-"""Accepted without effect."""
+"""The tuning options of Kafka's tool, which are accepted without effect."""
 
 
 def main(argv: list[str]) -> None:

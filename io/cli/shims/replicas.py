@@ -1,4 +1,4 @@
-"""`kafka-reassign-partitions.sh` and `kafka-leader-election.sh`."""
+"""These shims implement `kafka-reassign-partitions.sh` and `kafka-leader-election.sh`."""
 
 import argparse
 import json
@@ -44,7 +44,9 @@ def _rows(path: str, field: str, *keys: str) -> list[list[str]]:
 def _current(client: Client, names: Sequence[str]) -> Assignment:
     topics = client.topics(dict.fromkeys(names))
     return {
-        TopicPartition(name, one.number): one.replicas for name in sorted(topics) for one in topics[name].partitions
+        TopicPartition(name, partition.number): partition.replicas
+        for name in sorted(topics)
+        for partition in topics[name].partitions
     }
 
 
@@ -62,12 +64,14 @@ def _generate(client: Client, chosen: argparse.Namespace) -> None:
         raise Failed(f"Unknown broker id {joined(sorted(unknown))}")
     proposed = current = _current(client, names)
     for leaving in (sorted({node for nodes in current.values() for node in nodes} - wanted), []):
-        loads = [Load(*place, nodes) for place, nodes in proposed.items()]
+        loads = [Load(*partition, nodes) for partition, nodes in proposed.items()]
         try:
-            made = plan([Site(node, racks[node]) for node in wanted], loads, Wishes(remove=tuple(leaving), tolerance=0))
+            moves = plan(
+                [Site(node, racks[node]) for node in wanted], loads, Wishes(remove=tuple(leaving), tolerance=0)
+            )
         except Impossible as error:
             raise Failed(str(error)) from None
-        proposed = proposed | {TopicPartition(*one.load[:2]): one.replicas for one in made.changes}
+        proposed = proposed | {TopicPartition(*change.load[:2]): change.replicas for change in moves.changes}
     print(f"Current partition replica assignment\n{_json(current)}\n")
     print(f"Proposed partition reassignment configuration\n{_json(proposed)}")
 
@@ -77,11 +81,11 @@ def _execute(client: Client, chosen: argparse.Namespace, targets: Assignment) ->
         raise Failed('replicas cannot be moved between directories: use "any" in log_dirs')
     if reassignments(client) and not chosen.additional:
         raise Failed("Cannot execute because there is an existing partition assignment.  Use --additional.")
-    current = _current(client, [place.topic for place in targets])
+    current = _current(client, [partition.topic for partition in targets])
     print(f"Current partition replica assignment\n\n{_json({at: current[at] for at in targets if at in current})}\n")
     print("Save this to use as the --reassignment-json-file option during rollback")
     if chosen.throttle >= 0:
-        running = {place: move.target for place, move in reassignments(client).items()}
+        running = {partition: move.target for partition, move in reassignments(client).items()}
         throttle(client, running | targets, chosen.throttle)
         print("Warning: the throttle stays until you run --verify after the reassignment has completed.")
         print(f"The inter-broker throttle limit was set to {chosen.throttle} B/s")
@@ -116,7 +120,7 @@ def _verify(client: Client, chosen: argparse.Namespace, targets: Assignment) -> 
 
 
 def _cancel(client: Client, chosen: argparse.Namespace, targets: Assignment) -> None:
-    if active := [place for place in reassignments(client) if place in targets]:
+    if active := [partition for partition in reassignments(client) if partition in targets]:
         _change(client, dict.fromkeys(active), "cancelled", " for:")
     else:
         print("None of the specified partition reassignments are active.")
@@ -125,7 +129,7 @@ def _cancel(client: Client, chosen: argparse.Namespace, targets: Assignment) -> 
 
 def _clear(client: Client, chosen: argparse.Namespace, targets: Assignment) -> None:
     if not chosen.preserve_throttles:
-        topics, nodes = sorted({place.topic for place in targets}), sorted(client.nodes())
+        topics, nodes = sorted({partition.topic for partition in targets}), sorted(client.nodes())
         print(f"Clearing broker-level throttles on broker{'s' * (len(nodes) > 1)} {joined(nodes)}")
         print(f"Clearing topic-level throttles on topic{'s' * (len(topics) > 1)} {joined(topics)}")
         unthrottle(client, topics, nodes)
@@ -134,8 +138,8 @@ def _clear(client: Client, chosen: argparse.Namespace, targets: Assignment) -> N
 def _list(client: Client) -> None:
     moving = reassignments(client)
     print("Current partition reassignments:" if moving else "No partition reassignments found.")
-    for place, move in moving.items():
-        print(f"{place}:", *(f"{name}: {joined(nodes)}." for name, nodes in move._asdict().items() if nodes))
+    for partition, move in moving.items():
+        print(f"{partition}:", *(f"{name}: {joined(nodes)}." for name, nodes in move._asdict().items() if nodes))
 
 
 def election(argv: list[str]) -> int:

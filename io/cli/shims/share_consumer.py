@@ -1,4 +1,4 @@
-"""`kafka-console-share-consumer.sh` (KIP-932)."""
+"""This shim implements `kafka-console-share-consumer.sh` (KIP-932)."""
 
 import argparse
 
@@ -14,7 +14,7 @@ NAME = "console-share-consumer"
 def main(argv: list[str]) -> None:
     chosen = _options(argv)
     in_properties = (properties_in(chosen.command_config), dict(chosen.client_properties))
-    named = (chosen.group, *(one.get("group.id") for one in in_properties))
+    named = (chosen.group, *(properties.get("group.id") for properties in in_properties))
     groups = {name for name in named if name is not None} or {NAME}
     if len(groups) > 1:
         raise Usage("The group ids provided in different places do not match: name the group once")
@@ -22,9 +22,9 @@ def main(argv: list[str]) -> None:
     order = order_of(chosen, formatter)
     with connect(chosen, NAME) as client:
         output = TimedOutput(order, chosen.timeout_ms, commits=False)
-        with session(client, chosen, formatter, order, output) as found:
-            if found.topics:
-                read_shared(client, groups.pop(), found, output, chosen.outcome, chosen.reject_message_on_error)
+        with session(client, chosen, formatter, order, output) as subscribed:
+            if subscribed.topics:
+                read_shared(client, groups.pop(), subscribed, output, chosen.outcome, chosen.reject_message_on_error)
 
 
 def _options(argv: list[str]) -> argparse.Namespace:

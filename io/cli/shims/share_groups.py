@@ -1,4 +1,4 @@
-"""`kafka-share-groups.sh` (KIP-932).  It never changes a group of another type."""
+"""This shim implements `kafka-share-groups.sh` (KIP-932). It never changes a group of another type."""
 
 import argparse
 import sys
@@ -26,15 +26,18 @@ VERBOSE = ("LEADER-EPOCH", "GROUP-EPOCH", "ASSIGNMENT-EPOCH", "MEMBER-EPOCH")
 
 
 def main(argv: list[str]) -> int:
-    """A group that fails costs no other group.  As in Kafka, the exit code is then 1 only for --reset-offsets."""
+    """Run the tool. An error in one group does not stop the other groups.
+
+    As in Kafka, the exit code after such an error is 1 only for --reset-offsets.
+    """
     chosen, code = _options(argv), 0
     act = {"describe": _describe, "delete": _delete, "delete-offsets": _forget, "reset-offsets": _reset}
     with connect(chosen) as client:
         wanted = chosen.action == "list" or chosen.all_groups
-        listed = [one for one in list_groups(client) if one.type.lower() == SHARE] if wanted else []
+        listed = [group for group in list_groups(client) if group.type.lower() == SHARE] if wanted else []
         if chosen.action == "list":
             list_by_state(listed, chosen.state, STATES)
-        for name in [one.name for one in listed] if chosen.all_groups else chosen.group:
+        for name in [group.name for group in listed] if chosen.all_groups else chosen.group:
             try:
                 act[chosen.action](client, chosen, name)
             except (ServerError, Failed) as error:
@@ -78,27 +81,27 @@ def _describe(client: Client, chosen: argparse.Namespace, name: str) -> None:
 def _offsets(client: Client, name: str) -> list[dict[str, object]]:
     return [
         {
-            "TOPIC": at.topic,
-            "PARTITION": at.partition,
-            "LEADER-EPOCH": one.leader_epoch,
-            "START-OFFSET": one.start,
-            "LAG": one.lag,
+            "TOPIC": partition.topic,
+            "PARTITION": partition.partition,
+            "LEADER-EPOCH": state.leader_epoch,
+            "START-OFFSET": state.start,
+            "LAG": state.lag,
         }
-        for at, one in client.share_offsets(name).items()
+        for partition, state in client.share_offsets(name).items()
     ]
 
 
 def _members(group: Group) -> list[dict[str, object]]:
     return [
         {
-            "CONSUMER-ID": one.id,
-            "HOST": one.host,
-            "CLIENT-ID": one.client_id,
-            "#PARTITIONS": len(one.assigned or ()),
-            "MEMBER-EPOCH": one.epoch,
-            "ASSIGNMENT": assignment(one.assigned),
+            "CONSUMER-ID": member.id,
+            "HOST": member.host,
+            "CLIENT-ID": member.client_id,
+            "#PARTITIONS": len(member.assigned or ()),
+            "MEMBER-EPOCH": member.epoch,
+            "ASSIGNMENT": assignment(member.assigned),
         }
-        for one in group.members
+        for member in group.members
     ]
 
 

@@ -1,6 +1,6 @@
-"""`kafka-storage.sh`: formats the data directory of a node, and shows what it is formatted for.
+"""This shim implements `kafka-storage.sh`, which formats a node's data directory and shows what it is formatted for.
 
-Knows: the verbs and the output of Kafka's tool.  Does not know: how a directory is formatted (`cli.format`).
+The formatting itself is in `cli.format`.
 """
 
 import argparse
@@ -20,7 +20,7 @@ VERBS = ("info", "format", "version-mapping", "feature-dependencies", "random-uu
 
 def main(argv: list[str]) -> int:
     """As in Kafka, a verb or an option may be abbreviated, and `@FILE` stands for the arguments in its lines."""
-    argv = [word for one in argv for word in (_lines(one[1:]) if one.startswith("@") else [one])]
+    argv = [word for argument in argv for word in (_lines(argument[1:]) if argument.startswith("@") else [argument])]
     verbs = [verb for verb in VERBS if argv and verb.startswith(argv[0])]
     if len(verbs) != 1:
         Options("kafka-storage", f"Verbs: {', '.join(VERBS)}.", None).parse_known_args(argv)

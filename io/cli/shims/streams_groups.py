@@ -1,4 +1,4 @@
-"""`kafka-streams-groups.sh` (KIP-1071).  It never changes a group of another type."""
+"""This shim implements `kafka-streams-groups.sh` (KIP-1071). It never changes a group of another type."""
 
 import argparse
 from collections.abc import Collection
@@ -34,15 +34,18 @@ VERBOSE = (
 
 
 def main(argv: list[str]) -> int:
-    """A group that fails costs no other group.  As in Kafka, the exit code is then 1 only for --describe."""
+    """Run the tool. An error in one group does not stop the other groups.
+
+    As in Kafka, the exit code after such an error is 1 only for --describe.
+    """
     chosen, code = _options(argv), 0
     act = {"describe": _describe, "delete": _delete, "delete-offsets": _forget, "reset-offsets": _reset}
     with connect(chosen) as client:
-        listed = [one for one in list_groups(client) if one.type.lower() == STREAMS]
+        listed = [group for group in list_groups(client) if group.type.lower() == STREAMS]
         if chosen.action == "list":
             list_by_state(listed, chosen.state, STATES)
             return 0
-        for name in [one.name for one in listed] if chosen.all_groups else chosen.group:
+        for name in [group.name for group in listed] if chosen.all_groups else chosen.group:
             try:
                 act[chosen.action](client, chosen, describe_streams_group(client, name))
             except (ServerError, Failed) as error:
@@ -97,21 +100,23 @@ def _members(group: DescribedGroup, verbose: bool) -> list[dict[str, object]]:
         {
             "TARGET-ASSIGNMENT-EPOCH": group.assignment_epoch,
             "TOPOLOGY-EPOCH": group.topology.epoch if group.topology else None,
-            "MEMBER": one.member_id,
-            "MEMBER-PROTOCOL": "classic" if one.is_classic else "streams",
-            "MEMBER-EPOCH": one.member_epoch,
-            "PROCESS": one.process_id,
-            "CLIENT-ID": one.client_id,
-            "ASSIGNMENTS": " ".join(_tasks(one.assignment, "") + _tasks(one.target_assignment, "TARGET-") * verbose),
+            "MEMBER": member.member_id,
+            "MEMBER-PROTOCOL": "classic" if member.is_classic else "streams",
+            "MEMBER-EPOCH": member.member_epoch,
+            "PROCESS": member.process_id,
+            "CLIENT-ID": member.client_id,
+            "ASSIGNMENTS": " ".join(
+                _tasks(member.assignment, "") + _tasks(member.target_assignment, "TARGET-") * verbose
+            ),
         }
-        for one in group.members
+        for member in group.members
     ]
 
 
 def _tasks(assignment: Assignment, prefix: str) -> list[str]:
     kinds = {"ACTIVE": assignment.active_tasks, "STANDBY": assignment.standby_tasks, "WARMUP": assignment.warmup_tasks}
     return [
-        f"{prefix}{kind}: " + " ".join(f"{one.subtopology_id}:[{joined(one.partitions)}];" for one in tasks)
+        f"{prefix}{kind}: " + " ".join(f"{task.subtopology_id}:[{joined(task.partitions)}];" for task in tasks)
         for kind, tasks in kinds.items()
         if tasks
     ]
@@ -119,19 +124,21 @@ def _tasks(assignment: Assignment, prefix: str) -> list[str]:
 
 def _offsets(client: Client, name: str) -> list[dict[str, object]]:
     """The partitions of the active tasks.  Without a committed offset, the lag is the whole log."""
-    places = sorted({place for member in describe_group(client, name).members for place in member.assigned or ()})
+    partitions = sorted(
+        {partition for member in describe_group(client, name).members for partition in member.assigned or ()}
+    )
     committed, epochs = committed_offsets(client, name), committed_epochs(client, name)
-    starts, ends = (offsets_at(client, dict.fromkeys(places, time)) for time in (EARLIEST, LATEST))
+    starts, ends = (offsets_at(client, dict.fromkeys(partitions, time)) for time in (EARLIEST, LATEST))
     return [
         {
-            "TOPIC": at.topic,
-            "PARTITION": at.partition,
-            "CURRENT-OFFSET": committed.get(at),
-            "LEADER-EPOCH": epochs.get(at),
-            "LOG-END-OFFSET": ends[at],
-            "OFFSET-LAG": max(0, ends[at] - committed.get(at, starts[at])),
+            "TOPIC": partition.topic,
+            "PARTITION": partition.partition,
+            "CURRENT-OFFSET": committed.get(partition),
+            "LEADER-EPOCH": epochs.get(partition),
+            "LOG-END-OFFSET": ends[partition],
+            "OFFSET-LAG": max(0, ends[partition] - committed.get(partition, starts[partition])),
         }
-        for at in places
+        for partition in partitions
     ]
 
 

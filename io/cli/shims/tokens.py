@@ -1,4 +1,7 @@
-"""`kafka-delegation-tokens.sh`.  Unlike `odradek token`, it prints the secrets of tokens, and names tokens by them."""
+"""This shim implements `kafka-delegation-tokens.sh`.
+
+Unlike `odradek token`, it prints the secrets of tokens, and identifies tokens by their secrets.
+"""
 
 import argparse
 from base64 import b64decode, b64encode
@@ -24,16 +27,18 @@ def main(argv: list[str]) -> None:
     owners = chosen.owner_principal
     with connect(chosen) as client:
         if chosen.action == "create":
-            made = create_token(client, next(iter(owners), ""), chosen.renewer_principal, chosen.max_life_time_period)
-            print(f"Created delegation token with tokenId : {made.id}")
-            _show([made])
+            created = create_token(
+                client, next(iter(owners), ""), chosen.renewer_principal, chosen.max_life_time_period
+            )
+            print(f"Created delegation token with tokenId : {created.id}")
+            _show([created])
         elif chosen.action == "describe":
-            found = [one for one in tokens(client) if not owners or one.owner.removeprefix("User:") in owners]
+            found = [token for token in tokens(client) if not owners or token.owner.removeprefix("User:") in owners]
             print(f"Total number of tokens : {len(found)}")
             _show(found)
         else:
             hmac = required(chosen, "hmac")
-            name = next((one.id for one in tokens(client) if one.hmac == hmac), "")
+            name = next((token.id for token in tokens(client) if token.hmac == hmac), "")
             if chosen.action == "renew":
                 expires = renew_token(client, name, chosen.renew_time_period)
             else:
@@ -50,9 +55,11 @@ def _secret(text: str) -> bytes:
 
 def _show(found: Iterable[Token]) -> None:
     rows = []
-    for one in found:
-        users = one.owner, one.requester, f"[{', '.join(one.renewers)}]"
-        rows.append((one.id, b64encode(one.hmac).decode(), *users, *map(_date, (one.issued, one.expires, one.ends))))
+    for token in found:
+        users = token.owner, token.requester, f"[{', '.join(token.renewers)}]"
+        rows.append(
+            (token.id, b64encode(token.hmac).decode(), *users, *map(_date, (token.issued, token.expires, token.ends)))
+        )
     put("\n" + table(HEAD, rows))
 
 

@@ -1,6 +1,7 @@
-"""What a shim runs: `python -m odradek.io.cli.shims.tools NAME ARGUMENTS…`.
+"""Every shim script runs this module, as `python -m odradek.io.cli.shims.tools NAME ARGUMENTS…`.
 
-Knows: the module of each tool, and how each of Kafka's tools reports a failure.  Does not know: their options.
+It finds the module of the tool, and reports a failure in the way that Kafka's tool of that name does.
+
 Invariant: a failure has the exit code 1, and its text is on the stream where scripts look for it.
 """
 
@@ -16,10 +17,12 @@ from odradek.io.client.errors import ClientError
 
 
 class Tool(NamedTuple):
-    """`function` is MODULE.NAME in this package.  With `failure`, errors go to stdout, after this text."""
+    """A tool names the function that implements one of Kafka's scripts, and how its errors are reported."""
 
     function: str
+    """MODULE.NAME in this package."""
     failure: str = ""
+    """If not empty, errors go to stdout after this text; otherwise they go to stderr."""
 
 
 TOOLS = {

@@ -1,4 +1,4 @@
-"""`kafka-topics.sh`."""
+"""This shim implements `kafka-topics.sh`."""
 
 import argparse
 import sys
@@ -90,18 +90,23 @@ def _describe(client: Client, chosen: argparse.Namespace, topics: dict[str, Topi
     moving = reassignments(client) if chosen.under_replicated_partitions else {}
     for name, topic in topics.items():
         overrides = [one for one in configs[name] if not one.default]
-        least = next((int(one.value or 1) for one in configs[name] if one.name == "min.insync.replicas"), 1)
+        min_isr = next((int(one.value or 1) for one in configs[name] if one.name == "min.insync.replicas"), 1)
         head, *lines = description(topic, overrides, eligible).splitlines()
         if not any(filters) and (overrides or not chosen.topics_with_overrides):
             print(head)
         for one, line in () if chosen.topics_with_overrides else zip(topic.partitions, lines, strict=True):
             move = moving.get(TopicPartition(name, one.number))
-            troubles = _troubles(one, least, move.adding if move else ())
+            troubles = _troubles(one, min_isr, move.adding if move else ())
             if not any(filters) or any(map(min, filters, troubles)):
                 print(line)
 
 
-def _troubles(one: Partition, least: int, adding: tuple[int, ...]) -> tuple[bool, ...]:
-    """In the order of `FILTERS`."""
-    count = len(one.isr)
-    return one.is_under_replicated(adding), one.leader < 0, one.leader < 0 or count < least, count == least
+def _troubles(partition: Partition, min_isr: int, adding: tuple[int, ...]) -> tuple[bool, ...]:
+    """Whether the partition matches each of `FILTERS`, in that order."""
+    count = len(partition.isr)
+    return (
+        partition.is_under_replicated(adding),
+        partition.leader < 0,
+        partition.leader < 0 or count < min_isr,
+        count == min_isr,
+    )

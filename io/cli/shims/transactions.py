@@ -1,4 +1,4 @@
-"""`kafka-transactions.sh` (KIP-664).  Its columns are padded, and each ends with a tab."""
+"""This shim implements `kafka-transactions.sh` (KIP-664). Its columns are padded, and each ends with a tab."""
 
 import argparse
 import sys
@@ -60,48 +60,67 @@ def _list(client: Client, chosen: argparse.Namespace) -> None:
 
 
 def _describe(client: Client, chosen: argparse.Namespace) -> None:
-    one = describe_transaction(client, required(chosen, "transactional-id"))
-    node = next((node for node, address in client.nodes().items() if str(address) == one.coordinator), -1)
-    duration = None if one.started_ms is None else int(time() * 1000) - one.started_ms
-    who = node, one.transactional_id, one.producer_id, one.producer_epoch
+    transaction = describe_transaction(client, required(chosen, "transactional-id"))
+    node = next((node for node, address in client.nodes().items() if str(address) == transaction.coordinator), -1)
+    duration = None if transaction.started_ms is None else int(time() * 1000) - transaction.started_ms
+    who = node, transaction.transactional_id, transaction.producer_id, transaction.producer_epoch
     _table(
         "CoordinatorId TransactionalId ProducerId ProducerEpoch TransactionState TransactionTimeoutMs "
         "CurrentTransactionStartTimeMs TransactionDurationMs TopicPartitions",
-        [(*who, one.state, one.timeout_ms, one.started_ms, duration, joined(one.partitions))],
+        [
+            (
+                *who,
+                transaction.state,
+                transaction.timeout_ms,
+                transaction.started_ms,
+                duration,
+                joined(transaction.partitions),
+            )
+        ],
     )
 
 
 def _producers(client: Client, chosen: argparse.Namespace) -> None:
     head = "ProducerId ProducerEpoch LatestCoordinatorEpoch LastSequence LastTimestamp CurrentTransactionStartOffset"
-    _table(head, [one[1:] for one in describe_producers(client, [_place(client, chosen)])])
+    _table(head, [producer[1:] for producer in describe_producers(client, [_place(client, chosen)])])
 
 
 def _hanging(client: Client, chosen: argparse.Namespace) -> None:
     """The coordinators tell whether a transaction hangs, so --max-transaction-timeout is not needed."""
-    places = [
-        TopicPartition(name, one.number)
+    partitions = [
+        TopicPartition(name, partition.number)
         for name, topic in (client.topics([chosen.topic]) if chosen.topic else all_topics(client)).items()
-        for one in topic.partitions
-        if chosen.partition in (None, one.number) and chosen.broker_id in (None, *one.replicas)
+        for partition in topic.partitions
+        if chosen.partition in (None, partition.number) and chosen.broker_id in (None, *partition.replicas)
     ]
     now_ms = int(time() * 1000)
     rows = [
-        (*one.place, *one[1:4], one.start_offset, one.last_timestamp_ms, (now_ms - one.last_timestamp_ms) // 60_000)
-        for one in find_hanging(client, places)
+        (
+            *producer.place,
+            *producer[1:4],
+            producer.start_offset,
+            producer.last_timestamp_ms,
+            (now_ms - producer.last_timestamp_ms) // 60_000,
+        )
+        for producer in find_hanging(client, partitions)
     ]
     _table("Topic Partition ProducerId ProducerEpoch CoordinatorEpoch StartOffset LastTimestamp Duration(min)", rows)
 
 
 def _abort(client: Client, chosen: argparse.Namespace) -> None:
     """The leader knows the epoch of the coordinator, so --coordinator-epoch is not needed."""
-    place, start = _place(client, chosen), chosen.start_offset
+    partition, start = _place(client, chosen), chosen.start_offset
     if start is None and chosen.producer_id is not None:
         who = chosen.producer_id, required(chosen, "producer-epoch")
-        found = [one for one in describe_producers(client, [place]) if (one.producer_id, one.producer_epoch) == who]
+        found = [
+            producer
+            for producer in describe_producers(client, [partition])
+            if (producer.producer_id, producer.producer_epoch) == who
+        ]
         if not found or found[0].start_offset is None:
-            raise Failed(f"producer {who[0]} with the epoch {who[1]} has no open transaction in {place}")
+            raise Failed(f"producer {who[0]} with the epoch {who[1]} has no open transaction in {partition}")
         start = found[0].start_offset
-    abort_hanging(client, place, required(chosen, "start-offset") if start is None else start)
+    abort_hanging(client, partition, required(chosen, "start-offset") if start is None else start)
 
 
 def _terminate(client: Client, chosen: argparse.Namespace) -> None:
