@@ -1,6 +1,5 @@
-"""The command `odradek acl`: add, list, remove.
+"""The command `odradek acl` adds, lists and removes ACLs, with the options of `kafka-acls`.
 
-Knows: its options, which are those of `kafka-acls`.  Does not know: the protocol.
 Invariant: `add` creates nothing if one of its entries is invalid; `remove` deletes what `list` shows for the same
 options.
 """
@@ -63,7 +62,7 @@ def add(argv: list[str]) -> int:
         raise Usage("name rights: --producer, --consumer, or --operation (All for every one)")
     if "consumer" in chosen.roles and not (chosen.TOPIC and chosen.GROUP):
         raise Usage("--consumer needs --topic and --group")
-    acls = [_entry(one) for one in _filters(chosen, PatternType.LITERAL)]
+    acls = [_entry(acl_filter) for acl_filter in _filters(chosen, PatternType.LITERAL)]
     with client(chosen) as connected:
         create_acls(connected, acls)
     _show(acls, chosen, "Added")
@@ -88,15 +87,15 @@ def remove(argv: list[str]) -> int:
     if not (_resources(chosen) or chosen.principal or chosen.allow_principal or chosen.deny_principal):
         raise Usage("name a resource or a principal: this would delete the ACLs of all")
     with client(chosen) as connected:
-        found = _found(connected, chosen) if chosen.dry_run else delete_acls(connected, _filters(chosen))
-    if not found:
+        acls = _found(connected, chosen) if chosen.dry_run else delete_acls(connected, _filters(chosen))
+    if not acls:
         raise Failed("no ACL matches: `odradek acl list` shows them")
-    _show(found, chosen, "Would remove" if chosen.dry_run else "Removed")
+    _show(acls, chosen, "Would remove" if chosen.dry_run else "Removed")
     return 0
 
 
 def _parser(verb: str, summary: str, *examples: str) -> Parser:
-    lines = [f"  {PROG} {verb} {one}".rstrip() for one in examples]
+    lines = [f"  {PROG} {verb} {example}".rstrip() for example in examples]
     parser = Parser(f"{PROG} {verb}", f"{summary}  Options may be repeated.", "\n".join(["examples:", *lines]))
     for option, kind in NAMED.items():
         parser.add_argument(option, dest=kind.name, action="append", default=[], metavar="NAME", help="* for all")
@@ -143,41 +142,55 @@ def _filters(chosen: argparse.Namespace, pattern: PatternType = PatternType.ANY)
     """All combinations of the options."""
     if (chosen.allow_host and not chosen.allow_principal) or (chosen.deny_host and not chosen.deny_principal):
         raise Usage("--allow-host needs --allow-principal, and --deny-host needs --deny-principal")
-    whom = [
+    grantees = [
         *product(chosen.allow_principal, chosen.allow_host or [None], [Permission.ALLOW]),
         *product(chosen.deny_principal, chosen.deny_host or [None], [Permission.DENY]),
         *product(chosen.principal, [None], [Permission.ANY]),
     ] or [(None, None, Permission.ANY)]
-    found = []
+    filters = []
     for kind, name in _resources(chosen) or [(ResourceType.ANY, None)]:
-        operations = [*chosen.operation, *(one for role in chosen.roles for one in ROLES[role].get(kind, ()))]
+        operations = [
+            *chosen.operation,
+            *(operation for role in chosen.roles for operation in ROLES[role].get(kind, ())),
+        ]
         if chosen.roles and not operations:
             raise Usage(f"--{chosen.roles[0]} has no rights on {kind.name}: use --operation")
-        how = pattern if kind is ResourceType.CLUSTER else chosen.pattern or pattern
-        for (principal, host, permission), operation in product(whom, operations or [Operation.ANY]):
-            found.append(AclFilter(kind, name, how, principal, host, operation, permission))
-    return list(dict.fromkeys(found))
+        pattern_type = pattern if kind is ResourceType.CLUSTER else chosen.pattern or pattern
+        for (principal, host, permission), operation in product(grantees, operations or [Operation.ANY]):
+            filters.append(AclFilter(kind, name, pattern_type, principal, host, operation, permission))
+    return list(dict.fromkeys(filters))
 
 
-def _entry(one: AclFilter) -> Acl:
-    acl = Acl(one[0], one.name or "", one[2], one.principal or "", WILDCARD if one.host is None else one.host, *one[5:])
+def _entry(acl_filter: AclFilter) -> Acl:
+    acl = Acl(
+        acl_filter[0],
+        acl_filter.name or "",
+        acl_filter[2],
+        acl_filter.principal or "",
+        WILDCARD if acl_filter.host is None else acl_filter.host,
+        *acl_filter[5:],
+    )
     try:
         acl.check()
     except Refused as refused:
         raise Usage(refused.message) from None
-    suitable = [it for it in Operation if it is Operation.ALL or APPLICABLE[acl.resource_type] >> it & 1]
+    suitable = [
+        operation
+        for operation in Operation
+        if operation is Operation.ALL or APPLICABLE[acl.resource_type] >> operation & 1
+    ]
     if acl.operation not in suitable:
-        kind, names = ResourceType(acl.resource_type).name, ", ".join(it.name for it in suitable)
+        kind, names = ResourceType(acl.resource_type).name, ", ".join(operation.name for operation in suitable)
         raise Usage(f"{kind} has no operation {Operation(acl.operation).name}: use {names}")
     return acl
 
 
 def _found(connected: Client, chosen: argparse.Namespace) -> list[Acl]:
-    return sorted({acl for one in _filters(chosen) for acl in list_acls(connected, one)})
+    return sorted({acl for acl_filter in _filters(chosen) for acl in list_acls(connected, acl_filter)})
 
 
 def _show(acls: Sequence[Acl], chosen: argparse.Namespace, done: str = "") -> None:
-    names: list[dict[object, str]] = [{one: one.name for one in words or ()} for words in WORDS]
+    names: list[dict[object, str]] = [{member: member.name for member in words or ()} for words in WORDS]
     rows = [[known.get(value, value) for known, value in zip(names, acl, strict=True)] for acl in acls]
     if done and chosen.output == "text":
         print(f"{done}:")

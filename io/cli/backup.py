@@ -1,4 +1,4 @@
-"""The command `odradek backup`: its options and output."""
+"""The command `odradek backup` saves topics, group offsets, ACLs and quotas of a running cluster to files."""
 
 import sys
 from pathlib import Path
@@ -32,7 +32,7 @@ def backup(argv: list[str]) -> int:
     output_option(parser, "one object")
     reaching(parser, streams=True)
     chosen = parser.parse_args(argv)
-    if chosen.home.exists() and any(one.name != "lost+found" for one in chosen.home.iterdir()):
+    if chosen.home.exists() and any(entry.name != "lost+found" for entry in chosen.home.iterdir()):
         raise Failed(f"{chosen.home} is not empty: name a new directory")
     earlier = None if chosen.since is None else EarlierBackup(chosen.since, read_manifest(chosen.since))
     progress = Progress("saved", quiet=not sys.stderr.isatty())
@@ -48,7 +48,7 @@ def backup(argv: list[str]) -> int:
         counts["linked_bytes"] = sum(part.bytes for log in logs for part in log.parts)
         text += f" Another {sized(counts['linked_bytes'])} came from {chosen.since}."
     show_result(chosen.output, text, **counts, omitted=manifest.omitted, result="saved")
-    warn(shown(one) for one in manifest.omitted if one not in errors)
+    warn(shown(omission) for omission in manifest.omitted if omission not in errors)
     return show_errors(errors)
 
 

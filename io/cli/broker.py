@@ -1,6 +1,5 @@
-"""The command `odradek broker`: list, describe, alter.
+"""The command `odradek broker` lists brokers, and describes and alters their settings.
 
-Knows: its options and columns.  Does not know: the protocol.
 Invariant: a value that a broker does not report is shown as `-`.
 """
 
@@ -36,19 +35,19 @@ def listing(argv: list[str]) -> int:
     with client(chosen) as connected:
         nodes = brokers(connected)
         topics = connected.metadata().topics
-        found = read_log_dirs(connected, [node.id for node in nodes])
-    dirs = found.succeeded
-    partitions = [one for topic in topics.values() for one in topic.partitions]
-    replicas = Counter(node for one in partitions for node in one.replicas)
-    leaders = Counter(one.leader for one in partitions)
+        log_dirs = read_log_dirs(connected, [node.id for node in nodes])
+    dirs = log_dirs.succeeded
+    partitions = [partition for topic in topics.values() for partition in topic.partitions]
+    replicas = Counter(node for partition in partitions for node in partition.replicas)
+    leaders = Counter(partition.leader for partition in partitions)
     rows = []
     for node in nodes:
-        size = sum(log.size for one in dirs[node.id] for log in one.logs.values()) if node.id in dirs else None
-        free = [one.usable for one in dirs.get(node.id, ()) if one.usable >= 0]
+        size = sum(log.size for log_dir in dirs[node.id] for log in log_dir.logs.values()) if node.id in dirs else None
+        free = [log_dir.usable for log_dir in dirs.get(node.id, ()) if log_dir.usable >= 0]
         counts = replicas[node.id], leaders[node.id]
         rows.append((node.id, str(node.address), node.rack, *counts, size, sum(free) if free else None))
     show_rows(chosen.output, "BROKER ADDRESS RACK REPLICAS LEADERS BYTES FREE-BYTES", rows)
-    return show_gaps("sizes", found.errors.values())
+    return show_gaps("sizes", log_dirs.errors.values())
 
 
 def describe(argv: list[str]) -> int:
@@ -64,16 +63,16 @@ def describe(argv: list[str]) -> int:
     reaching(parser)
     chosen = parser.parse_args(argv)
     with client(chosen) as connected:
-        found = read_configs(connected, BROKER, _names(chosen) or map(str, sorted(connected.nodes())))
+        configs = read_configs(connected, BROKER, _names(chosen) or map(str, sorted(connected.nodes())))
     rows = [
-        (int(name) if name else None, one.name, one.source, one.read_only, one.value)
-        for name, entries in found.succeeded.items()
-        for one in entries
-        if chosen.all_configs or not one.default
+        (int(name) if name else None, entry.name, entry.source, entry.read_only, entry.value)
+        for name, entries in configs.succeeded.items()
+        for entry in entries
+        if chosen.all_configs or not entry.default
     ]
-    if found.succeeded:
+    if configs.succeeded:
         show_rows(chosen.output, "BROKER NAME SOURCE READ-ONLY VALUE", rows)
-    return show_errors(found.errors.values())
+    return show_errors(configs.errors.values())
 
 
 def alter(argv: list[str]) -> int:

@@ -1,6 +1,7 @@
-"""The command `odradek cluster`: describe; the other verbs are in files of their own.
+"""The command `odradek cluster` describes a cluster, in the terms and columns of Kafka's tools.
 
-Knows: its options, and the terms and columns of Kafka's tools.  Does not know: the protocol.
+Only the verb `describe` is implemented here; the other verbs are in files of their own.
+
 Invariant: a value that the cluster did not report is shown as `-`, never as 0.
 """
 
@@ -48,30 +49,30 @@ def describe(argv: list[str]) -> int:
     reaching(parser, controllers=True)
     chosen = parser.parse_args(argv)
     with client(chosen) as connected:
-        found, gaps = describe_as_allowed(connected)
-        running = {one.node: one.release for one in releases(connected, found)}
-    text = f"{_text(found)}\n{table(('Node', 'Release'), running.items())}".removesuffix("\n")
+        description, gaps = describe_as_allowed(connected)
+        running = {node.node: node.release for node in releases(connected, description)}
+    text = f"{_text(description)}\n{table(('Node', 'Release'), running.items())}".removesuffix("\n")
     by_node = [{"node": node, "release": release} for node, release in running.items()]
-    show_result(chosen.output, text, **_object(found), releases=by_node)
+    show_result(chosen.output, text, **_object(description), releases=by_node)
     return show_gaps("the controllers", gaps)
 
 
 # Text output ----------------------------------------------------------------------------------------------------------
 
 
-def _text(found: Described) -> str:
-    quorum = found.quorum
+def _text(description: Described) -> str:
+    quorum = description.quorum
     parts = []
     if quorum is not None:
         parts.append(table(REPLICATION, replication_rows(quorum)))
     states = {None: None, False: "unfenced", True: "fenced"}
-    if found.nodes is not None:
-        rows = [(node.id, node.address, node.rack, states[node.fenced]) for node in found.nodes]
+    if description.nodes is not None:
+        rows = [(node.id, node.address, node.rack, states[node.fenced]) for node in description.nodes]
         parts.append(table(("Broker", "Address", "Rack", "State"), rows))
-    if found.features:
+    if description.features:
         head = ("Feature", "SupportedMinVersion", "SupportedMaxVersion", "FinalizedVersionLevel")
-        parts.append(table(head, found.features))
-    return "\n".join([status_text(found), *parts])
+        parts.append(table(head, description.features))
+    return "\n".join([status_text(description), *parts])
 
 
 def status_text(found: Described) -> str:
@@ -108,7 +109,7 @@ def _members(replicas: Iterable[Replica]) -> str:
 
 
 def _member(replica: Replica) -> dict[str, object]:
-    """In the format of Kafka's tool: addresses only if they are known."""
+    """A replica in the format of Kafka's tool, which includes the endpoints only if they are known."""
     found: dict[str, object] = {"id": replica.id, "directoryId": _directory(replica)}
     return {**found, "endpoints": replica.endpoints} if replica.endpoints else found
 
@@ -121,35 +122,43 @@ def replication_rows(quorum: Quorum) -> list[tuple[object, ...]]:
     leader = _leader(quorum)
     end = -1 if leader is None else leader.end
     standing = [
-        *(("Leader", one) for one in quorum.voters if one is leader),
-        *(("Follower", one) for one in quorum.voters if one is not leader),
-        *(("Observer", one) for one in quorum.observers),
+        *(("Leader", replica) for replica in quorum.voters if replica is leader),
+        *(("Follower", replica) for replica in quorum.voters if replica is not leader),
+        *(("Observer", replica) for replica in quorum.observers),
     ]
     return [
-        (one.id, _directory(one), one.end, None if end < 0 else end - one.end, one.fetched_ms, one.caught_up_ms, what)
-        for what, one in standing
+        (
+            replica.id,
+            _directory(replica),
+            replica.end,
+            None if end < 0 else end - replica.end,
+            replica.fetched_ms,
+            replica.caught_up_ms,
+            role,
+        )
+        for role, replica in standing
     ]
 
 
 # JSON output ----------------------------------------------------------------------------------------------------------
 
 
-def _object(found: Described) -> dict[str, object]:
-    quorum = found.quorum
+def _object(description: Described) -> dict[str, object]:
+    quorum = description.quorum
     return {
-        "cluster_id": found.id,
-        "controller": found.controller,
+        "cluster_id": description.id,
+        "controller": description.controller,
         "quorum": None
         if quorum is None
         else {
             "leader": quorum.leader,
             "leader_epoch": quorum.epoch,
             "high_watermark": quorum.high_watermark,
-            "voters": [_state(one) for one in quorum.voters],
-            "observers": [_state(one) for one in quorum.observers],
+            "voters": [_state(voter) for voter in quorum.voters],
+            "observers": [_state(observer) for observer in quorum.observers],
         },
         "brokers": None
-        if found.nodes is None
+        if description.nodes is None
         else [
             {
                 "broker": node.id,
@@ -158,10 +167,11 @@ def _object(found: Described) -> dict[str, object]:
                 "rack": node.rack,
                 "fenced": node.fenced,
             }
-            for node in found.nodes
+            for node in description.nodes
         ],
         "features": {
-            one.name: {"lowest": one.lowest, "highest": one.highest, "level": one.level} for one in found.features
+            feature.name: {"lowest": feature.lowest, "highest": feature.highest, "level": feature.level}
+            for feature in description.features
         },
     }
 

@@ -1,6 +1,5 @@
-"""The command `odradek cluster dev`: several nodes on this machine.
+"""The command `odradek cluster dev` runs a cluster of several nodes on this machine.
 
-Knows: its options and its messages.  Does not know: how a node is run.
 Invariant: it leaves no process behind, however it ends.
 """
 
@@ -75,7 +74,7 @@ def dev(argv: list[str]) -> int:
 
 
 def node_control(cluster: Cluster) -> NodeControl | None:
-    """The cluster is useful without it too."""
+    """Open the control socket. If that fails, warn and return None: the cluster is useful without the socket too."""
     try:
         return NodeControl(cluster)
     except OSError as error:
@@ -92,16 +91,20 @@ def _stop(cluster: Cluster) -> int:
 
 
 def check_size(chosen: argparse.Namespace) -> None:
-    """The settings name all voters: with another number of nodes, two leaders could be elected."""
+    """Raise `Failed` if the data directory was used with another number of nodes. The settings name all voters, so with
+    another number two leaders could be elected."""
     if chosen.data_dir is None or not os.path.isdir(chosen.data_dir):
         return
-    there = sum(re.fullmatch(r"node-\d+", name) is not None for name in os.listdir(chosen.data_dir))
-    if there not in (0, chosen.nodes):
-        raise Failed(f"{chosen.data_dir} has the data of {there} nodes: use --nodes {there}, or another directory")
+    stored = sum(re.fullmatch(r"node-\d+", name) is not None for name in os.listdir(chosen.data_dir))
+    if stored not in (0, chosen.nodes):
+        raise Failed(f"{chosen.data_dir} has the data of {stored} nodes: use --nodes {stored}, or another directory")
 
 
 def watch(nodes: tuple[Broker, ...], orders: NodeControl | None = None) -> None:
-    """Obey orders, and report each node that ends by itself; return when that was the last one."""
+    """Serve commands from the control socket `orders`, and report each node that exits by itself.
+
+    Returns when the last running node has exited in that way.
+    """
     wait = time.sleep if orders is None else orders.serve
     while True:
         wait(LOOK_S)

@@ -1,6 +1,5 @@
-"""Finds and runs a subcommand of `odradek`.
+"""This module finds and runs a subcommand of `odradek`. Each subcommand parses its own options.
 
-Knows: the names of the subcommands and their modules.  Does not know: their options.
 Invariant: only the module of the chosen subcommand is imported.
 """
 

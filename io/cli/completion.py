@@ -1,6 +1,7 @@
-"""The command `odradek completion`: scripts for bash, zsh and fish, and the words that they offer.
+"""The command `odradek completion` prints completion scripts for bash, zsh and fish, and the words that they offer.
 
-Knows: the three shells, and the layout of `--help`, which the parsers print.  Does not know: any command.
+Verbs and options are not listed here: they are parsed from the `--help` text of each command.
+
 Invariant: of a command line that is being typed, nothing runs but the `--help` of a known command and verb.
 """
 
@@ -54,9 +55,9 @@ def main(argv: list[str]) -> int:
 def _completion(argv: list[str]) -> int:
     if argv[:1] == ["--words"]:  # The scripts call this; the last word is the unfinished one.
         *before, last = argv[1:] or [""]
-        found = [word for word in _candidates(before, last) if word.startswith(last)]
-        put("".join(f"{word}\n" for word in found))
-        return 0 if found else 1
+        matches = [word for word in _candidates(before, last) if word.startswith(last)]
+        put("".join(f"{word}\n" for word in matches))
+        return 0 if matches else 1
     parser = Parser("odradek completion", "Print the script with which a shell completes odradek.", EXAMPLES)
     parser.add_argument("shell", choices=SCRIPTS)
     put(SCRIPTS[parser.parse_args(argv).shell])

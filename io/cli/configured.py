@@ -1,4 +1,4 @@
-"""The settings of a node, for commands that concern a node on this machine."""
+"""This module reads the settings of a node, for commands that concern a node on this machine."""
 
 import os
 

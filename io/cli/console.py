@@ -1,6 +1,5 @@
-"""The command `odradek console`.
+"""The command `odradek console` serves the web console for one or more clusters.
 
-Knows: its options.  Does not know: the pages.
 Invariant: a console that other machines can reach is read-only unless an option says otherwise.
 """
 
@@ -48,7 +47,7 @@ def _serve(argv: list[str]) -> int:
         options = options_of(chosen, where.loopback)
         registry = registry_client(chosen) if chosen.registry else None
         others = [OtherCluster(*_other_cluster(chosen, text)) for text in chosen.cluster]
-        if len({options.name, *(one.name for one in others)}) <= len(others):
+        if len({options.name, *(other.name for other in others)}) <= len(others):
             raise Usage("two clusters have the same name: see --name and --cluster")
         with client(chosen) as first:
             first.nodes()
@@ -62,14 +61,16 @@ def _serve(argv: list[str]) -> int:
 
 
 def _client_of_pages(chosen: argparse.Namespace) -> Client:
-    """The short default of `--timeout` is meant for retries: a large cluster may need longer for one response."""
-    found = client(chosen)
-    found.deadline.wait_s_max = max(chosen.timeout, REQUEST_TIMEOUT_S)
-    return found
+    """Create a client for the console's pages. It waits at least `REQUEST_TIMEOUT_S` for a response: the short default
+    of `--timeout` is meant for retries, and a large cluster may need longer."""
+    page_client = client(chosen)
+    page_client.deadline.wait_s_max = max(chosen.timeout, REQUEST_TIMEOUT_S)
+    return page_client
 
 
 def _other_cluster(chosen: argparse.Namespace, text: str) -> tuple[str, Callable[[], Client], RegistryClient | None]:
-    """Only its profile counts: the credentials of the first cluster are not sent to another one."""
+    """Turn `--cluster PROFILE[=URL]` into a name, a client factory and a registry client. Security settings come only
+    from that profile, so the credentials of the first cluster are not sent to another cluster."""
     name, _, url = text.partition("=")
     profile = profile_files.load(name)
     security = {key: value for key, value in profile.items() if key.startswith(SECURITY)}
@@ -89,7 +90,8 @@ def _other_cluster(chosen: argparse.Namespace, text: str) -> tuple[str, Callable
 
 
 def options_of(chosen: argparse.Namespace, loopback: bool) -> Options:
-    """Raises `Usage`.  A console behind a proxy is reached by other machines, even if it listens on loopback."""
+    """Validate the command line and build the console's options; raises `Usage`. A console behind a proxy is reached by
+    other machines, even if it listens on loopback."""
     if chosen.users and chosen.user_header:
         raise Usage("use --users or --user-header, not both")
     if chosen.writer and not (chosen.users or chosen.user_header):

@@ -1,6 +1,5 @@
-"""The command `odradek consume`: prints the records of topics.
+"""The command `odradek consume` prints the records of topics.
 
-Knows: its options, where reading begins and ends.  Does not know: batches, the protocol.
 Invariant: a group's offsets are committed only for records that were written to the output.
 """
 
@@ -52,45 +51,51 @@ EXAMPLES = (
 
 
 class Order(NamedTuple):
-    """The request: what to read, and how to print it."""
+    """An order holds the parsed command line: what to read, and how to print it."""
 
     topics: tuple[str, ...]
     begin: Moment
+    """Where reading begins in each partition."""
     show: Printer
     most: int
+    """The maximum number of records to print, over all partitions."""
     exit_at_end: bool
     partitions: tuple[int, ...]
+    """The partitions to read in each topic; empty means all."""
     committed: bool
+    """Whether the isolation level is `read_committed`."""
 
 
 class Output:
-    """Prints records, up to the requested number."""
+    """The output prints records, up to the requested number."""
 
     def __init__(self, order: Order, quiet: bool = False) -> None:
         self._show = order.show
         self.left = order.most
+        """How many more records may be printed."""
         self._progress = Progress("consumed", quiet=quiet or sys.stdout.isatty())
         self.done: dict[TopicPartition, int] = {}
+        """For each partition, the offset after the records that were passed to the operating system."""
 
     @property
     def is_full(self) -> bool:
         return self.left <= 0
 
     def assigned(self, positions: Mapping[TopicPartition, int]) -> None:
-        """A member begins to read at these positions."""
+        """A hook that is called when a group member begins to read at these positions."""
 
     def write(self, chunks: Sequence[Chunk]) -> None:
         """Print records; `done` has the offsets after those that were passed to the operating system."""
-        for place, found, next_offset in chunks:
-            taken = found[: self.left]
+        for partition, records, next_offset in chunks:
+            taken = records[: self.left]
             self.left -= len(taken)
-            out = printed(self._show, place, taken)
+            out = printed(self._show, partition, taken)
             put(out)
             self._progress.add(len(taken), len(out))
-            if len(taken) == len(found):
-                self.done[place] = next_offset
+            if len(taken) == len(records):
+                self.done[partition] = next_offset
             elif taken:
-                self.done[place] = taken[-1].offset + 1
+                self.done[partition] = taken[-1].offset + 1
 
     def end(self) -> None:
         self._progress.end()
@@ -119,7 +124,7 @@ def consume(argv: list[str]) -> int:
             if chosen.share is not None:
                 from odradek.io.cli.consume_shared import read_shared, set_beginning  # noqa: PLC0415 - start-up time
 
-                set_beginning(connected, chosen.share, order.topics, _places_and_forms(chosen.output)[0])
+                set_beginning(connected, chosen.share, order.topics, _parse_output_options(chosen.output)[0])
                 read_shared(connected, chosen.share, order, output)
             elif chosen.group is None:
                 read_alone(connected, order, output)
@@ -135,14 +140,17 @@ def consume(argv: list[str]) -> int:
 
 
 def _printed(form: str) -> tuple[str, ...]:
-    """Whether a format prints the key and the value.  A binary key may only look as if it named a schema."""
+    """Which of "key" and "value" a format prints. Only those are decoded, because a binary key may merely look as if it
+    named a schema."""
     letters = [part.letter for part in parse(form) if isinstance(part, Field)]
     return tuple([name for name in ("key", "value") if name[0] in letters])
 
 
 def read_alone(connected: Client, order: Order, output: Output) -> None:
-    places = places_of(connected, order)
-    fetcher = Fetcher(connected, positions_of(connected, order, places), committed=order.committed, columns=True)
+    topic_partitions = places_of(connected, order)
+    fetcher = Fetcher(
+        connected, positions_of(connected, order, topic_partitions), committed=order.committed, columns=True
+    )
     while not output.is_full and not (order.exit_at_end and fetcher.at_end()):
         chunks = fetcher.poll()
         complain(fetcher)
@@ -157,14 +165,14 @@ def complain(fetcher: Fetcher) -> None:
 
 def places_of(connected: Client, order: Order) -> list[TopicPartition]:
     """The requested partitions."""
-    found = []
+    requested = []
     for name, topic in connected.topics(order.topics).items():
-        there = [partition.number for partition in topic.partitions]
+        existing = [partition.number for partition in topic.partitions]
         for wanted in order.partitions:
-            if wanted not in there:
-                raise Usage(f"topic {name} has no partition {wanted}: it has {len(there)}")
-        found += [TopicPartition(name, index) for index in order.partitions or there]
-    return found
+            if wanted not in existing:
+                raise Usage(f"topic {name} has no partition {wanted}: it has {len(existing)}")
+        requested += [TopicPartition(name, index) for index in order.partitions or existing]
+    return requested
 
 
 def positions_of(connected: Client, order: Order, places: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
@@ -173,17 +181,17 @@ def positions_of(connected: Client, order: Order, places: Sequence[TopicPartitio
     if begin.kind == AT:
         return dict.fromkeys(places, begin.number)
     if begin.kind == TIME:
-        found = offsets_at(connected, dict.fromkeys(places, begin.number))
-        late = [place for place, offset in found.items() if offset < 0]
-        return {**found, **offsets_at(connected, dict.fromkeys(late, LATEST), committed=order.committed)}
+        offsets = offsets_at(connected, dict.fromkeys(places, begin.number))
+        late = [partition for partition, offset in offsets.items() if offset < 0]
+        return {**offsets, **offsets_at(connected, dict.fromkeys(late, LATEST), committed=order.committed)}
     first = offsets_at(connected, dict.fromkeys(places, EARLIEST)) if begin.kind != END else {}
     ends = dict.fromkeys(places, LATEST)
     last = offsets_at(connected, ends, committed=order.committed) if begin.kind != START else {}
-    return {place: resolved(begin, first.get(place, 0), last.get(place, 0)) for place in places}
+    return {partition: resolved(begin, first.get(partition, 0), last.get(partition, 0)) for partition in places}
 
 
 def _order(chosen: argparse.Namespace) -> Order:
-    begin, json = _places_and_forms(chosen.output)
+    begin, json = _parse_output_options(chosen.output)
     text = "json" if json or chosen.json else chosen.format
     if (json or chosen.json) and chosen.format not in (None, "json"):
         raise Usage("-f FORMAT and JSON exclude each other")
@@ -214,8 +222,8 @@ def _order(chosen: argparse.Namespace) -> Order:
     )
 
 
-def _places_and_forms(values: list[str]) -> tuple[Moment | None, bool]:
-    """What the repeated `-o` says: where to begin, and whether the output is JSON."""
+def _parse_output_options(values: list[str]) -> tuple[Moment | None, bool]:
+    """Parse the repeated `-o` into the start position, and whether the output is JSON."""
     begin = None
     json = False
     for value in values:

@@ -1,7 +1,7 @@
-"""Consumes as a member of a group: reads the assigned partitions, commits what was printed, and follows rebalances.
+"""This module consumes as a member of a consumer group: it reads the assigned partitions, commits what was printed, and
+follows rebalances.
 
-Knows: when to send a heartbeat, to commit and to join again.  Does not know: how records are printed, the protocol.
-Invariant: only printed records are committed.  The member leaves the group however this ends.
+Invariant: only printed records are committed.  The member leaves the group however the command ends.
 """
 
 from time import monotonic, sleep
@@ -61,10 +61,10 @@ def _one_generation(connected: Client, member: GroupMember, group: str, order: O
 def _begin(connected: Client, member: GroupMember, group: str, order: Order) -> dict[TopicPartition, int]:
     if not member.assigned:
         return {}
-    found = committed_offsets(connected, group, member.assigned)
-    new = [place for place in member.assigned if place not in found]
-    return {**found, **(positions_of(connected, order, new) if new else {})}
+    committed = committed_offsets(connected, group, member.assigned)
+    new = [partition for partition in member.assigned if partition not in committed]
+    return {**committed, **(positions_of(connected, order, new) if new else {})}
 
 
 def _news(done: dict[TopicPartition, int], committed: dict[TopicPartition, int]) -> dict[TopicPartition, int]:
-    return {place: offset for place, offset in done.items() if committed.get(place) != offset}
+    return {partition: offset for partition, offset in done.items() if committed.get(partition) != offset}

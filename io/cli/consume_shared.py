@@ -1,7 +1,6 @@
-"""Consumes as a member of a share group: each record goes to one of the members.
+"""This module consumes as a member of a share group, in which each record goes to one of the members.
 
-Knows: when a record is acknowledged, and where a new group begins.  Does not know: how records are printed.
-Invariant: a record is accepted only after it was passed to the operating system; the others are released.
+Invariant: a record is accepted only after it was passed to the operating system; the other records are released.
 """
 
 import shlex
@@ -27,8 +26,9 @@ WRITE_BYTES = 64 * 1024
 
 
 def set_beginning(connected: Client, group: str, topics: tuple[str, ...], begin: Moment | None) -> None:
-    """Where a group begins is one of its settings.  Without `begin`, warn if that skips records."""
-    there = connected.topics(topics)
+    """Set the group's `share.auto.offset.reset` according to `begin`. Without `begin`, warn if the default makes the
+    group skip existing records."""
+    metadata = connected.topics(topics)
     if begin is not None:
         wanted = "earliest" if begin.kind == START else "latest"
         with suppress(ServerError):
@@ -41,10 +41,14 @@ def set_beginning(connected: Client, group: str, topics: tuple[str, ...], begin:
                 pass
         return
     with suppress(ClientError):
-        known = {place for place, one in connected.share_offsets(group).items() if one.start is not None}
-        places = {TopicPartition(name, one.number) for name, topic in there.items() for one in topic.partitions}
-        if places - known and _beginning(connected, group) == ("latest", False):
-            first, last = (offsets_at(connected, dict.fromkeys(places - known, when)) for when in (EARLIEST, LATEST))
+        known = {partition for partition, state in connected.share_offsets(group).items() if state.start is not None}
+        partitions = {
+            TopicPartition(name, partition.number) for name, topic in metadata.items() for partition in topic.partitions
+        }
+        if partitions - known and _beginning(connected, group) == ("latest", False):
+            first, last = (
+                offsets_at(connected, dict.fromkeys(partitions - known, when)) for when in (EARLIEST, LATEST)
+            )
             if first != last:
                 fix = shlex.join([group, *(f"--topic={name}" for name in topics), "--to=earliest", "--execute"])
                 warn(
@@ -53,9 +57,9 @@ def set_beginning(connected: Client, group: str, topics: tuple[str, ...], begin:
 
 
 def _beginning(connected: Client, group: str) -> tuple[str | None, bool]:
-    """The setting, and whether the group has its own."""
+    """The value of `share.auto.offset.reset`, and whether it is set on the group itself."""
     entries = describe_configs(connected, GROUP, [group], keys=(RESET,))[group]
-    return next(((one.value, one.own) for one in entries if one.name == RESET), (None, False))
+    return next(((entry.value, entry.own) for entry in entries if entry.name == RESET), (None, False))
 
 
 def read_shared(
@@ -66,41 +70,44 @@ def read_shared(
     consumer = ShareConsumer(connected, group, order.topics)
     try:
         while not output.is_full and not (order.exit_at_end and consumer.at_end()):
-            for place, records in _portions(consumer.poll(output.left), output, 1 if reject_errors else WRITE_BYTES):
+            for partition, records in _portions(
+                consumer.poll(output.left), output, 1 if reject_errors else WRITE_BYTES
+            ):
                 result = outcome
                 try:
-                    output.write([Chunk(place, [*records], records[-1].offset + 1)])
+                    output.write([Chunk(partition, [*records], records[-1].offset + 1)])
                 except Failed as error:
                     if not reject_errors:
                         raise
-                    warn([f"the record at offset {records[0].offset} of {place} is rejected: {error}"])
+                    warn([f"the record at offset {records[0].offset} of {partition} is rejected: {error}"])
                     result = REJECT
                 for record in records:
-                    consumer.acknowledge(place, record.offset, result)
-            _complain(consumer)
+                    consumer.acknowledge(partition, record.offset, result)
+            _warn_of_failed_acknowledgements(consumer)
     finally:
         consumer.close()
-        _complain(consumer)
+        _warn_of_failed_acknowledgements(consumer)
 
 
 def _portions(
     deliveries: Iterator[tuple[TopicPartition, Delivery]], output: Output, size_max: int
 ) -> Iterator[tuple[TopicPartition, list[Delivery]]]:
-    """Runs of one partition, and no more records than `output` takes."""
-    at, records, size = TopicPartition("", 0), list[Delivery](), 0
-    for place, record in deliveries:
-        if records and (place != at or size >= size_max):
-            yield at, records
+    """Group the deliveries into runs of one partition and about `size_max` bytes, with no more records than `output`
+    takes."""
+    current, records, size = TopicPartition("", 0), list[Delivery](), 0
+    for partition, record in deliveries:
+        if records and (partition != current or size >= size_max):
+            yield current, records
             records, size = [], 0
         if len(records) >= output.left:
             break
         records.append(record)
-        at, size = place, size + weight(record)
+        current, size = partition, size + weight(record)
     if records:
-        yield at, records
+        yield current, records
 
 
-def _complain(consumer: ShareConsumer) -> None:
+def _warn_of_failed_acknowledgements(consumer: ShareConsumer) -> None:
     while consumer.failed:
-        place, count, error = consumer.failed.pop(0)
-        warn([f"{count} printed records of {place} may be delivered again: {error}"])
+        partition, count, error = consumer.failed.pop(0)
+        warn([f"{count} printed records of {partition} may be delivered again: {error}"])

@@ -1,6 +1,5 @@
-"""The command `odradek dev`: a broker, the schema registry and the console on this machine.
+"""The command `odradek dev` runs a broker, the schema registry and the console on this machine.
 
-Knows: the order in which they start and stop.  Does not know: how any of them works.
 Invariant: it leaves no process behind, and without --data-dir no file, however it ends.
 """
 
@@ -86,7 +85,7 @@ def _serve(chosen: argparse.Namespace, stack: ExitStack) -> None:
 
 
 def _brokers(chosen: argparse.Namespace) -> Broker | Cluster:
-    """A single node has no quorum to wait for."""
+    """Create the cluster, or a standalone broker if there is one node: that has no quorum to wait for."""
     config, home = dict(chosen.config), chosen.data_dir
     durability = "sync" if home else "replicated"
     if chosen.port:  # A node's own message would name an option that this command does not have.

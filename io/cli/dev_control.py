@@ -1,6 +1,7 @@
-"""`odradek cluster dev restart 2` and its like: one command tells the running `cluster dev` what to do with nodes.
+"""Commands such as `odradek cluster dev restart 2` control the nodes of a running `cluster dev`.
 
-Knows: the verbs, and the socket between the two commands.  Does not know: how a node is run.
+The command sends one line over a Unix socket, and the response begins with "ok" or "no".
+
 Invariant: the socket is in a directory that only this user can enter.
 """
 
@@ -43,8 +44,8 @@ def control(argv: list[str]) -> int:
         if sock.connect_ex(_path(chosen.base_port)):
             raise Failed(f"no odradek cluster dev runs on port {chosen.base_port}: start it, or use --base-port")
         sock.sendall(f"{chosen.verb} {' '.join(map(str, chosen.nodes))}\n".encode())
-        with sock.makefile(encoding="utf-8") as answer:
-            word, _, text = answer.read().partition(" ")
+        with sock.makefile(encoding="utf-8") as response:
+            word, _, text = response.read().partition(" ")
     if word != "ok":
         raise Failed(text or "odradek cluster dev has ended")
     print(text)
@@ -54,14 +55,14 @@ def control(argv: list[str]) -> int:
 def _path(port: int) -> str:
     home = os.path.join(tempfile.gettempdir(), f"odradek.{os.getuid()}")
     os.makedirs(home, mode=0o700, exist_ok=True)
-    found = os.lstat(home)
-    if found.st_uid != os.getuid() or not stat.S_ISDIR(found.st_mode) or found.st_mode & 0o077:
+    status = os.lstat(home)
+    if status.st_uid != os.getuid() or not stat.S_ISDIR(status.st_mode) or status.st_mode & 0o077:
         raise PermissionError(f"{home} is not a private directory of this user: remove it")
     return os.path.join(home, str(port))
 
 
 class NodeControl:
-    """The socket on which a running `cluster dev` receives these commands.  Creating it raises OSError."""
+    """This is the socket on which a running `cluster dev` receives commands. Creating it may raise OSError."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._nodes = {str(number): node for number, node in enumerate(cluster.nodes, 1)}
@@ -81,14 +82,14 @@ class NodeControl:
         """Carry out the next command, if one arrives within the time-out."""
         if not select.select([self._socket], [], [], wait_s)[0]:
             return
-        with self._socket.accept()[0] as peer, peer.makefile("rb") as order, suppress(OSError):
+        with self._socket.accept()[0] as peer, peer.makefile("rb") as request, suppress(OSError):
             peer.settimeout(ORDER_S_MAX)
-            verb, _, numbers = order.readline(1000).decode("latin-1").partition(" ")
+            verb, _, numbers = request.readline(1000).decode("latin-1").partition(" ")
             try:
-                answer = f"ok {self._obey(verb, list(dict.fromkeys(numbers.split())))}"
+                response = f"ok {self._obey(verb, list(dict.fromkeys(numbers.split())))}"
             except BrokerFailed as error:
-                answer = f"no {' '.join(str(error).split())}"
-            peer.sendall(answer.encode())
+                response = f"no {' '.join(str(error).split())}"
+            peer.sendall(response.encode())
 
     def _obey(self, verb: str, numbers: list[str]) -> str:
         if verb not in VERBS or not self._nodes.keys() >= set(numbers):
@@ -105,7 +106,7 @@ class NodeControl:
         return done
 
     def _start(self, nodes: list[Broker]) -> None:
-        """Without a majority no node can become ready, so there is nothing to wait for."""
+        """Launch the nodes, and wait for them only if a majority runs: without one, no node can become ready."""
         for node in nodes:
             node.launch()
         if 2 * sum(node.pid is not None for node in self._nodes.values()) > len(self._nodes):

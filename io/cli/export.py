@@ -1,4 +1,4 @@
-"""The command `odradek export`: its options and output."""
+"""The command `odradek export` writes the records of a topic into Parquet files."""
 
 from pathlib import Path
 
@@ -39,5 +39,5 @@ def export(argv: list[str]) -> int:
             show_result(
                 chosen.output, f"{path}: {records} record{'s' * (records > 1)}", file=str(path), records=records
             )
-            warn(shown(one) for one in warnings)
+            warn(shown(warning) for warning in warnings)
     return 0

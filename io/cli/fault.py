@@ -1,6 +1,5 @@
-"""The command `odradek fault`: add, list, remove.
+"""The command `odradek fault` adds, lists and removes injected faults in nodes that run with `--faults`.
 
-Knows: its options.  Does not know: what a fault does, the protocol.
 Invariant: `add` prints only the id of the fault, for scripts.
 """
 
@@ -59,7 +58,11 @@ def listing(argv: list[str]) -> int:
     parser = Parser(f"{PROG} list", "Show the faults of each node.", "examples:\n  odradek fault list -o json")
     chosen, faults = _parsed(parser, argv)
     head = " ".join(("id", "broker", *Fault._fields, "hits")).upper().replace("_", "-")
-    show_rows(chosen.output, head, [(one.id, one.node, *one.fault, one.hits) for one in faults.listed()])
+    show_rows(
+        chosen.output,
+        head,
+        [(injected.id, injected.node, *injected.fault, injected.hits) for injected in faults.listed()],
+    )
     return 0
 
 
@@ -71,7 +74,7 @@ def removing(argv: list[str]) -> int:
     chosen, faults = _parsed(parser, argv)
     if bool(chosen.ids) == chosen.all:
         raise Usage("name the faults: their ids, or --all")
-    for name in sorted(set(chosen.ids) - {one.id for one in faults.listed()}):
+    for name in sorted(set(chosen.ids) - {injected.id for injected in faults.listed()}):
         raise Failed(f"there is no fault {name!r}: odradek fault list shows them")
     for name in chosen.ids or [EVERY_FAULT]:
         faults.remove(name)

@@ -1,7 +1,7 @@
-"""The format language of `-f`: text with `%` fields and backslash escapes, as in kcat and rpk.
+"""This module parses the format language of `-f`, and prints records with it.
 
-Knows: the syntax of a format, and how a record is printed with one.  Does not know: how input is read with one
-(`reading`).
+A format is text with `%` fields and backslash escapes, as in kcat and rpk.  The module `reading` reads input with one.
+
 Invariant: text outside of fields is printed unchanged, byte for byte.
 """
 

@@ -1,6 +1,7 @@
-"""The command `odradek group`: list, describe, delete; `reset-offsets` and `explain` have files of their own.
+"""The command `odradek group` lists, describes and deletes groups, with the columns of Kafka's tool.
 
-Knows: its options, and the columns of Kafka's tool.  Does not know: the protocol.
+The verbs `reset-offsets` and `explain` have files of their own.
+
 Invariant: an unknown number is shown as `-`, never as 0.
 """
 
@@ -90,13 +91,13 @@ def listing(argv: list[str]) -> int:
     with client(chosen) as connected:
         if chosen.status:
             return _verdicts(chosen, connected, None)
-        found = groups_by_broker(connected)
-    groups = merged(found.succeeded.values())
+        by_broker = groups_by_broker(connected)
+    groups = merged(by_broker.succeeded.values())
     if chosen.output == "json" or chosen.state:
         show_rows(chosen.output, "GROUP TYPE PROTOCOL STATE", [(g.name, g.type, g.protocol, g.state) for g in groups])
     else:
         put("".join([f"{shown(group.name)}\n" for group in groups]))
-    return show_errors(found.errors.values())
+    return show_errors(by_broker.errors.values())
 
 
 def describe(argv: list[str]) -> int:
@@ -189,7 +190,7 @@ def _describe_offsets(chosen: argparse.Namespace, connected: Client, state: Grou
 
 def _share_rows(lag: ConsumerLag, positions: Mapping[TopicPartition, Position]) -> list[Row]:
     """Several members may have a partition; the usual columns name one of them."""
-    members = Counter(place for member in lag.group.members for place in member.assigned or ())
+    members = Counter(partition for member in lag.group.members for partition in member.assigned or ())
     more: list[Row] = [(positions[at].offset if at in positions else None, members[at]) for at in lag.partitions]
     return [(*row, *rest) for row, rest in zip_longest(lag_rows(lag), more, fillvalue=(None, None))]
 
@@ -205,12 +206,13 @@ def lag_rows(lag: ConsumerLag) -> list[Row]:
     """A row for each partition that is assigned or has an offset, and for each member without a partition."""
     name = lag.group.name
     rows: list[Row] = [
-        (name, *at, one.offset, one.end, one.lag, *_who(one.owner)) for at, one in lag.partitions.items()
+        (name, *at, position.offset, position.end, position.lag, *_member_cells(position.owner))
+        for at, position in lag.partitions.items()
     ]
-    return rows + [(name, None, None, None, None, None, *_who(member)) for member in lag.idle]
+    return rows + [(name, None, None, None, None, None, *_member_cells(member)) for member in lag.idle]
 
 
-def _who(member: Member | None) -> tuple[str | None, str | None, str | None]:
+def _member_cells(member: Member | None) -> tuple[str | None, str | None, str | None]:
     return (None, None, None) if member is None else (member.id, member.host, member.client_id)
 
 

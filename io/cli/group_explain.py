@@ -1,7 +1,6 @@
-"""The command `odradek group explain`: why a group rebalanced, and how long its partitions stood still.
+"""The command `odradek group explain` shows why a group rebalanced, and how long its partitions stood still.
 
-Knows: the layout of a history.  Does not know: the protocol.
-Invariant: texts of clients reach the terminal only with their control characters escaped.
+Invariant: text supplied by clients reaches the terminal only with its control characters escaped.
 """
 
 from datetime import datetime
@@ -28,26 +27,33 @@ def explain(argv: list[str]) -> int:
     reaching(parser)
     chosen = parser.parse_args(argv)
     with client(chosen) as connected:
-        found = explain_group(connected, chosen.name)
+        history = explain_group(connected, chosen.name)
     if chosen.output == "json":
-        lists = {"events": [e._asdict() for e in found.events], "partitions": [p._asdict() for p in found.partitions]}
-        show_result("json", "", **found._asdict() | lists)
+        lists = {
+            "events": [e._asdict() for e in history.events],
+            "partitions": [p._asdict() for p in history.partitions],
+        }
+        show_result("json", "", **history._asdict() | lists)
     else:
-        put("\n".join([_head(found), _events(found), *_partitions(found)]))
+        put("\n".join([_head(history), _events(history), *_partitions(history)]))
     return 0
 
 
-def _head(found: Explanation) -> str:
-    members = f"{found.members} member{'' if found.members == 1 else 's'}"
-    state = f"{found.type}, {found.state}, {members}" if found.type else "removed, as it has no members and no offsets"
-    return shown(f"Group {found.group}: {state}; coordinator {found.coordinator}") + "\n"
+def _head(history: Explanation) -> str:
+    members = f"{history.members} member{'' if history.members == 1 else 's'}"
+    state = (
+        f"{history.type}, {history.state}, {members}"
+        if history.type
+        else "removed, as it has no members and no offsets"
+    )
+    return shown(f"Group {history.group}: {state}; coordinator {history.coordinator}") + "\n"
 
 
-def _events(found: Explanation) -> str:
-    if not found.events:
+def _events(history: Explanation) -> str:
+    if not history.events:
         return "No events are kept: the group has not changed lately, or not since its coordinator took over.\n"
-    rows = [(_time(one.at), one.event, one.member, one.text) for one in found.events]
-    dropped = f"Earlier events that are no longer kept: {found.dropped}\n" if found.dropped else ""
+    rows = [(_time(event.at), event.event, event.member, event.text) for event in history.events]
+    dropped = f"Earlier events that are no longer kept: {history.dropped}\n" if history.dropped else ""
     return dropped + table(("TIME", "EVENT", "MEMBER", "DETAILS"), rows)
 
 
@@ -55,17 +61,28 @@ def _time(ms: int) -> str:
     return datetime.fromtimestamp(ms / 1000).astimezone().isoformat(timespec="milliseconds")
 
 
-def _partitions(found: Explanation) -> list[str]:
-    rows = [_row(one) for one in found.partitions]
+def _partitions(history: Explanation) -> list[str]:
+    rows = [_row(partition) for partition in history.partitions]
     parts = [table(PARTITION_COLUMNS.split(), rows)] if rows else []
-    if found.hidden_partitions:
-        parts.append(f"Partitions of topics that you may not describe: {found.hidden_partitions}\n")
-    return parts + ["The group has more partitions than its coordinator follows.\n"] * found.partial
+    if history.hidden_partitions:
+        parts.append(f"Partitions of topics that you may not describe: {history.hidden_partitions}\n")
+    return parts + ["The group has more partitions than its coordinator follows.\n"] * history.partial
 
 
-def _row(one: PartitionStandstills) -> tuple[object, ...]:
-    ended = [_seconds(ms if one.standstills else None) for ms in (one.last_ms, one.longest_ms, one.total_ms)]
-    return (*one.place, _seconds(one.still_ms), one.standstills, *ended, one.cause, one.previous_owner, one.owner)
+def _row(partition: PartitionStandstills) -> tuple[object, ...]:
+    ended = [
+        _seconds(ms if partition.standstills else None)
+        for ms in (partition.last_ms, partition.longest_ms, partition.total_ms)
+    ]
+    return (
+        *partition.place,
+        _seconds(partition.still_ms),
+        partition.standstills,
+        *ended,
+        partition.cause,
+        partition.previous_owner,
+        partition.owner,
+    )
 
 
 def _seconds(ms: int | None) -> str | None:

@@ -1,6 +1,5 @@
-"""The command `odradek cluster health`.
+"""The command `odradek cluster health` prints the findings of `tools.health`, as text or JSON.
 
-Knows: its options, and its two forms of output.  Does not know: what is examined, the rules.
 Invariant: the exit code is 0 only for a healthy cluster.
 """
 
@@ -49,61 +48,63 @@ def health(argv: list[str]) -> int:
     reaching(parser, controllers=True, timeout_s=TIMEOUT_S)
     chosen = parser.parse_args(argv)
     watch = HealthWatch(client(chosen), chosen.timeout, connection_options(chosen))
-    found = _awaited(watch, chosen.wait, chosen.ignore)
-    show_result(chosen.output, _text(found), **_object(found))
-    return found.status.value
+    report = _awaited(watch, chosen.wait, chosen.ignore)
+    show_result(chosen.output, _text(report), **_object(report))
+    return report.status.value
 
 
 def _awaited(watch: HealthWatch, wait_s: float, ignored: list[str]) -> Health:
-    by = monotonic() + wait_s
+    deadline = monotonic() + wait_s
     with StatusLine() as status:
         while True:
-            found = watch.examined()
-            found = found._replace(findings=[one for one in found.findings if one.kind.name not in ignored])
-            if found.status is Status.HEALTHY or monotonic() + PAUSE_S > by:
-                return found
-            status.show(shown(f"waiting: {found.findings[0].text if found.findings else found.summary}"))
+            report = watch.examined()
+            report = report._replace(
+                findings=[finding for finding in report.findings if finding.kind.name not in ignored]
+            )
+            if report.status is Status.HEALTHY or monotonic() + PAUSE_S > deadline:
+                return report
+            status.show(shown(f"waiting: {report.findings[0].text if report.findings else report.summary}"))
             sleep(PAUSE_S)
 
 
-def _text(found: Health) -> str:
-    lines = [f"{found.status.name}: {found.summary}"]
-    for one in found.findings:
-        lines += ["", f"{one.kind.severity} {one.kind.name}: {one.text}", f"  {one.advice}"]
-        lines.append(f"  See docs/operating/{one.kind.page}")
-    if found.gaps:
-        lines += ["", *(f"not checked: {gap.what}: {gap.why}" for gap in found.gaps)]
-    if not found.nodes:
+def _text(report: Health) -> str:
+    lines = [f"{report.status.name}: {report.summary}"]
+    for finding in report.findings:
+        lines += ["", f"{finding.kind.severity} {finding.kind.name}: {finding.text}", f"  {finding.advice}"]
+        lines.append(f"  See docs/operating/{finding.kind.page}")
+    if report.gaps:
+        lines += ["", *(f"not checked: {gap.what}: {gap.why}" for gap in report.gaps)]
+    if not report.nodes:
         lines.append("  A broker that starts without a quorum serves no clients: try --bootstrap-controller HOST:PORT.")
     return "\n".join(map(shown, lines))
 
 
-def _object(found: Health) -> dict[str, object]:
+def _object(report: Health) -> dict[str, object]:
     return {
-        "status": str(found.status),
-        "cluster_id": found.cluster_id,
-        "timestamp": int(found.at * 1000),
+        "status": str(report.status),
+        "cluster_id": report.cluster_id,
+        "timestamp": int(report.at * 1000),
         "findings": [
             {
-                "finding": one.kind.name,
-                "severity": str(one.kind.severity),
-                "text": one.text,
-                "advice": one.advice,
-                "commands": recommended_commands(one.advice),
-                "page": f"docs/operating/{one.kind.page}",
-                "nodes": list(one.nodes),
-                "count": one.amount,
+                "finding": finding.kind.name,
+                "severity": str(finding.kind.severity),
+                "text": finding.text,
+                "advice": finding.advice,
+                "commands": recommended_commands(finding.advice),
+                "page": f"docs/operating/{finding.kind.page}",
+                "nodes": list(finding.nodes),
+                "count": finding.amount,
             }
-            for one in found.findings
+            for finding in report.findings
         ],
-        "not_checked": [gap._asdict() for gap in found.gaps],
+        "not_checked": [gap._asdict() for gap in report.gaps],
         "nodes": [
             {
-                "node": one.id,
-                "address": one.address and str(one.address),
-                "answered": not one.failure,
-                "release": one.release,
+                "node": node.id,
+                "address": node.address and str(node.address),
+                "answered": not node.failure,
+                "release": node.release,
             }
-            for one in found.nodes
+            for node in report.nodes
         ],
     }

@@ -1,6 +1,6 @@
-"""Apache Kafka's names for the levels of `metadata.version`, and the levels of its other features.
+"""This module lists Apache Kafka's names for the levels of `metadata.version`, and the levels of its other features.
 
-Knows: what Kafka 4.4 knows of its releases.  Does not know: which levels Odradek supports (`core.quorum.features`).
+The data is that of Kafka 4.4.  The levels that Odradek supports are in `core.quorum.features`.
 """
 
 from odradek.io.base.errors import Usage

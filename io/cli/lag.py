@@ -1,7 +1,7 @@
-"""The command `odradek lag`: reads a cluster at intervals, and serves the reports over HTTP.
+"""The command `odradek lag` reads the lag of consumer groups at intervals, and serves the reports over HTTP.
 
-Knows: its options, its pages, the interval.  Does not know: the rules of verdicts.
-Invariant: a cluster that hangs delays no page; while no broker answers, pages say so instead of showing old values.
+Invariant: a cluster that hangs delays no page; while no broker responds, pages report that instead of showing old
+values.
 """
 
 import argparse
@@ -48,7 +48,7 @@ def lag(argv: list[str]) -> int:
         Thread(target=trio.run, args=(pages.server(notes).run, sock), daemon=True).start()
         try:
             print(f"lag monitor ready on http://{address}, pages /metrics and {burrow.PREFIX}", flush=True)
-            _tell_changes(None, pages.report, notes)
+            _log_changes(None, pages.report, notes)
             spent = 0.0
             while True:
                 sleep(max(chosen.interval - spent, chosen.interval / 2))
@@ -60,7 +60,7 @@ def lag(argv: list[str]) -> int:
 
 
 class LagPages:
-    """The pages of the newest report.  `failure` says why the cluster cannot be read now; empty if it can."""
+    """These are the HTTP pages that serve the newest report."""
 
     def __init__(self, report: Report, name: str, interval_s: float, health: HealthWatch) -> None:
         self.health = health
@@ -68,6 +68,7 @@ class LagPages:
         self.name = name
         self.interval_s = interval_s
         self.failure = ""
+        """Why the cluster cannot be read now; empty if it can be read."""
 
     def server(self, notes: Notes) -> Server:
         pages: dict[str, Callable[[], Awaitable[Page]]] = {
@@ -111,11 +112,11 @@ def _poll(monitor: Monitor, connected: Client, pages: LagPages, notes: Notes) ->
         return
     if pages.failure:
         notes.tell("the cluster can be read again")
-    _tell_changes(pages.report, report, notes)
+    _log_changes(pages.report, report, notes)
     pages.report, pages.failure = report, ""
 
 
-def _tell_changes(before: Report | None, report: Report, notes: Notes) -> None:
+def _log_changes(before: Report | None, report: Report, notes: Notes) -> None:
     for problem in report.reading.problems:
         if before is None or problem not in before.reading.problems:
             notes.tell("a part of the cluster cannot be read", level="warning", why=problem)

@@ -1,6 +1,6 @@
-"""Verdicts for `odradek group list --status` and `group describe --status`: a short watch, then a table.
+"""This module implements `--status` of `odradek group list` and `group describe`: it watches the lag for a short time,
+and then builds a table of the verdicts of `tools.lag`.
 
-Knows: for how long to watch, and the columns.  Does not know: the rules of verdicts.
 Invariant: it waits only while a partition has had a lag at every reading, or cannot be read.
 """
 
@@ -41,9 +41,12 @@ def watched(client: Client, only: Collection[str] | None, seconds: float, stable
 
 def _behind(report: Report) -> set[tuple[str, object]]:
     return {
-        (name, place)
+        (name, partition)
         for name, group in report.groups.items()
-        for place in (*_unread(report, name), *(one.place for one in group.partitions.values() if one.window.waiting))
+        for partition in (
+            *_unread(report, name),
+            *(lag.place for lag in group.partitions.values() if lag.window.waiting),
+        )
     }
 
 
@@ -58,34 +61,43 @@ def _unread(report: Report, name: str) -> dict[TopicPartition, int | None]:
 def of_groups(report: Report) -> Table:
     """A row for each group."""
     rows: list[tuple[object, ...]] = []
-    for name, one in report.groups.items():
-        worst = one.worst
+    for name, group in report.groups.items():
+        worst = group.worst
         why = f"{worst.place} {worst.status.name}: {_why(worst)}" if worst and _why(worst) else None
-        verdict: tuple[object, ...] = one.lag, one.seconds, one.status.name, why
-        if one.status is Status.OK and (unread := _unread(report, name)):
+        verdict: tuple[object, ...] = group.lag, group.seconds, group.status.name, why
+        if group.status is Status.OK and (unread := _unread(report, name)):
             verdict = None, None, None, f"{min(unread)}: {UNREAD}"
-        rows.append((name, one.group.state, len(one.group.members), *verdict))
+        rows.append((name, group.group.state, len(group.group.members), *verdict))
     return "GROUP STATE MEMBERS LAG LAG-SECONDS STATUS WHY", rows
 
 
 def of_partitions(report: Report) -> Table:
     """A row for each partition of each group."""
     rows: list[tuple[object, ...]] = [
-        (name, *one.place, _committed(one), one.end, one.lag, one.seconds, one.status.name, _why(one))
+        (
+            name,
+            *partition.place,
+            _committed(partition),
+            partition.end,
+            partition.lag,
+            partition.seconds,
+            partition.status.name,
+            _why(partition),
+        )
         for name, group in report.groups.items()
-        for one in group.partitions.values()
+        for partition in group.partitions.values()
     ]
     for name in report.groups:
         rows += [(name, *at, offset, None, None, None, None, UNREAD) for at, offset in _unread(report, name).items()]
     return "GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG LAG-SECONDS STATUS WHY", rows
 
 
-def _committed(one: PartitionLag) -> int | None:
-    return one.offset if one.committed else None
+def _committed(partition: PartitionLag) -> int | None:
+    return partition.offset if partition.committed else None
 
 
-def _why(one: PartitionLag) -> str | None:
-    parts = [] if one.status is Status.OK else [with_connection(one.meaning)]
-    if one.lost:
-        parts.append(f"{one.lost} records were deleted before they were read")
+def _why(partition: PartitionLag) -> str | None:
+    parts = [] if partition.status is Status.OK else [with_connection(partition.meaning)]
+    if partition.lost:
+        parts.append(f"{partition.lost} records were deleted before they were read")
     return "; ".join(parts) or None

@@ -1,4 +1,4 @@
-"""Verbs in files of their own, which are imported only when the verb is used."""
+"""This module imports the file of a verb only when the verb is used."""
 
 from collections.abc import Callable
 from importlib import import_module

@@ -1,4 +1,4 @@
-"""The socket of `--listen`, for commands that serve metrics."""
+"""This module opens the socket of `--listen`, for commands that serve metrics."""
 
 import socket
 

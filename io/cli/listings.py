@@ -1,6 +1,5 @@
-"""The one choice between text and JSON: its option, rows of a table, results of a change, parts that failed.
+"""This module prints tables, results and errors for all commands, as text or as JSON according to `-o`.
 
-Knows: both forms of output.  Does not know: any command.
 Invariant: with `-o json`, standard output has only JSON, one object on a line.  Errors and warnings are text on
 standard error.
 """
@@ -53,7 +52,10 @@ def show_errors(errors: Iterable[object]) -> int:
 
 
 def show_gaps(what: str, errors: Iterable[ClientError]) -> int:
-    """As `show_errors`, for optional columns: if the user lacks a right, or the broker an API, it is a warning."""
+    """Print the errors of optional columns, and return the exit code, as `show_errors` does.
+
+    If the user lacks a right, or the broker lacks an API, that is only a warning.
+    """
     errors = list(errors)
     excused = [error for error in errors if is_denied(error) or isinstance(error, Unsupported)]
     more = f" (and {len(excused) - 1} more)" if len(excused) > 1 else ""

@@ -1,6 +1,7 @@
-"""The command `odradek log`: dump, verify and repairs, which work on a node's files without a broker.
+"""The command `odradek log` dumps, verifies and repairs a node's files without a broker.
 
-Knows: its options, and how a row is printed.  Does not know: the formats of the files (`tools.offline`).
+`tools.offline` reads the files and yields output rows; this module has the options and prints the rows.
+
 Invariant: one row is one line, whatever a record holds.  The exit code of dump and verify is 1 if they saw damage.
 Repairs write only with --execute.
 """

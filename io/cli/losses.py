@@ -1,4 +1,4 @@
-"""The command `odradek partition losses`: the records that unclean elections gave up, as the brokers report them."""
+"""The command `odradek partition losses` shows the records that brokers report as lost in unclean elections."""
 
 from odradek.core.log.losses import UNKNOWN_END
 from odradek.core.wire.losses import DismissLossesRequest

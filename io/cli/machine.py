@@ -1,6 +1,7 @@
-"""The command `odradek cluster serve`: a node for each core of this machine, behind one configuration.
+"""The command `odradek cluster serve` runs a node for each core of this machine, from one configuration.
 
-Knows: its options and its ready line.  Does not know: the settings of each node, or how it is run (`io.machine`).
+`io.broker.supervisor` derives the settings of each node, and runs the nodes.
+
 Invariant: an error in the settings or in a data directory is reported before any node starts.
 """
 
@@ -78,7 +79,7 @@ def _run(nodes: list[NodeSettings], cluster_id: str, chosen: argparse.Namespace)
     first = nodes[0].config
     root, ids = first.log_dirs[0], [node.config.node_id for node in nodes]
     more = [] if chosen.busy_poll_us is None else [f"--busy-poll-us={chosen.busy_poll_us}"]
-    commands = {one: [*SERVE, f"--config={settings_file(root, one)}", "--owned=", *more] for one in ids}
+    commands = {node_id: [*SERVE, f"--config={settings_file(root, node_id)}", "--owned=", *more] for node_id in ids}
 
     def ready() -> None:
         where = f"{','.join(node.address for node in nodes)}, nodes {' '.join(map(str, ids))}, data in {root}"

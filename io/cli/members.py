@@ -1,8 +1,5 @@
-"""The commands `odradek cluster add-controller`, `remove-controller` and `unregister`: the members of a cluster.
-
-Knows: their options, Kafka's messages for the result, and where a node's settings and directory have its ids.  Does not
-know: the protocol.
-"""
+"""The commands `odradek cluster add-controller`, `remove-controller` and `unregister` change the members of a cluster.
+They print the same messages as Kafka's tools."""
 
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.quorum.identity import id_bytes, id_text
@@ -55,7 +52,7 @@ def add_controller(argv: list[str]) -> int:
     if not chosen.dry_run:
         with client(chosen) as connected:
             add_voter(connected, ReplicaKey(NodeId(config.node_id), identity.directory_id), endpoints)
-    shown = ", ".join(f"{one.name}://{Address(one.host, one.port)}" for one in endpoints)
+    shown = ", ".join(f"{endpoint.name}://{Address(endpoint.host, endpoint.port)}" for endpoint in endpoints)
     done = "DRY RUN of adding" if chosen.dry_run else "Added"
     text = (
         f"{done} controller {config.node_id} with directory id {id_text(identity.directory_id)} and endpoints: {shown}"
@@ -91,12 +88,12 @@ def remove_controller(argv: list[str]) -> int:
 
 def _directory(connected: Client, node: int, given: str | None) -> bytes:
     if given is not None:
-        found = id_bytes(given)
-        if found is None:
+        directory_id = id_bytes(given)
+        if directory_id is None:
             raise Usage(f"{given[:80]!r} is not a directory id: odradek cluster describe shows them")
-        return found
+        return directory_id
     quorum = describe_cluster(connected).quorum
-    voters = [] if quorum is None else [one for one in quorum.voters if one.id == node]
+    voters = [] if quorum is None else [voter for voter in quorum.voters if voter.id == node]
     if not voters:
         raise Failed(f"node {node} is not a voter: odradek cluster describe shows the voters")
     return voters[0].directory

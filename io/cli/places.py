@@ -1,7 +1,4 @@
-"""Parses partitions as users name them: `TOPIC`, or `TOPIC:0,1`.
-
-Knows: the notation.  Does not know: what the partitions are for.
-"""
+"""This module parses partitions as users name them: `TOPIC`, or `TOPIC:0,1`."""
 
 from collections.abc import Sequence
 
@@ -19,12 +16,12 @@ def topic_names(texts: Sequence[str]) -> list[str]:
 def places_named(connected: Client, texts: Sequence[str]) -> list[TopicPartition]:
     """All named partitions, in order.  Raises `Usage` for one that does not exist."""
     topics = connected.topics(topic_names(texts))
-    found: dict[TopicPartition, None] = {}
+    partitions: dict[TopicPartition, None] = {}
     for text in texts:
         name, colon, numbers = text.partition(":")
-        there = [partition.number for partition in topics[name].partitions]
-        for number in numbers.split(",") if colon else map(str, there):
-            if not number.isascii() or not number.isdecimal() or int(number) not in there:
-                raise Usage(f"{text}: topic {name} has no partition {number!r}: it has {len(there)}")
-            found[TopicPartition(name, int(number))] = None
-    return sorted(found)
+        existing = [partition.number for partition in topics[name].partitions]
+        for number in numbers.split(",") if colon else map(str, existing):
+            if not number.isascii() or not number.isdecimal() or int(number) not in existing:
+                raise Usage(f"{text}: topic {name} has no partition {number!r}: it has {len(existing)}")
+            partitions[TopicPartition(name, int(number))] = None
+    return sorted(partitions)

@@ -1,8 +1,7 @@
-"""The command `odradek produce`: reads lines, other formats or JSON, and writes records.
+"""The command `odradek produce` reads lines, other formats or JSON, and writes records.
 
-Knows: its options, where input comes from.  Does not know: batches, the protocol.
 Invariant: records that were read before an error are written before the error is reported.  Values have exactly the
-bytes that were read, unless a byte-order mark marks the input as text, or an option asks for a schema.
+bytes that were read, unless a byte-order mark marks the input as text, or an option selects a schema.
 """
 
 import argparse
@@ -37,6 +36,7 @@ from odradek.io.web.extras import require
 ACKS = {"all": -1, "-1": -1, "0": 0, "1": 1}
 CODECS = {**{name: number for number, name in enumerate(CODEC_NAMES)}, "none": 0}
 TOLD = "Produced to partition %p at offset %o with timestamp %d.\\n"
+"""The default format of the line that reports a delivered record."""
 READ_BYTES = 256 * 1024
 LINGER_S = 0.005
 
@@ -72,16 +72,16 @@ def produce(argv: list[str]) -> int:
     """Write the records of the input."""
     chosen = _parser().parse_args(argv)
     read, decoder = _reader(chosen)
-    told = _teller(chosen)
+    report = _delivery_printer(chosen)
     completion = _Completion(chosen)
     read = completion.applied_to(read)
     plain = completion.is_idle and not chosen.json and chosen.format is None and chosen.separator is None
-    progress = Progress("produced", quiet=told is not None and sys.stdout.isatty())
+    progress = Progress("produced", quiet=report is not None and sys.stdout.isatty())
 
     def delivered(delivery: Delivery) -> None:
         progress.add(len(delivery.records), columns_of(delivery.records).content_bytes())
-        if told is not None:
-            told(delivery)
+        if report is not None:
+            report(delivery)
 
     with ExitStack() as stack:
         files = [_opened(stack, name) for name in chosen.files or ["-"]]
@@ -115,8 +115,10 @@ def produce(argv: list[str]) -> int:
 
 
 class _Targets:
-    """Gives a new topic the partitions that the input names, so that a copy is exact.  A topic that existed before is
-    never changed."""
+    """This class gives a new topic the partitions that the input names, so that a copy is exact.
+
+    A topic that existed before is never changed.
+    """
 
     def __init__(self, connected: Client, producer: Producer) -> None:
         self._client = connected
@@ -148,7 +150,7 @@ Read = Callable[[Source], Iterator[Wanted]]
 
 
 class _Completion:
-    """Gives the records of the input what the options say: the key, tombstones, and the encoding by a schema."""
+    """This class applies the options to each input record: the key, tombstones, and the encoding by a schema."""
 
     def __init__(self, chosen: argparse.Namespace) -> None:
         self._topic: str | None = chosen.topic
@@ -157,7 +159,7 @@ class _Completion:
         self._unit = "line" if chosen.format is None else "record"
         self._encoder = None
         named = (chosen.key_schema, chosen.value_schema, chosen.key_message, chosen.value_message)
-        if chosen.encode or chosen.registry_named or any(one is not None for one in named):
+        if chosen.encode or chosen.registry_named or any(option is not None for option in named):
             require("registry", "odradek produce --encode")
             from odradek.io.cli.record_schemas import RecordEncoder  # noqa: PLC0415 - start-up time
 
@@ -184,7 +186,8 @@ class _Completion:
                 raise BadInput(f"{self._unit} {number}: {error}") from None
 
     def _from_json(self, fields: Any) -> Wanted:
-        """What is encoded anew is taken as it is shown, not from its original bytes."""
+        """Convert a JSON object. A key or value that is encoded again is taken from its JSON, not its original
+        bytes."""
         wanted = record_of(fields)
         if self._encoder is not None and (topic := self._topic or wanted.topic):
             originals = fields.keys() & {f"{part}_original" for part in self._encoder.schemas(topic)}
@@ -208,15 +211,15 @@ def _write_lines(source: Source, producer: Producer, chosen: argparse.Namespace)
 
 
 def _write(wanted: Iterator[Wanted], producer: Producer, targets: _Targets, chosen: argparse.Namespace) -> None:
-    for each in wanted:
-        topic = chosen.topic if chosen.topic is not None else each.topic
+    for entry in wanted:
+        topic = chosen.topic if chosen.topic is not None else entry.topic
         if topic is None:
             raise Failed("the input names no topic: add TOPIC to the command")
-        partition = chosen.partition if chosen.partition is not None else each.partition
+        partition = chosen.partition if chosen.partition is not None else entry.partition
         if chosen.partition is None and partition is not None and partition >= 0:
-            targets.prepare(topic, each.topic, partition)
-        timestamp = int(time() * 1000) if each.timestamp is None else each.timestamp
-        record = Record(0, timestamp, each.key, each.value, (*each.headers, *chosen.header))
+            targets.prepare(topic, entry.topic, partition)
+        timestamp = int(time() * 1000) if entry.timestamp is None else entry.timestamp
+        record = Record(0, timestamp, entry.key, entry.value, (*entry.headers, *chosen.header))
         producer.put(topic, None if partition == -1 else partition, record)
 
 
@@ -244,7 +247,7 @@ def _reader(chosen: argparse.Namespace) -> tuple[Read, Callable[[], Decode]]:
     return lambda source: lines(source, chosen.separator), Utf8
 
 
-def _teller(chosen: argparse.Namespace) -> Callable[[Delivery], None] | None:
+def _delivery_printer(chosen: argparse.Namespace) -> Callable[[Delivery], None] | None:
     """The function that prints each delivery; None unless it was requested, or a user types the lines."""
     text = chosen.output
     if text is None:

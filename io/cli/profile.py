@@ -1,6 +1,5 @@
-"""The command `odradek profile`: names for clusters.
+"""The command `odradek profile` saves the address and credentials of a cluster under a name.
 
-Knows: its options and messages.  Does not know: the format of the files.
 Invariant: no secret is printed.
 """
 
@@ -54,7 +53,7 @@ def create(argv: list[str]) -> int:
 
 
 def _anchored(name: str, value: str) -> str:
-    """A profile is used from any directory."""
+    """Make the path in a file property absolute, because a profile is used from any directory."""
     return os.path.abspath(value) if name.endswith((".location", ".file")) and os.path.exists(value) else value
 
 
@@ -94,10 +93,12 @@ def describe(argv: list[str]) -> int:
     parser = _parser("describe", "Show the file and the properties of a profile, without its secrets.", "prod")
     parser.add_argument("name", metavar="NAME")
     chosen = parser.parse_args(argv)
-    found = {key: "[hidden]" if SECRET.search(key) else value for key, value in profile_files.load(chosen.name).items()}
+    properties = {
+        key: "[hidden]" if SECRET.search(key) else value for key, value in profile_files.load(chosen.name).items()
+    }
     path = str(profile_files.path_of(chosen.name))
-    text = "\n".join(map(shown, [f"# {path}", *(f"{key}={value}" for key, value in found.items())]))
-    show_result(chosen.output, text, profile=chosen.name, file=path, properties=found)
+    text = "\n".join(map(shown, [f"# {path}", *(f"{key}={value}" for key, value in properties.items())]))
+    show_result(chosen.output, text, profile=chosen.name, file=path, properties=properties)
     return 0
 
 

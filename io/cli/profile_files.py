@@ -1,6 +1,5 @@
-"""The files of profiles: one client.properties for each cluster, and the name of the current one.
+"""This module stores profiles: one client.properties file for each cluster, and the name of the current profile.
 
-Knows: where they are, and which properties are secret.  Does not know: when a profile applies.
 Invariant: a secret is neither written to nor used from a file that other users can access.
 """
 
@@ -59,14 +58,14 @@ def load(name: str) -> dict[str, str]:
     """The properties of a profile.  Raises `Failed` and OSError."""
     path = existing(name)
     try:
-        found = read_properties(str(path))
+        properties = read_properties(str(path))
     except BadProperties as error:
         raise Failed(str(error)) from None
-    if UNIX and path.stat().st_mode & 0o077 and any(map(SECRET.search, found)):
+    if UNIX and path.stat().st_mode & 0o077 and any(map(SECRET.search, properties)):
         raise Failed(f"{path} has a secret, and other users can access it: run chmod 600 on it")
-    if not found.get(SERVERS):
+    if not properties.get(SERVERS):
         raise Failed(f"{path} names no brokers: add {SERVERS}=HOST:PORT")
-    return found
+    return properties
 
 
 def save(name: str, properties: Mapping[str, str]) -> None:

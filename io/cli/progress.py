@@ -1,6 +1,5 @@
-"""Prints the progress of long operations.
+"""This module prints the progress of long operations.
 
-Knows: counts, bytes and the clock.  Does not know: what is counted.
 Invariant: progress is written only to stderr.
 """
 

@@ -1,7 +1,4 @@
-"""The command `odradek quota`: set, list, remove.
-
-Knows: its options.  Does not know: the protocol, which quotas are valid.
-"""
+"""The command `odradek quota` sets, lists and removes client quotas. The broker decides which quotas are valid."""
 
 import argparse
 
@@ -50,12 +47,12 @@ def listing(argv: list[str]) -> int:
     parser = _parser("list", "Show quotas.", "examples:\n  odradek quota list\n  odradek quota list --user shop")
     chosen = parser.parse_args(argv)
     with client(chosen) as connected:
-        found = list_quotas(connected, _entity(chosen))
+        quotas = list_quotas(connected, _entity(chosen))
     rows = []
-    for entity, values in found.items():
+    for entity, values in quotas.items():
         plain = {key: int(value) if value.is_integer() else value for key, value in values.items()}
         names = {kind: name or DEFAULT for kind, name in entity}
-        rows += [[*map(names.get, OPTIONS), *one] for one in plain.items()]
+        rows += [[*map(names.get, OPTIONS), *quota] for quota in plain.items()]
         if chosen.output == "json":
             put(row_line({**dict(entity), **plain}))
     if chosen.output == "text":
@@ -71,7 +68,9 @@ def remove(argv: list[str]) -> int:
     chosen = parser.parse_args(argv)
     entity = _required(chosen)
     with client(chosen) as connected:
-        own = [key for one, keys in list_quotas(connected, entity).items() if len(one) == len(entity) for key in keys]
+        own = [
+            key for listed, keys in list_quotas(connected, entity).items() if len(listed) == len(entity) for key in keys
+        ]
         names = chosen.names or own
         if not names or not set(names) <= set(own):
             raise Failed(f"{_text(entity)} has {'only ' + ', '.join(own) if own else 'no quotas'}")

@@ -1,10 +1,9 @@
-"""Reads records from a stream of bytes: by a format, or as JSON.
-
-Knows: formats, separators, sizes.  Does not know: where the stream comes from, where the records go.
-Invariant: the bytes of keys and values are never changed.  Memory is bounded by the largest record.
+"""This module reads records from a stream of bytes, by a format or as JSON.
 
 A field ends at the text that follows it in the format.  After `%K` or `%V`, `%k` or `%v` has exactly that many bytes,
 so that any bytes can be read; the size -1 means null.
+
+Invariant: the bytes of keys and values are never changed.  Memory is bounded by the largest record.
 """
 
 from collections.abc import Callable, Iterator
@@ -203,22 +202,22 @@ def _number(text: bytes, letter: str) -> int:
     return int(digits)
 
 
-def _wanted(found: dict[str, bytes | None], sizes: dict[str, int]) -> Wanted:
-    topic = found.get("t")
+def _wanted(fields: dict[str, bytes | None], sizes: dict[str, int]) -> Wanted:
+    topic = fields.get("t")
     return Wanted(
         topic=None if topic is None else topic.decode("utf-8", "replace"),
         partition=sizes.get("p"),
         timestamp=sizes.get("T"),
-        key=found.get("k"),
-        value=found.get("v"),
-        headers=_headers(found.get("h") or b""),
+        key=fields.get("k"),
+        value=fields.get("v"),
+        headers=_headers(fields.get("h") or b""),
     )
 
 
 def _headers(text: bytes) -> tuple[RecordHeader, ...]:
     headers: list[RecordHeader] = []
-    for each in text.split(b",") if text else []:
-        name, equals, value = each.partition(b"=")
+    for header in text.split(b",") if text else []:
+        name, equals, value = header.partition(b"=")
         headers.append((name, value if equals else None))
     return tuple(headers)
 
@@ -269,12 +268,12 @@ def json_records(source: Source, convert: Callable[[Any], Wanted] = record_of) -
 
 def _array(text: bytes, number: int, convert: Callable[[Any], Wanted]) -> Iterator[Wanted]:
     try:
-        rows = parsed(text, digits=True)
+        elements = parsed(text, digits=True)
     except BadLine as error:
         raise BadInput(f"line {number + error.line}: {error}") from None
-    for index, row in enumerate(rows):
+    for index, element in enumerate(elements):
         try:
-            yield convert(row)
+            yield convert(element)
         except BadLine as error:
             raise BadInput(f"element {index + 1}: {error}") from None
 

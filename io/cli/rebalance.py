@@ -1,6 +1,5 @@
-"""The command `odradek cluster rebalance`: shows a plan with its reasons, and carries it out.
+"""The command `odradek cluster rebalance` shows a plan of `tools.balance` with its reasons, and carries it out.
 
-Knows: its options and tables.  Does not know: how a plan is found, the protocol.
 Invariant: without --execute or --cancel nothing is changed.
 """
 
@@ -65,23 +64,30 @@ def _execute(chosen: argparse.Namespace, connected: Client, status: StatusLine) 
 
 def _proposed(chosen: argparse.Namespace, connected: Client, status: StatusLine) -> Sequence[Change]:
     """Find the changes, and print them."""
-    made = None if chosen.plan else _planned(chosen, connected, status)
-    changes = _from_file(connected, chosen.plan) if made is None else made.changes
+    proposal = None if chosen.plan else _planned(chosen, connected, status)
+    changes = _from_file(connected, chosen.plan) if proposal is None else proposal.changes
     if chosen.output == "json":
         rows = [
-            {"topic": one.load.topic, "partition": one.load.partition, "replicas": one.replicas, "why": one.why}
-            for one in changes
+            {
+                "topic": change.load.topic,
+                "partition": change.load.partition,
+                "replicas": change.replicas,
+                "why": change.why,
+            }
+            for change in changes
         ]
         put(row_line({"version": 1, "partitions": rows}))
     else:
-        put(("" if made is None else _standings(made)) + _changes(changes, None if chosen.verbose else ROWS_MAX))
+        put(
+            ("" if proposal is None else _standings(proposal)) + _changes(changes, None if chosen.verbose else ROWS_MAX)
+        )
     return changes
 
 
 def _planned(chosen: argparse.Namespace, connected: Client, status: StatusLine) -> Plan:
     status.show(f"measuring the traffic for {chosen.sample} s")
     sites, loads = survey(connected, chosen.sample)
-    known = {site.id for site in sites} | {node for one in loads for node in one.replicas}
+    known = {site.id for site in sites} | {node for load in loads for node in load.replicas}
     for node in sorted(set(chosen.remove_broker) - known):
         print(f"Warning: broker {node} is not running and has no replicas.", file=sys.stderr)
     status.show(f"planning for {len(loads)} partitions")
@@ -96,7 +102,7 @@ def _planned(chosen: argparse.Namespace, connected: Client, status: StatusLine) 
 
 def _from_file(connected: Client, path: str) -> list[Change]:
     targets = reassignment_file(path)
-    loads = {TopicPartition(*one[:2]): one for one in survey(connected, 0)[1]}
+    loads = {TopicPartition(*load[:2]): load for load in survey(connected, 0)[1]}
     for place in sorted(targets.keys() - loads.keys()):
         raise Failed(f"{path} names the partition {place}, which does not exist: make a new plan")
     return [Change(loads[place], new, (path,)) for place, new in targets.items() if new != loads[place].replicas]
@@ -108,19 +114,19 @@ def _amount(goal: str, value: int) -> str:
     return sized(value) if goal in ("capacity", "disk") else str(value)
 
 
-def _standings(made: Plan) -> str:
+def _standings(proposal: Plan) -> str:
     def verdict(goal: str, miss: int) -> str:
         return f"off by {_amount(goal, miss)}" if miss else "met"
 
     def shift(node: int, goal: int) -> str:
-        old, new = (_amount(LOADS[goal], one.loads[node][goal]) for one in (made.before, made.after))
+        old, new = (_amount(LOADS[goal], standing.loads[node][goal]) for standing in (proposal.before, proposal.after))
         return old if old == new else f"{old} -> {new}"
 
-    before, after = made.before.misses, made.after.misses
+    before, after = proposal.before.misses, proposal.after.misses
     goals = [(goal, verdict(goal, before[goal]), verdict(goal, after[goal])) for goal in before]
     columns = [goal for goal in range(len(LOADS)) if goal != CAPACITY]
     head = ["BROKER", *(LOADS[goal].upper().replace(" ", "-") for goal in columns)]
-    nodes = [(node, *(shift(node, goal) for goal in columns)) for node in made.before.loads]
+    nodes = [(node, *(shift(node, goal) for goal in columns)) for node in proposal.before.loads]
     return f"{table(('GOAL', 'NOW', 'PLANNED'), goals)}\n{table(head, nodes)}\n"
 
 
@@ -128,11 +134,17 @@ def _changes(changes: Sequence[Change], most: int | None) -> str:
     if not changes:
         return "There is nothing to move.\n"
     rows = [
-        (*one.load[:2], _ids(one.load.replicas), _ids(one.replicas), sized(one.copied), "; ".join(one.why))
-        for one in changes[:most]
+        (
+            *change.load[:2],
+            _ids(change.load.replicas),
+            _ids(change.replicas),
+            sized(change.copied),
+            "; ".join(change.why),
+        )
+        for change in changes[:most]
     ]
     rest = f"... and {len(changes) - len(rows)} more, which -v shows\n" if len(rows) < len(changes) else ""
-    copies, size = sum(len(one.adding) for one in changes), sized(sum(one.copied for one in changes))
+    copies, size = sum(len(change.adding) for change in changes), sized(sum(change.copied for change in changes))
     summary = f"{len(changes)} partitions change; {copies} replicas with {size} are copied.\n"
     return f"{table(('TOPIC', 'PARTITION', 'REPLICAS', 'NEW-REPLICAS', 'COPIED', 'WHY'), rows)}{rest}\n{summary}"
 

@@ -1,6 +1,5 @@
-"""Records by their schema, for `produce --encode` and `consume --decode`.
+"""This module encodes and decodes records by their schemas, for `produce --encode` and `consume --decode`.
 
-Knows: which subject a key or value has, and how a failure is reported.  Does not know: any format of a schema.
 Invariant: a record is never skipped: one that does not encode ends the input, one that does not decode is printed raw.
 """
 
@@ -43,11 +42,11 @@ class RecordDecoder:
         nested = {part: value for part, value in values.items() if isinstance(value, dict | list)}
         return record_line(place, readable, {part: getattr(record, part) for part in values}, nested)
 
-    def _decoded(self, place: TopicPartition, record: Record, part: str) -> Decoded | None:
+    def _decoded(self, partition: TopicPartition, record: Record, part: str) -> Decoded | None:
         try:
             return self._decoder.decode(getattr(record, part), record.headers, key=part == "key")
         except Undecodable as error:
-            where = f"topic {place.topic}, partition {place.partition}, offset {record.offset}"
+            where = f"topic {partition.topic}, partition {partition.partition}, offset {record.offset}"
             text = shown(f"{where}: the {part} is not decoded: {error}")
             if isinstance(error, RegistryDown):
                 raise Failed(f"{text} (see --registry)") from None
@@ -61,7 +60,10 @@ def _text(value: object) -> bytes:
 
 
 class RecordEncoder:
-    """A value has the subject TOPIC-value; a key has TOPIC-key if that exists.  Options name others."""
+    """This class encodes keys and values with the schemas of the registry.
+
+    A value has the subject TOPIC-value; a key has TOPIC-key if that exists.  Options may name other subjects.
+    """
 
     def __init__(self, chosen: argparse.Namespace) -> None:
         self._encoder = Encoder(Decoder(registry_client(chosen)))
@@ -79,7 +81,7 @@ class RecordEncoder:
         return self._schemas[topic]
 
     def encoded(self, topic: str, wanted: Wanted) -> Wanted:
-        """Null stays null.  Raises `BadLine`."""
+        """The record with its key and value encoded; null stays null. Raises `BadLine`."""
         blobs, headers = {"key": wanted.key, "value": wanted.value}, wanted.headers
         for part, schema in self.schemas(topic).items():
             if (text := blobs[part]) is not None:
@@ -88,7 +90,7 @@ class RecordEncoder:
                 except (Unencodable, RegistryError) as error:
                     raise BadLine(shown(f"the {part}: {error}")) from None
                 # Readers prefer this header to the new prefix.
-                headers = tuple([one for one in headers if one[0] != f"__{part}_schema_id".encode()])
+                headers = tuple([header for header in headers if header[0] != f"__{part}_schema_id".encode()])
         return wanted._replace(key=blobs["key"], value=blobs["value"], headers=headers)
 
     def _schema(self, topic: str, part: str) -> str | int | None:

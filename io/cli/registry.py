@@ -1,7 +1,4 @@
-"""The command `odradek registry`: one instance of the schema registry.
-
-Knows: its options and its messages.  Does not know: the API.
-"""
+"""The command `odradek registry` runs one instance of the schema registry."""
 
 import signal
 import sys

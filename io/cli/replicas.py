@@ -1,7 +1,4 @@
-"""`odradek topic alter --replicas`: gives a topic another number of replicas, and waits until they are in sync.
-
-Knows: the order of the steps.  Does not know: how brokers are chosen, the protocol.
-"""
+"""`odradek topic alter --replicas` changes a topic's replication factor, and waits until the replicas are in sync."""
 
 import sys
 
@@ -18,12 +15,12 @@ COPIES_PER_BROKER = 50
 
 
 def set_replicas(connected: Client, topic: str, factor: int, throttle: int | None) -> None:
-    """If it is interrupted, the same command continues.  Raises `Failed`."""
+    """Change the replication factor. If it is interrupted, the same command continues. Raises `Failed`."""
     with StatusLine(results=sys.stderr) as status:
         execution = Execution(connected, throttle, status)
         execution.finish_running()
         sites, loads = survey(connected, 0)
-        if all(one.topic != topic for one in loads):
+        if all(load.topic != topic for load in loads):
             raise Failed(f"topic {shown(topic)} does not exist")
         try:
             changes = with_factor(sites, loads, topic, factor)

@@ -1,6 +1,7 @@
-"""The command `odradek group reset-offsets`: sets where a group continues to read.
+"""The command `odradek group reset-offsets` sets where a group continues to read.
 
-Knows: its options.  Does not know: the rules for new offsets, the protocol.
+The new offsets are computed by `tools.offset_reset`.
+
 Invariant: without --execute nothing is changed.
 """
 
@@ -32,20 +33,23 @@ EXAMPLES = (
 def reset_offsets(argv: list[str]) -> int:
     """`group reset-offsets NAME`."""
     chosen = _parser().parse_args(argv)
-    wish = _wish(chosen)
+    target = _wish(chosen)
     if bool(chosen.topic) == chosen.all_topics:
         raise Usage("name the topics: --topic TOPIC[:N,N…], or --all-topics for those with committed offsets")
     with client(chosen) as connected:
         group = require_empty(connected, chosen.group, chosen.share or None)
         committed = group.offsets
-        places = sorted(committed) if chosen.all_topics else places_named(connected, chosen.topic)
-        if not places:
+        partitions = sorted(committed) if chosen.all_topics else places_named(connected, chosen.topic)
+        if not partitions:
             raise Failed(f"group {chosen.group} has no committed offsets: name topics with --topic")
-        news, warnings = new_offsets(connected, wish, places, committed)
+        offsets, warnings = new_offsets(connected, target, partitions, committed)
         warn(warnings)
         if chosen.execute:
-            group.move(connected, news)
-    rows = [(chosen.group, place.topic, place.partition, news[place], committed.get(place)) for place in places]
+            group.move(connected, offsets)
+    rows = [
+        (chosen.group, partition.topic, partition.partition, offsets[partition], committed.get(partition))
+        for partition in partitions
+    ]
     show_rows(chosen.output, COLUMNS, rows)
     if not chosen.execute:
         sys.stdout.flush()
@@ -65,12 +69,12 @@ def _wish(chosen: argparse.Namespace) -> Moment:
             return Moment(SHIFT, chosen.shift_by)
         if chosen.to == CURRENT:
             return Moment(CURRENT)
-        found = moment(chosen.to, now_ms)
+        target = moment(chosen.to, now_ms)
     except BadMoment as error:
         raise Usage(str(error)) from None
-    if found.kind not in (START, END, AT, TIME):
+    if target.kind not in (START, END, AT, TIME):
         raise Usage(f"--to {chosen.to}: use earliest, latest, current, an offset or @TIME; or --shift-by N")
-    return found
+    return target
 
 
 def _parser() -> Parser:
@@ -90,8 +94,8 @@ def _parser() -> Parser:
     which = parser.add_mutually_exclusive_group()
     which.add_argument("--dry-run", action="store_true", help="only show the new offsets (this is the default)")
     which.add_argument("--execute", action="store_true", help="set the offsets")
-    for name, place in (("earliest", "earliest"), ("latest", "latest"), ("current", CURRENT)):
-        add(f"--to-{name}", dest="to", action="store_const", const=place, help=argparse.SUPPRESS)
+    for name, position in (("earliest", "earliest"), ("latest", "latest"), ("current", CURRENT)):
+        add(f"--to-{name}", dest="to", action="store_const", const=position, help=argparse.SUPPRESS)
     add("--to-offset", dest="to", help=argparse.SUPPRESS)
     add("--to-datetime", dest="to", type=lambda text: f"@{text}", help=argparse.SUPPRESS)
     output_option(parser)

@@ -1,4 +1,4 @@
-"""The command `odradek restore`: its options and output."""
+"""The command `odradek restore` writes the topics and groups of a backup into a cluster, or verifies the backup."""
 
 import argparse
 import sys
@@ -34,7 +34,7 @@ def restore(argv: list[str]) -> int:
     damage = DamageReport()
     with StatusLine(results=sys.stderr if chosen.output == "json" else None) as status:
         checked = check_files(chosen.home, manifest, damage, status)
-    warn(f"the backup is not complete: {shown(one)}" for one in manifest.omitted)
+    warn(f"the backup is not complete: {shown(omission)}" for omission in manifest.omitted)
     counts = {"topics": len(manifest.topics), "groups": len(manifest.groups)}
     content = f"{len(manifest.topics)} topics and {len(manifest.groups)} groups"
     if chosen.verify:

@@ -1,4 +1,4 @@
-"""The command `odradek restore --from-bucket`: its options and output."""
+"""The command `odradek restore --from-bucket` rebuilds a lost cluster from its bucket of remote storage."""
 
 import argparse
 import os
@@ -33,15 +33,16 @@ from odradek.io.tools.backup.undescribed import RECOVERED
 
 
 class Part(NamedTuple):
-    """One line of the report.  `as_of_ms`: the part has all that the lost cluster had then.  `lost_offsets` are known
-    to have been used, and the bucket has no intact records for them."""
+    """A part is one line of the report: the metadata, the group offsets, or one topic."""
 
     part: str
     name: str | None
     content: str
     as_of_ms: int | None
+    """The part has everything that the lost cluster had at this time."""
     bytes: int | None = None
     lost_offsets: int | None = None
+    """How many offsets are known to have been used, but have no intact records in the bucket."""
 
 
 def restore(chosen: argparse.Namespace, choice: Choice) -> int:
@@ -86,7 +87,9 @@ def _store(chosen: argparse.Namespace) -> tuple[ObjectStore, float]:
         properties = read_properties(chosen.store_config) if chosen.store_config else {}
         properties = {key: text for key, text in properties.items() if key.startswith(("remote.storage.", PROVIDERS))}
         properties = resolved(properties, os.environ) | {URL: chosen.from_bucket}
-        values = {row.name: read(row, properties.get(row.name, row.default or "")) for row in REMOTE}
+        values = {
+            setting.name: read(setting, properties.get(setting.name, setting.default or "")) for setting in REMOTE
+        }
         return open_store(properties, int(str(values[TIMEOUT]))), chosen.timeout
     except OSError as error:
         raise Failed(f"cannot read {chosen.store_config}: {error.strerror}") from None
@@ -98,8 +101,8 @@ def _store(chosen: argparse.Namespace) -> tuple[ObjectStore, float]:
 
 
 def _only(bucket: Bucket, beginning: str, connected: Client | None) -> LostCluster:
-    found = sorted(from_bucket.clusters_in(bucket, beginning, connected), key=lambda one: -one.at)
-    if not found:
+    clusters = sorted(from_bucket.clusters_in(bucket, beginning, connected), key=lambda cluster: -cluster.at)
+    if not clusters:
         which = (
             f"of an incarnation {shown(beginning)}"
             if beginning
@@ -108,22 +111,33 @@ def _only(bucket: Bucket, beginning: str, connected: Client | None) -> LostClust
             else "of a cluster"
         )
         raise Failed(f"the bucket has no description {which}: name the URL that was its {URL}")
-    if len(found) > 1:
+    if len(clusters) > 1:
         rows = [
-            (one.remains.incarnation.hex(), shown(one.image.cluster_id), len(one.image.topics), *_when(one.at or None))
-            for one in found
+            (
+                cluster.remains.incarnation.hex(),
+                shown(cluster.image.cluster_id),
+                len(cluster.image.topics),
+                *_when(cluster.at or None),
+            )
+            for cluster in clusters
         ]
         print(table(("INCARNATION", "CLUSTER-ID", "TOPICS", "AS-OF", "AGE"), rows), end="", file=sys.stderr)
-        warn(line for cluster in found for line in cluster.remains.damage.lines())
-        raise Failed(f"{len(found)} clusters have used this bucket: choose one with --incarnation")
-    return found[0]
+        warn(line for cluster in clusters for line in cluster.remains.damage.lines())
+        raise Failed(f"{len(clusters)} clusters have used this bucket: choose one with --incarnation")
+    return clusters[0]
 
 
 def _report(output: str, plan: Restoration, result: str, records: int) -> None:
     parts, manifest = list(_parts(plan)), plan.manifest
     rows = [
-        (f"{one.part} {one.name or ''}".strip(), one.content, *_when(one.as_of_ms), _size(one.bytes), one.lost_offsets)
-        for one in parts
+        (
+            f"{part.part} {part.name or ''}".strip(),
+            part.content,
+            *_when(part.as_of_ms),
+            _size(part.bytes),
+            part.lost_offsets,
+        )
+        for part in parts
     ]
     content = f"{plural(len(manifest.topics), 'topic')} and {plural(len(manifest.groups), 'group')}"
     content += f" of cluster {shown(manifest.cluster_id)}"
@@ -143,7 +157,7 @@ def _report(output: str, plan: Restoration, result: str, records: int) -> None:
         topics=len(manifest.topics),
         groups=len(manifest.groups),
         records=records,
-        parts=[one._asdict() for one in parts],
+        parts=[part._asdict() for part in parts],
         **plan.damage.fields(),
         result=WITH_DAMAGE.get(result, result) if plan.damage else result,
     )

@@ -1,6 +1,5 @@
-"""The command `odradek run`: another command, with brokers that live as long as it does.
+"""The command `odradek run` runs another command, with brokers that live as long as that command does.
 
-Knows: the variables that name the brokers, signals, exit codes.  Does not know: what the command does.
 Invariant: standard input and output belong to the command; no broker and no file remains, however this process ends.
 """
 
@@ -69,7 +68,7 @@ def _run(argv: list[str]) -> int:
         provide(declared, brokers.bootstrap_servers, url)
         code = _execute(command, _environment(brokers.bootstrap_servers, url))
         nodes = (brokers,) if isinstance(brokers, Broker) else brokers.nodes
-        warn(f"a broker ended before the command: {one.last_words()}" for one in nodes if one.exit_code is not None)
+        warn(f"a broker ended before the command: {node.last_words()}" for node in nodes if node.exit_code is not None)
     return code
 
 
@@ -80,9 +79,9 @@ def _registry(brokers: str, stack: ExitStack) -> str:
 
 
 def _environment(brokers: str, registry_url: str | None) -> dict[str, str]:
-    found = {name: value for name, value in os.environ.items() if not name.startswith(OTHER_CLUSTER)}
-    found |= dict.fromkeys(BROKER_VARIABLES, brokers)
-    return found | (dict.fromkeys(REGISTRY_VARIABLES, registry_url) if registry_url else {})
+    variables = {name: value for name, value in os.environ.items() if not name.startswith(OTHER_CLUSTER)}
+    variables |= dict.fromkeys(BROKER_VARIABLES, brokers)
+    return variables | (dict.fromkeys(REGISTRY_VARIABLES, registry_url) if registry_url else {})
 
 
 def _execute(command: list[str], environment: dict[str, str]) -> int:
@@ -104,7 +103,10 @@ def _execute(command: list[str], environment: dict[str, str]) -> int:
 
 
 def _in_foreground() -> bool:
-    """Then the terminal sends ^C to the command too, and many programs take a second one as an order to abort."""
+    """Whether this process is in the foreground of a terminal.
+
+    If so, the terminal sends ^C to the command too, and many programs abort when they receive a second SIGINT.
+    """
     with suppress(OSError), open("/dev/tty", "rb", buffering=0) as terminal:
         return os.tcgetpgrp(terminal.fileno()) == os.getpgrp()
     return False

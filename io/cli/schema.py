@@ -1,6 +1,5 @@
-"""The command `odradek schema`: list, show, register, check, configure and delete the schemas of a registry.
+"""The command `odradek schema` lists, shows, registers, checks, configures and deletes the schemas of a registry.
 
-Knows: its options and its output.  Does not know: any rule of compatibility.
 Invariant: `check` changes nothing, and ends with 0 only if the schema is valid and compatible.
 """
 
@@ -66,12 +65,12 @@ def _list(argv: list[str]) -> int:
     chosen = parser.parse_args(argv)
     client = registry_client(chosen)
     if chosen.subject is None:
-        found = client.latest()
+        versions = client.latest()
     else:
-        found = [client.version(chosen.subject, number) for number in client.versions(chosen.subject)]
-    rows = [(one.subject, one.version, one.id, one.source.kind) for one in found]
+        versions = [client.version(chosen.subject, number) for number in client.versions(chosen.subject)]
+    rows = [(version.subject, version.version, version.id, version.source.kind) for version in versions]
     put(
-        _json([_place(one) for one in found])
+        _json([_place(version) for version in versions])
         if chosen.output == "json"
         else table(("SUBJECT", "VERSION", "ID", "TYPE"), rows)
     )
@@ -88,12 +87,12 @@ def _show(argv: list[str]) -> int:
         parser.error("name either a subject, with or without --version, or an --id")
     client = registry_client(chosen)
     if chosen.subject is None:
-        place, source = {"id": chosen.id}, client.source(chosen.id)
+        identity, source = {"id": chosen.id}, client.source(chosen.id)
     else:
         found = client.version(chosen.subject, chosen.version or "latest")
-        place, source = _place(found), found.source
+        identity, source = _place(found), found.source
     text = re.sub(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]", lambda control: f"\\u{ord(control[0]):04x}", pretty(source))
-    put(_json(place | source.fields()) if chosen.output == "json" else f"{text}\n")
+    put(_json(identity | source.fields()) if chosen.output == "json" else f"{text}\n")
     return 0
 
 
@@ -231,7 +230,7 @@ def _verdict(chosen: argparse.Namespace, against: str, level: str, reasons: list
 
 def _parser(verb: str, summary: str, *examples: str) -> Parser:
     prog = f"odradek schema {verb}"
-    parser = Parser(prog, summary, "\n".join(["examples:", *(f"  {prog} {one}".rstrip() for one in examples)]))
+    parser = Parser(prog, summary, "\n".join(["examples:", *(f"  {prog} {example}".rstrip() for example in examples)]))
     naming_registry(parser, REGISTRY)
     parser.add_argument("--timeout", metavar="S", type=positive, default=30.0, help="how long to wait for it (30)")
     output_option(parser, "one document")
@@ -254,8 +253,8 @@ def _version(text: str) -> int | str:
     return text if text == "latest" else counted(1, INT_MAX)(text)
 
 
-def _place(one: Version) -> dict[str, object]:
-    return {"subject": one.subject, "version": one.version, "id": one.id, "schemaType": one.source.kind}
+def _place(version: Version) -> dict[str, object]:
+    return {"subject": version.subject, "version": version.version, "id": version.id, "schemaType": version.source.kind}
 
 
 def _json(value: object) -> str:

@@ -1,6 +1,6 @@
-"""A schema from a file that the command line names.
+"""This module reads a schema from a file, and detects its format from the file's name and content.
 
-Knows: how a file's name and content show its format.  Does not know: whether the schema is valid.
+It does not validate the schema.
 """
 
 import argparse

@@ -1,6 +1,8 @@
-"""The entry of `odradek serve`: gives the broker the tool that creates declared topics, which is in a higher layer.
+"""This is the entry point of `odradek serve`.
 
-Knows: `--init` and `KAFKA_CREATE_TOPICS`.  Does not know: any other option.
+It passes the broker a function that creates the topics declared by `--init` and `KAFKA_CREATE_TOPICS`, because the tool
+for that is in a higher layer than the broker.
+
 Invariant: without declarations the tool is not imported.
 """
 

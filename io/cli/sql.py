@@ -1,4 +1,4 @@
-"""The command `odradek sql`: its options and output.
+"""The command `odradek sql` queries topics with SQL.
 
 Invariant: the engine is imported only after the check for its packages, so that `--help` works without them.
 """
@@ -115,16 +115,16 @@ def _show(session: "Session", text: str, output: str) -> None:
             else:
                 lines = table([shown(name) for name in columns], cells)
                 put(lines.partition("\n")[2] if number else lines)
-        warn(shown(one) for one in session.warnings())
+        warn(shown(warning) for warning in session.warnings())
 
 
 def _distinct(columns: list[str]) -> list[str]:
     """An object cannot have a name twice: the second `id` becomes `id_1`."""
-    found: list[str] = []
+    names: list[str] = []
     for column in columns:
         name, number = column, 0
-        while name in found or (number and name in columns):
+        while name in names or (number and name in columns):
             number += 1
             name = f"{column}_{number}"
-        found.append(name)
-    return found
+        names.append(name)
+    return names

@@ -1,6 +1,6 @@
-"""What `run`, `dev` and `cluster dev` share: declarations at the start, the ready line in JSON, the end with a parent.
+"""This module has the start-up options that `run`, `dev` and `cluster dev` share: declared topics and records, the
+ready line in JSON, and exiting with the parent process.
 
-Knows: these options.  Does not know: how brokers are started.
 Invariant: an invalid file is reported before any process starts.
 """
 
@@ -25,7 +25,10 @@ def start_options(parser: argparse.ArgumentParser, announces: bool = True) -> No
 
 
 def prepare(chosen: argparse.Namespace, registry: bool) -> Declared:
-    """Obey the options before the start.  `registry`: the command runs one.  Raises `Failed`."""
+    """Apply `--exit-with-parent`, and read the declarations. Raises `Failed`.
+
+    `registry` is whether the command runs a schema registry.
+    """
     if chosen.exit_with_parent:
         end_with_parent()
     return read_declared(chosen.init, os.environ, registry)

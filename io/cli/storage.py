@@ -1,6 +1,5 @@
-"""The commands `odradek topic size` and `topic delete-records`: what topics take on disks.
+"""The commands `odradek topic size` and `topic delete-records` show and reduce the disk space of topics.
 
-Knows: their options and columns.  Does not know: the protocol.
 Invariant: without --execute nothing is deleted.
 """
 
@@ -41,18 +40,23 @@ def size(argv: list[str]) -> int:
         names = chosen.names
         topics = connected.topics(names) if names else connected.metadata().topics
         sizes = replica_sizes(log_dirs(connected))
-        remote = {place: one.bytes for place, one in remote_logs(connected).items() if place.topic in topics}
+        remote = {
+            partition: log.bytes for partition, log in remote_logs(connected).items() if partition.topic in topics
+        }
     rows = []
     for name, topic in sorted(topics.items()):
-        places = [TopicPartition(name, one.number) for one in topic.partitions]
-        copies = {place: sizes.get(place, {}).values() for place in places}
-        parts = [(*place, max(some, default=0), sum(some), remote.get(place, 0)) for place, some in copies.items()]
+        partitions = [TopicPartition(name, partition.number) for partition in topic.partitions]
+        copies = {partition: sizes.get(partition, {}).values() for partition in partitions}
+        parts = [
+            (*partition, max(some, default=0), sum(some), remote.get(partition, 0))
+            for partition, some in copies.items()
+        ]
         whole = (
             name,
             len(parts),
-            sum(one[2] for one in parts),
-            sum(one[3] for one in parts),
-            sum(one[4] for one in parts),
+            sum(part[2] for part in parts),
+            sum(part[3] for part in parts),
+            sum(part[4] for part in parts),
         )
         rows += parts if chosen.partitions else [whole]
     head = f"TOPIC {'PARTITION' if chosen.partitions else 'PARTITIONS'} BYTES TOTAL-BYTES"
@@ -78,23 +82,23 @@ def trim(argv: list[str]) -> int:
     reaching(parser)
     chosen = parser.parse_args(argv)
     try:
-        wish = moment(chosen.before, int(time() * 1000))
+        target = moment(chosen.before, int(time() * 1000))
     except BadMoment as error:
         raise Usage(f"--before: {error}") from None
     with client(chosen) as connected:
-        places = places_named(connected, chosen.places)
-        first, last = (offsets_at(connected, dict.fromkeys(places, when)) for when in (EARLIEST, LATEST))
-        if wish.kind == TIME:  # A negative time would mean an end of the log.
-            found = offsets_at(connected, dict.fromkeys(places, max(0, wish.number)))
+        partitions = places_named(connected, chosen.places)
+        first, last = (offsets_at(connected, dict.fromkeys(partitions, when)) for when in (EARLIEST, LATEST))
+        if target.kind == TIME:  # A negative time would mean an end of the log.
+            found = offsets_at(connected, dict.fromkeys(partitions, max(0, target.number)))
             starts = {place: min(at, last[place]) if at >= 0 else last[place] for place, at in found.items()}
         else:
-            starts = {place: max(first[place], resolved(wish, first[place], last[place])) for place in places}
-        for place in places:
+            starts = {place: max(first[place], resolved(target, first[place], last[place])) for place in partitions}
+        for place in partitions:
             if starts[place] > last[place]:
                 raise Failed(f"{place} ends at offset {last[place]}: use --before end to delete all its records")
-        sizes_before = _stored_bytes(connected, places)
+        sizes_before = _stored_bytes(connected, partitions)
         results = delete_records(connected, starts) if chosen.execute else starts
-        sizes_after = _stored_bytes(connected, places) if chosen.execute else {}
+        sizes_after = _stored_bytes(connected, partitions) if chosen.execute else {}
     rows = [(*place, first[place], at, last[place]) for place, at in results.items() if isinstance(at, int)]
     show_rows(chosen.output, "TOPIC PARTITION OLD-START NEW-START END", rows)
     moved = [place for place, at in results.items() if isinstance(at, int) and at > first[place]]
@@ -139,7 +143,10 @@ def _freed(
 
 def _kept(partitions: Sequence[TopicPartition], sizes: Mapping[TopicPartition, int]) -> str:
     """A sentence about the partitions in which deleted records can share a segment with records that stay."""
-    names = [f"{one} ({sized(sizes[one])})" if one in sizes else str(one) for one in partitions[:NAMED_MAX]]
+    names = [
+        f"{partition} ({sized(sizes[partition])})" if partition in sizes else str(partition)
+        for partition in partitions[:NAMED_MAX]
+    ]
     more = f" and {len(partitions) - NAMED_MAX} more" if len(partitions) > NAMED_MAX else ""
     return (
         f"Space is freed only in whole segments (segment.bytes, by default 1 GiB). In {', '.join(names)}{more}, the "

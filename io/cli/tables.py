@@ -1,6 +1,5 @@
-"""Aligned tables for a terminal, as wide as their content.
+"""This module formats aligned tables for a terminal, as wide as their content.
 
-Knows: columns and rows of text.  Does not know: what they mean.
 Invariant: no line ends in blanks, and columns are separated by at least two, so that `awk` and `grep` work.
 """
 

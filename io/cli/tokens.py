@@ -1,6 +1,5 @@
-"""The command `odradek token`: delegation tokens.
+"""The command `odradek token` creates, lists, renews and expires delegation tokens.
 
-Knows: its options.  Does not know: the protocol.
 Invariant: only `create` prints the secret of a token, and no verb takes one.
 """
 
@@ -54,7 +53,7 @@ def listing(argv: list[str]) -> int:
     chosen = parser.parse_args(argv)
     with client(chosen) as connected:
         found = tokens(connected)
-    rows = [(one.id, one.owner, list(one.renewers), _time(one.expires), _time(one.ends)) for one in found]
+    rows = [(token.id, token.owner, list(token.renewers), _time(token.expires), _time(token.ends)) for token in found]
     show_rows(chosen.output, "ID OWNER RENEWERS EXPIRES RENEWABLE-UNTIL", rows)
     return 0
 

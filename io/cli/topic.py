@@ -1,6 +1,5 @@
-"""The command `odradek topic`: create, list, describe, alter, delete.
+"""The command `odradek topic` creates, lists, describes, alters and deletes topics, with Kafka's result messages.
 
-Knows: its options, and Kafka's messages for the result.  Does not know: the protocol.
 Invariant: the exit code is 0 exactly if all named topics are in the requested state.
 """
 
@@ -170,13 +169,13 @@ def _on_terminal() -> bool:
 
 
 def _sizes(connected: Client, topics: Mapping[str, Topic]) -> dict[str, str | None]:
-    """None if no broker reports some partition, as without the right to ask."""
+    """The size of one copy of each topic; None if a partition is unreported, as when the user lacks the right."""
     stored = replica_sizes(read_log_dirs(connected).succeeded)
-    found = {}
+    sizes = {}
     for name, topic in topics.items():
-        copies = [stored.get(TopicPartition(name, one.number), {}) for one in topic.partitions]
-        found[name] = sized(sum(max(some.values()) for some in copies)) if all(copies) else None
-    return found
+        copies = [stored.get(TopicPartition(name, partition.number), {}) for partition in topic.partitions]
+        sizes[name] = sized(sum(max(some.values()) for some in copies)) if all(copies) else None
+    return sizes
 
 
 def describe(argv: list[str]) -> int:
@@ -194,12 +193,12 @@ def describe(argv: list[str]) -> int:
     chosen = parser.parse_args(argv)
     with client(chosen) as connected:
         named = connected.find_topics(chosen.names)
-        found = named.succeeded if chosen.names else dict(sorted(connected.metadata().topics.items()))
-        configs = read_configs(connected, TOPIC, found)
-        eligible = connected.retry(lambda: eligible_replicas(connected, list(found)))
+        topics = named.succeeded if chosen.names else dict(sorted(connected.metadata().topics.items()))
+        configs = read_configs(connected, TOPIC, topics)
+        eligible = connected.retry(lambda: eligible_replicas(connected, list(topics)))
     settings = {name: settings_of(entries) for name, entries in configs.succeeded.items()}
-    for name, topic in found.items():
-        wanted = [row for row in settings.get(name, ()) if chosen.all_configs or not row.default]
+    for name, topic in topics.items():
+        wanted = [setting for setting in settings.get(name, ()) if chosen.all_configs or not setting.default]
         fields = _object(topic, wanted) | ({} if name in settings else {"configs": None})
         show_result(chosen.output, description(topic, wanted, eligible).removesuffix("\n"), **fields)
     return show_gaps("settings", configs.errors.values()) | show_errors(named.errors.values())

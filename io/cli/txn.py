@@ -1,6 +1,7 @@
-"""The command `odradek txn`: list, describe, describe-producers, find-hanging, abort.
+"""The command `odradek txn` lists, describes and aborts transactions, and finds those that hang.
 
-Knows: its options, which include those of `kafka-transactions`.  Does not know: the protocol.
+Its options include those of `kafka-transactions`.
+
 Invariant: nothing but `abort` changes a transaction.
 """
 
@@ -75,12 +76,16 @@ def describe(argv: list[str]) -> int:
     with client(chosen) as connected:
         for name in _ids(chosen):
             try:
-                one = txns.describe_transaction(connected, name)
+                transaction = txns.describe_transaction(connected, name)
             except ServerError as error:
                 errors.append(error)
                 continue
-            age = max(0, _wall_ms() - one.started_ms) if one.partitions and one.started_ms is not None else None
-            rows.append((*one[:-1], age, [str(place) for place in one.partitions]))
+            age = (
+                max(0, _wall_ms() - transaction.started_ms)
+                if transaction.partitions and transaction.started_ms is not None
+                else None
+            )
+            rows.append((*transaction[:-1], age, [str(partition) for partition in transaction.partitions]))
     if rows:
         _show(chosen, (*txns.Transaction._fields[:-1], "duration_ms", "partitions"), rows)
     return show_errors(errors)
@@ -98,8 +103,8 @@ def describe_producers(argv: list[str]) -> int:
     with client(chosen) as connected:
         found = txns.producers_by_partition(connected, _places(connected, chosen))
     if found.succeeded or not found:
-        producers = sorted(one for some in found.succeeded.values() for one in some)
-        _show(chosen, PRODUCER_FIELDS, [(*one.place, *one[1:]) for one in producers])
+        producers = sorted(producer for some in found.succeeded.values() for producer in some)
+        _show(chosen, PRODUCER_FIELDS, [(*producer.place, *producer[1:]) for producer in producers])
     return show_errors(found.errors.values())
 
 
@@ -118,11 +123,15 @@ def find_hanging(argv: list[str]) -> int:
     chosen = _parse(parser, argv)
     with client(chosen) as connected:
         readable = txns.producers_by_partition(connected, _places(connected, chosen, chosen.broker_id))
-        found = txns.find_hanging(connected, readable.succeeded)
+        hanging = txns.find_hanging(connected, readable.succeeded)
     if chosen.max_transaction_timeout:
-        found = [one for one in found if _wall_ms() - one.last_timestamp_ms > chosen.max_transaction_timeout * 60_000]
-    if found:
-        _show(chosen, PRODUCER_FIELDS, [(*one.place, *one[1:]) for one in found])
+        hanging = [
+            producer
+            for producer in hanging
+            if _wall_ms() - producer.last_timestamp_ms > chosen.max_transaction_timeout * 60_000
+        ]
+    if hanging:
+        _show(chosen, PRODUCER_FIELDS, [(*producer.place, *producer[1:]) for producer in hanging])
     elif not readable.errors:
         print("No transaction hangs.", file=sys.stderr)
     return show_errors(readable.errors.values())
@@ -139,7 +148,7 @@ def abort(argv: list[str]) -> int:
     _place_options(parser)
     parser.add_argument("--start-offset", type=counted(0, INT64_MAX), metavar="N", help="as find-hanging shows it")
     chosen = _parse(parser, argv)
-    given = [one is not None for one in (chosen.topic, chosen.partition, chosen.start_offset)]
+    given = [option is not None for option in (chosen.topic, chosen.partition, chosen.start_offset)]
     if any(given) if _ids(chosen) else not all(given):
         raise Usage("name either a transactional id, or --topic, --partition and --start-offset")
     with client(chosen) as connected:
@@ -148,9 +157,10 @@ def abort(argv: list[str]) -> int:
             text = f"Aborted the transaction of {shown(name)}, and fenced its producer."
             show_result(chosen.output, text, transactional_id=name, result="aborted")
         if all(given):
-            one = txns.abort_hanging(connected, _places(connected, chosen)[0], chosen.start_offset)
-            text = f"Aborted the transaction of producer {one.producer_id} at offset {one.start_offset} of {one.place}."
-            show_result(chosen.output, text, **one.place._asdict(), producer_id=one.producer_id, result="aborted")
+            hung = txns.abort_hanging(connected, _places(connected, chosen)[0], chosen.start_offset)
+            where = f"at offset {hung.start_offset} of {hung.place}"
+            text = f"Aborted the transaction of producer {hung.producer_id} {where}."
+            show_result(chosen.output, text, **hung.place._asdict(), producer_id=hung.producer_id, result="aborted")
     return 0
 
 
@@ -176,10 +186,10 @@ def _places(connected: Client, chosen: argparse.Namespace, broker: int | None = 
     if chosen.partition is not None:
         return [TopicPartition(chosen.topic, chosen.partition)]
     return [
-        TopicPartition(name, one.number)
+        TopicPartition(name, partition.number)
         for name, topic in topics.items()
-        for one in topic.partitions
-        if broker is None or broker in one.replicas
+        for partition in topic.partitions
+        if broker is None or broker in partition.replicas
     ]
 
 

@@ -1,6 +1,5 @@
-"""The command `odradek user`: the SCRAM users of a cluster.
+"""The command `odradek user` creates, alters, lists and deletes the SCRAM users of a cluster.
 
-Knows: its options, where a password comes from.  Does not know: the protocol.
 Invariant: no option takes a password.
 """
 
@@ -69,7 +68,7 @@ def listing(argv: list[str]) -> int:
     chosen = parser.parse_args(argv)
     with client(chosen) as connected:
         found = users(connected, chosen.names)
-    rows = [(name, *one) for name in sorted(found) for one in found[name].items()]
+    rows = [(name, *credential) for name in sorted(found) for credential in found[name].items()]
     if chosen.output == "json":
         put(json.dumps(found, indent=2) + "\n")
     else:

@@ -27,6 +27,6 @@ def version(argv: list[str]) -> int:
         show_result(chosen.output, f"odradek {VERSION}", release=VERSION)
         return 0
     with client(chosen) as connected:
-        found = releases(connected, describe_as_allowed(connected)[0])
-    show_rows(chosen.output, "NODE ADDRESS RELEASE", [(one.node, str(one.address), one.release) for one in found])
+        nodes = releases(connected, describe_as_allowed(connected)[0])
+    show_rows(chosen.output, "NODE ADDRESS RELEASE", [(node.node, str(node.address), node.release) for node in nodes])
     return 0

@@ -1,6 +1,6 @@
-"""The options that all web servers have.
+"""This module defines the options that all web servers share, and reads the files that they name.
 
-Knows: their names, and the files that they name.  Does not know: HTTP; it imports no package of an extra.
+It imports no package of an optional extra.
 """
 
 import argparse
