@@ -125,10 +125,10 @@ def word(words: type[IntEnum]) -> Callable[[str], IntEnum]:
     """A type for argparse: `DescribeConfigs`, `describe-configs` and `DESCRIBE_CONFIGS` are the same word."""
 
     def read(text: str) -> IntEnum:
-        for one in words:
-            if one.name.replace("_", "") == text.upper().replace("_", "").replace("-", ""):
-                return one
-        raise argparse.ArgumentTypeError(f"{text!r} is not one of {', '.join(one.name for one in words)}")
+        for member in words:
+            if member.name.replace("_", "") == text.upper().replace("_", "").replace("-", ""):
+                return member
+        raise argparse.ArgumentTypeError(f"{text!r} is not one of {', '.join(valid.name for valid in words)}")
 
     return read
 

@@ -89,14 +89,16 @@ def _describe(client: Client, chosen: argparse.Namespace, topics: dict[str, Topi
     filters = [getattr(chosen, name.replace("-", "_")) for name in FILTERS.split()]
     moving = reassignments(client) if chosen.under_replicated_partitions else {}
     for name, topic in topics.items():
-        overrides = [one for one in configs[name] if not one.default]
-        min_isr = next((int(one.value or 1) for one in configs[name] if one.name == "min.insync.replicas"), 1)
+        overrides = [setting for setting in configs[name] if not setting.default]
+        min_isr = next(
+            (int(setting.value or 1) for setting in configs[name] if setting.name == "min.insync.replicas"), 1
+        )
         head, *lines = description(topic, overrides, eligible).splitlines()
         if not any(filters) and (overrides or not chosen.topics_with_overrides):
             print(head)
-        for one, line in () if chosen.topics_with_overrides else zip(topic.partitions, lines, strict=True):
-            move = moving.get(TopicPartition(name, one.number))
-            troubles = _troubles(one, min_isr, move.adding if move else ())
+        for partition, line in () if chosen.topics_with_overrides else zip(topic.partitions, lines, strict=True):
+            move = moving.get(TopicPartition(name, partition.number))
+            troubles = _troubles(partition, min_isr, move.adding if move else ())
             if not any(filters) or any(map(min, filters, troubles)):
                 print(line)
 
