@@ -176,9 +176,9 @@ def load(
     loading = {name: _loading(name, topic, checked) for name, topic in manifest.topics.items() if name not in kept}
     marks: dict[TopicPartition, set[int]] = {}
     for offsets in manifest.groups.values():
-        for place, one in offsets.items():
-            marks.setdefault(place, set()).add(one.offset)
-    for name in (one for one in missing if one in loading):
+        for place, committed in offsets.items():
+            marks.setdefault(place, set()).add(committed.offset)
+    for name in (topic_name for topic_name in missing if topic_name in loading):
         _create(connected, name, manifest.topics[name], manifest.topics[name].configs | loading[name], dry=False)
     loaded: dict[TopicPartition, _Load] = {}
     for name, topic in manifest.topics.items():
@@ -195,11 +195,13 @@ def load(
         return loaded[place].translated[old] if place in loaded else min(max(old, log.start), log.end)
 
     for group, offsets in manifest.groups.items():
-        translated = {place: new_offset(place, one.offset) for place, one in offsets.items()}
+        translated = {place: new_offset(place, commit_entry.offset) for place, commit_entry in offsets.items()}
         if group in manifest.shares:
             restore_share_group(connected, group, manifest.shares[group], translated, reporter)
         else:
-            commit(connected, group, translated, metadata={place: one.metadata for place, one in offsets.items()})
+            commit(
+                connected, group, translated, metadata={place: position.metadata for place, position in offsets.items()}
+            )
     progress.end()
     for name, topic in manifest.topics.items():
         topic_partitions = [TopicPartition(name, number) for number in range(len(topic.logs))]

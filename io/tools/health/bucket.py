@@ -1,4 +1,4 @@
-"""The findings about uploaded records that brokers cannot read from their buckets."""
+"""This module makes the findings about uploaded records that brokers cannot read from their buckets."""
 
 import shlex
 from collections.abc import Iterator, Sequence
@@ -30,9 +30,9 @@ def unreadable_records(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
         )
     lost: dict[tuple[str, int], dict[int, list[UnreadableOffsets]]] = {}
     for node, bucket in buckets.items():
-        for row in bucket.unreadable:
-            if not row.is_local:
-                lost.setdefault((row.topic, row.partition), {}).setdefault(node, []).append(row)
+        for span in bucket.unreadable:
+            if not span.is_local:
+                lost.setdefault((span.topic, span.partition), {}).setdefault(node, []).append(span)
         yield from _unconfirmed(node, bucket, mismatch)
     partitions = sorted(lost)
     for partition in partitions[:PARTITIONS_MAX]:
@@ -44,7 +44,7 @@ def unreadable_records(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
 
 
 def _lost(by_node: dict[int, list[UnreadableOffsets]], mismatch: str) -> Finding:
-    """The finding for one partition, from the rows of the brokers that report it."""
+    """The finding for one partition, from the unreadable offsets of the brokers that report it."""
     rows = sorted((row for rows in by_node.values() for row in rows), key=lambda row: row.first)
     ranges = [[rows[0].first, rows[0].end]]
     for row in rows:
@@ -73,18 +73,21 @@ def _lost(by_node: dict[int, list[UnreadableOffsets]], mismatch: str) -> Finding
 
 
 def _unconfirmed(node: int, bucket: BucketState, mismatch: str) -> Iterator[Finding]:
-    """A failed request has no object's name.  It is left to `bucket-failing` if the broker reports that too."""
-    rows = [row for row in bucket.unreadable if row.is_local and (row.name or not bucket.failing)]
-    if not rows:
+    """The finding for a broker that keeps records which it cannot read from its bucket. A failed request names no
+    object; it is left to `bucket-failing` if the broker reports that too."""
+    spans = [span for span in bucket.unreadable if span.is_local and (span.name or not bucket.failing)]
+    if not spans:
         return
-    listed = ", ".join(f"{row.topic}:{row.partition} offsets {row.first} to {row.end - 1}" for row in rows[:RANGES_MAX])
-    more = f" and {len(rows) - RANGES_MAX} more" if len(rows) > RANGES_MAX else ""
-    first = rows[0]
+    listed = ", ".join(
+        f"{span.topic}:{span.partition} offsets {span.first} to {span.end - 1}" for span in spans[:RANGES_MAX]
+    )
+    more = f" and {len(spans) - RANGES_MAX} more" if len(spans) > RANGES_MAX else ""
+    first = spans[0]
     cause = f"the object {first.name} is {first.why}" if first.name else f"get: {first.why}"
     text = f"node {node} keeps records on its disk that it cannot read from its bucket: {listed}{more} ({cause})"
     if first.name:
         advice = "Check that all nodes reach the same bucket or mounted directory, and put the objects back."
     else:
         advice = f"Check {'that its keys may get objects' if first.why == DENIED else 'its way to the bucket'}."
-    partitions = len({(row.topic, row.partition) for row in rows})
+    partitions = len({(span.topic, span.partition) for span in spans})
     yield Finding(kinds.BUCKET_UNCONFIRMED, text, f"{mismatch or advice} The disk fills meanwhile.", [node], partitions)

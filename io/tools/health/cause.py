@@ -1,4 +1,4 @@
-"""Why a command ran out of time, if the quorum or a node is the reason.
+"""This module finds out why a command ran out of time, if the quorum or a node is the reason.
 
 Invariant: finding out takes at most `SECONDS`.
 """
@@ -13,7 +13,7 @@ SECONDS = 2.0
 
 def cause(client: Client) -> str:
     """The most urgent finding that can make a request fail, as the end of an error message; empty if there is none."""
-    for one in judge(examine(client, SECONDS, partitions=False)).findings:
-        if one.kind in (NO_QUORUM, DISK_FULL, NODE_DOWN):
-            return f"{one.text} (see odradek cluster health)"
+    for finding in judge(examine(client, SECONDS, partitions=False)).findings:
+        if finding.kind in (NO_QUORUM, DISK_FULL, NODE_DOWN):
+            return f"{finding.text} (see odradek cluster health)"
     return ""

@@ -1,4 +1,5 @@
-"""The findings about elections: records that were given up, and partitions that wait rather than give any up."""
+"""This module makes the findings about elections: records lost in an unclean election, and partitions that wait for a
+replica rather than lose any."""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,8 +1,8 @@
-"""Collects the evidence of a cluster's health: it asks all nodes at the same time.
+"""This module collects the evidence of a cluster's health. It sends its requests to all nodes at the same time, and
+shares the available time among its steps. `judgement.py` interprets the result.
 
-Knows: the requests, and how the time is shared among them.  Does not know: what the answers mean.
-Invariant: it returns within its time, with what it has.  Nothing comes from an earlier examination, and a node that
-hangs costs only its own facts.
+Invariant: it returns within its time, with what it has. Nothing comes from an earlier examination, and a node that
+hangs costs only the facts about that node.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -45,16 +45,16 @@ T = TypeVar("T")
 
 
 def examine(client: Client, seconds: float, *, partitions: bool = True, also: Iterable[Address] = ()) -> Evidence:
-    """`client` gives the addresses and the credentials; its connections are not used.  `also` are further
-    brokers to begin with.  Without `partitions`, only the nodes and the quorum are examined."""
+    """Examine a cluster within `seconds`. `client` gives the addresses and the credentials; its connections are not
+    used. `also` are further bootstrap brokers. Without `partitions`, only the nodes and the quorum are examined."""
     by, at = monotonic() + seconds, time()
     first, failures = None, []
-    seeds = {one: (one, _members) for one in (*client.addresses, *also)}
-    for address, answer in _at_once(client, seeds, seconds):
-        if not isinstance(answer, ClientError):
-            first = address, answer
+    seeds = {seed: (seed, _members) for seed in (*client.addresses, *also)}
+    for address, response in _at_once(client, seeds, seconds):
+        if not isinstance(response, ClientError):
+            first = address, response
             break
-        failures.append(answer.reason if isinstance(answer, Unreachable) else str(answer))
+        failures.append(response.reason if isinstance(response, Unreachable) else str(response))
     if first is None:
         return Evidence(at, gaps=[Gap("the cluster", "; ".join(sorted(set(failures))))])
 
@@ -95,12 +95,12 @@ def _at_once(
 
 def _members(client: Client) -> tuple[Described, dict[int, Address]]:
     """The cluster as one node lists it without a controller's help; with the controllers, if the node is one."""
-    found = describe_cluster(client, with_quorum=False)
-    return found, client.nodes() if found.nodes is None else {}
+    described = describe_cluster(client, with_quorum=False)
+    return described, client.nodes() if described.nodes is None else {}
 
 
 class _Examination:
-    """Each step may take half of the time that is left, and the last one all of it."""
+    """One examination in progress. Each step may take half of the time that is left, and the last step all of it."""
 
     def __init__(
         self, client: Client, by: float, seed: Address, members: tuple[Described, Mapping[int, Address]]
@@ -109,10 +109,12 @@ class _Examination:
         self._client, self._by, self._seed = client, by, seed
         self._at_controllers = described.nodes is None
         self._nodes = {
-            one.id: NodeEvidence(one.id, one.address, fenced=bool(one.fenced)) for one in described.nodes or ()
+            broker.id: NodeEvidence(broker.id, broker.address, fenced=bool(broker.fenced))
+            for broker in described.nodes or ()
         }
         self._nodes |= {node: NodeEvidence(node, address, broker=False) for node, address in controllers.items()}
         self.found = Evidence(0, described.id or None, self._nodes)
+        """The evidence collected so far."""
         self.gaps: list[Gap] = []
 
     @property
@@ -121,10 +123,10 @@ class _Examination:
 
     @property
     def _states(self) -> list[NodeState]:
-        return [one.state for one in self._nodes.values() if one.state is not None]
+        return [node.state for node in self._nodes.values() if node.state is not None]
 
     def ask_nodes(self) -> None:
-        """Ask the nodes that are listed, and then the voters that only these know."""
+        """Query the nodes that are listed, and then the voters that only these nodes report."""
         self._ask(list(self._nodes.values()))
         self._ask_voters({node: address for state in self._states for node, address in state.voters.items()})
 
@@ -132,11 +134,17 @@ class _Examination:
         self._ask([NodeEvidence(node, at, broker=False) for node, at in voters.items() if node not in self._nodes])
 
     def _ask(self, nodes: list[NodeEvidence]) -> None:
-        self._nodes |= {one.id: one._replace(failure="its address is not known") for one in nodes}
-        tasks = {one.id: (one.address, partial(_node, one)) for one in nodes if one.address is not None}
-        for node, answer in _at_once(self._client, tasks, self._left_s / 2):
-            asked = self._nodes[node]
-            self._nodes[node] = asked._replace(failure=str(answer)) if isinstance(answer, ClientError) else answer
+        self._nodes |= {evidence.id: evidence._replace(failure="its address is not known") for evidence in nodes}
+        tasks = {
+            evidence.id: (evidence.address, partial(_node, evidence))
+            for evidence in nodes
+            if evidence.address is not None
+        }
+        for node, response in _at_once(self._client, tasks, self._left_s / 2):
+            queried = self._nodes[node]
+            self._nodes[node] = (
+                queried._replace(failure=str(response)) if isinstance(response, ClientError) else response
+            )
 
     def _best(self) -> Address:
         """The node whose view is most likely current.  Of the controllers, only the leader describes the quorum."""
@@ -149,10 +157,11 @@ class _Examination:
         return (min(usable, key=rank).address if usable else None) or self._seed
 
     def ask_quorum(self) -> None:
-        """A broker holds this request while no controller leads.  So it is not sent if all nodes have said that none
-        does; and from nodes that do not report this, silence means the same."""
-        states, answered = self._states, [one for one in self._nodes.values() if not one.failure]
-        if states and len(states) == len(answered) and all(one.leader < 0 for one in states):
+        """Send DescribeQuorum. A broker holds this request while no controller leads, so it is not sent if all nodes
+        have reported that none does. From nodes that do not report their leader, a missing response means that none
+        leads."""
+        states, responsive = self._states, [node for node in self._nodes.values() if not node.failure]
+        if states and len(states) == len(responsive) and all(state.leader < 0 for state in states):
             self.found = self.found._replace(leaderless=True)
             return
         with self._client.twin(self._left_s / 2, 0, self._best()) as client, _noting(self.gaps, "the quorum", True):
@@ -161,7 +170,7 @@ class _Examination:
                 quorum = quorum_at(link)
             except ClientError as error:
                 silent = error.code in NO_CONTROLLER or (isinstance(error, Unreachable) and client.deadline.ran_out)
-                if not silent or any(one.leader >= 0 for one in states):
+                if not silent or any(state.leader >= 0 for state in states):
                     raise
                 self.found = self.found._replace(leaderless=True)
                 return
@@ -185,59 +194,70 @@ class _Examination:
                     self.found = self.found._replace(mirrors=read_standings(client))
 
     def _ask_replicas(self, client: Client, topics: Mapping[str, Topic]) -> None:
-        short = [name for name, one in topics.items() if any(p.is_under_replicated() for p in one.partitions)]
+        under_replicated = [
+            name for name, topic in topics.items() if any(p.is_under_replicated() for p in topic.partitions)
+        ]
         # Without a quorum the ISRs in the metadata still have the failed nodes, so any topic may lack replicas.
         damaged = [partition.topic for state in self._states for partition in state.quarantined]
-        suspects = list(topics) if self.found.leaderless else sorted({*short, *damaged} & topics.keys())
+        suspects = list(topics) if self.found.leaderless else sorted({*under_replicated, *damaged} & topics.keys())
         with _noting(self.gaps, f"{ISR_MIN} of topics"):
             configs = read_configs(client, TOPIC, suspects, keys=(ISR_MIN,))
-            least = {name: int(one.value) for name, rows in configs.succeeded.items() for one in rows if one.value}
+            least = {
+                name: int(entry.value)
+                for name, entries in configs.succeeded.items()
+                for entry in entries
+                if entry.value
+            }
             self.found = self.found._replace(isr_min=least)
             configs.checked()
-        if short and self.found.quorum is not None:
+        if under_replicated and self.found.quorum is not None:
             with self._client.twin(self._left_s / 2, 0, self._best()) as own, _noting(self.gaps, "reassignments"):
                 moves = reassignments(own, own.any())
-                self.found = self.found._replace(adding={place: move.adding for place, move in moves.items()})
+                self.found = self.found._replace(adding={moved: move.adding for moved, move in moves.items()})
         with _noting(self.gaps, "replicas of internal topics"):
             self.found = self.found._replace(shortfalls=self._shortfalls(client, topics))
 
     def _shortfalls(self, client: Client, topics: Mapping[str, Topic]) -> list[ReplicaShortfall]:
         if self._states:
-            return sorted({one.topic: one for state in self._states for one in state.shortfalls}.values())
+            return sorted(
+                {shortfall.topic: shortfall for state in self._states for shortfall in state.shortfalls}.values()
+            )
         replicas = {
             name: [len(p.replicas) for p in topics[name].partitions] for name in FACTOR_SETTINGS if name in topics
         }
-        brokers = [one for one in self._nodes.values() if one.broker]
-        answered = [str(one.id) for one in brokers if not one.failure and not one.fenced][:1]
-        if not replicas or not answered:
+        brokers = [node for node in self._nodes.values() if node.broker]
+        responsive = [str(node.id) for node in brokers if not node.failure and not node.fenced][:1]
+        if not replicas or not responsive:
             return []
         keys = ("broker.machine", *(name for names in FACTOR_SETTINGS.values() for name in names))
-        rows = describe_configs(client, BROKER, answered, keys=tuple(dict.fromkeys(keys)))[answered[0]]
-        settings = {one.name: one.value for one in rows if one.value and not one.default}
+        entries = describe_configs(client, BROKER, responsive, keys=tuple(dict.fromkeys(keys)))[responsive[0]]
+        settings = {entry.name: entry.value for entry in entries if entry.value and not entry.default}
         return [] if "broker.machine" in settings else shortfalls(replicas, settings, len(brokers))
 
     def _ask_transactions(self, client: Client, topics: Mapping[str, Topic]) -> None:
-        """Partitions whose leader did not answer have a finding of their own."""
-        answered = {one.id for one in self._nodes.values() if not one.failure}
-        damaged = {(one.node, place) for one in self._states for place in one.quarantined}
-        places = [
-            TopicPartition(name, one.number)
+        """Find hanging transactions. Partitions whose leader did not respond are skipped: they have a finding of their
+        own."""
+        responsive = {node.id for node in self._nodes.values() if not node.failure}
+        damaged = {(state.node, partition) for state in self._states for partition in state.quarantined}
+        partitions = [
+            TopicPartition(name, metadata.number)
             for name, topic in topics.items()
-            for one in topic.partitions
-            if one.leader in answered and (one.leader, (name, one.number)) not in damaged
+            for metadata in topic.partitions
+            if metadata.leader in responsive and (metadata.leader, (name, metadata.number)) not in damaged
         ]
         with _noting(self.gaps, "hanging transactions"):
-            self.found = self.found._replace(hanging=find_hanging(client, places))
+            self.found = self.found._replace(hanging=find_hanging(client, partitions))
 
 
 def _addresses(quorum: Quorum) -> dict[int, Address | None]:
     return {
-        one.id: parse_address(without_protocol(one.endpoints[0])) if one.endpoints else None for one in quorum.voters
+        voter.id: parse_address(without_protocol(voter.endpoints[0])) if voter.endpoints else None
+        for voter in quorum.voters
     }
 
 
 def _node(node: NodeEvidence, client: Client) -> NodeEvidence:
-    """Raises `ClientError` if the node does not answer at all."""
+    """Collect the evidence about one node. Raises `ClientError` if the node does not respond at all."""
     assert node.address is not None
     link, gaps = client.at(node.address), list[Gap]()
     shown = link.certificate
@@ -257,19 +277,22 @@ def _node(node: NodeEvidence, client: Client) -> NodeEvidence:
 
 def state_at(link: Link, node: int = 0) -> NodeState | None:
     """What a node reports about itself; None if it is not Odradek."""
-    asked = DescribeConfigsResource(resource_type=BROKER, resource_name=str(node), configuration_keys=(NODE_STATE,))
-    for result in link.ask(DescribeConfigsRequest(resources=(asked,))).results:
+    resource = DescribeConfigsResource(resource_type=BROKER, resource_name=str(node), configuration_keys=(NODE_STATE,))
+    for result in link.ask(DescribeConfigsRequest(resources=(resource,))).results:
         check(result.error_code, "the settings of the node", result.error_message)
-        for row in result.configs:
-            if row.name == NODE_STATE and row.value:
-                return parse_state(row.value)
+        for entry in result.configs:
+            if entry.name == NODE_STATE and entry.value:
+                return parse_state(entry.value)
     return None
 
 
 def _disks(link: Link) -> Iterable[Disk]:
-    answer = link.ask(DescribeLogDirsRequest(topics=()))
-    check(answer.error_code, "the directories")
-    return [Disk(one.log_dir, one.total_bytes, one.usable_bytes, failed=bool(one.error_code)) for one in answer.results]
+    response = link.ask(DescribeLogDirsRequest(topics=()))
+    check(response.error_code, "the directories")
+    return [
+        Disk(entry.log_dir, entry.total_bytes, entry.usable_bytes, failed=bool(entry.error_code))
+        for entry in response.results
+    ]
 
 
 @contextmanager

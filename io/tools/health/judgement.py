@@ -1,7 +1,7 @@
-"""The one judgement of a cluster's health, for the command, the console and the metrics.
+"""This module judges a cluster's health: it turns evidence into findings, each with its advice. The command, the
+console and the metrics all use it.
 
-Knows: the rules, and the advice for each finding.  Does not know: any cluster, the clock, output.
-Invariant: `judge` is pure.  What is not known gives a gap, never a finding and never health.
+Invariant: `judge` is pure. What is not known gives a gap, never a finding and never health.
 """
 
 import shlex
@@ -40,16 +40,18 @@ def judge(evidence: Evidence) -> Health:
     """The findings, the most urgent first, and what could not be checked."""
     nodes = [evidence.nodes[node] for node in sorted(evidence.nodes)]
     troubled = _troubled_partitions(evidence)
-    found = [*_quorum(evidence), *_nodes_down(evidence), *_partitions(evidence, troubled), *_upgrade(nodes)]
+    findings = [*_quorum(evidence), *_nodes_down(evidence), *_partitions(evidence, troubled), *_upgrade(nodes)]
     for node in nodes:
-        found += [*_disks(node), *_certificates(node, evidence.at), *_quarantine(node), *_bucket(node)]
-    for one in evidence.shortfalls:
-        text = f"{one.topic} has {_some(one.replicas, 'replica')} of a partition, and should have {one.wanted}"
-        found.append(Finding(kinds.INTERNAL_TOPIC, text, f"Run `{one.command}`."))
-    found += [*_hanging(evidence), *_mirrors(evidence), *unreadable_records(nodes)]
-    found += election_findings(nodes)
-    found.sort(key=lambda one: KINDS.index(one.kind))
-    return Health(evidence.at, evidence.cluster_id, found, _gaps(evidence, nodes), nodes, _summary(evidence), troubled)
+        findings += [*_disks(node), *_certificates(node, evidence.at), *_quarantine(node), *_bucket(node)]
+    for shortfall in evidence.shortfalls:
+        text = f"{shortfall.topic} has {_some(shortfall.replicas, 'replica')} of a partition, and should have {shortfall.wanted}"
+        findings.append(Finding(kinds.INTERNAL_TOPIC, text, f"Run `{shortfall.command}`."))
+    findings += [*_hanging(evidence), *_mirrors(evidence), *unreadable_records(nodes)]
+    findings += election_findings(nodes)
+    findings.sort(key=lambda finding: KINDS.index(finding.kind))
+    return Health(
+        evidence.at, evidence.cluster_id, findings, _gaps(evidence, nodes), nodes, _summary(evidence), troubled
+    )
 
 
 def partition_trouble(one: Partition, adding: Collection[int], isr_min: int) -> Kind | None:
@@ -70,17 +72,17 @@ def _quorum(evidence: Evidence) -> Iterator[Finding]:
         yield _no_quorum(evidence)
     if quorum is None:
         return
-    replaced = [one.id for one in quorum.voters if _is_replaced(evidence, quorum, one)]
+    replaced = [voter.id for voter in quorum.voters if _is_replaced(evidence, quorum, voter)]
     for node in replaced:
         text = f"voter {node} is gone: node {node} runs with another data directory, and does not vote"
         advice = f"Run `odradek cluster remove-controller {node}`. Then, on its machine, {_add_controller(evidence)}."
         yield Finding(kinds.VOTER_LOST, text, advice, [node])
-    voters = [one.id for one in quorum.voters]
+    voters = [voter.id for voter in quorum.voters]
     if idle := [node for node in _controllers(evidence, quorum) if node not in voters]:
         text = f"{_named('controller', idle)} {'does' if len(idle) == 1 else 'do'} not vote"
         advice = f"Stop a controller that was removed. On the machine of each other one, {_add_controller(evidence)}."
         yield Finding(kinds.NOT_A_VOTER, text, advice, idle)
-    lost = [one.id for one in quorum.voters if one.id in replaced or not _votes(evidence, quorum, one)]
+    lost = [voter.id for voter in quorum.voters if voter.id in replaced or not _votes(evidence, quorum, voter)]
     alive = len(voters) - len(lost)
     if alive <= len(voters) // 2 + 1 and (len(voters) > 1 or len(_machines(evidence)) > 1):
         text = f"one more loss stops the quorum: {alive} of {_some(len(voters), 'voter')} in contact with the leader"
@@ -90,14 +92,16 @@ def _quorum(evidence: Evidence) -> Iterator[Finding]:
 
 def _add_controller(evidence: Evidence) -> str:
     """The command runs on another machine, so it names a node even if the reader's shell knows the cluster."""
-    answered = [node for node in evidence.nodes.values() if node.address and not node.failure and not node.fenced]
-    brokers = "".join(f" -b {shlex.quote(str(node.address))}" for node in answered[:1])
+    responsive = [node for node in evidence.nodes.values() if node.address and not node.failure and not node.fenced]
+    brokers = "".join(f" -b {shlex.quote(str(node.address))}" for node in responsive[:1])
     return f"run `odradek cluster add-controller --config FILE{brokers}`, where FILE has the settings of that node"
 
 
 def _no_quorum(evidence: Evidence) -> Finding:
-    voters = {node for one in evidence.nodes.values() if one.state for node in one.state.voters}
-    silent = sorted(one.id for one in evidence.nodes.values() if one.failure and (not voters or one.id in voters))
+    voters = {node for member in evidence.nodes.values() if member.state for node in member.state.voters}
+    silent = sorted(
+        member.id for member in evidence.nodes.values() if member.failure and (not voters or member.id in voters)
+    )
     text = "no controller leads the quorum"
     if silent:
         text += f": {_named('voter' if voters else 'node', silent)} cannot be reached"
@@ -116,13 +120,14 @@ def _no_quorum(evidence: Evidence) -> Finding:
 
 
 def _fetches(quorum: Quorum, member: Replica) -> bool:
-    """All times are those of the leader's clock."""
-    now = max(one.fetched_ms for one in (*quorum.voters, *quorum.observers))
+    """Whether a member of the quorum leads, or has fetched recently. All times are those of the leader's clock."""
+    now = max(replica.fetched_ms for replica in (*quorum.voters, *quorum.observers))
     return member.id == quorum.leader or (member.fetched_ms >= 0 and now - member.fetched_ms <= FETCH_GAP_MS)
 
 
 def _votes(evidence: Evidence, quorum: Quorum, voter: Replica) -> bool:
-    """A broker that does not answer has failed since its last fetch.  The port of a controller may be closed to us."""
+    """Whether a voter counts as alive. A broker that does not respond has failed since its last fetch. A controller
+    that does not respond may only have its port closed to this client."""
     node = evidence.nodes.get(voter.id)
     silent = node is not None and node.broker and bool(node.failure) and voter.id != quorum.leader
     return _fetches(quorum, voter) and not silent
@@ -134,26 +139,28 @@ def _is_replaced(evidence: Evidence, quorum: Quorum, voter: Replica) -> bool:
         return False
     if node is not None and node.state is not None:
         return node.state.directory != voter.directory
-    return not _fetches(quorum, voter) and any(one.id == voter.id and _fetches(quorum, one) for one in quorum.observers)
+    return not _fetches(quorum, voter) and any(
+        observer.id == voter.id and _fetches(quorum, observer) for observer in quorum.observers
+    )
 
 
 def _controllers(evidence: Evidence, quorum: Quorum) -> list[int]:
-    """The nodes that say they are controllers, and the observers that are no brokers."""
-    found = {one.id for one in evidence.nodes.values() if one.state is not None and one.state.controller}
+    """The nodes that report that they are controllers, and the observers that are not brokers."""
+    controllers = {one.id for one in evidence.nodes.values() if one.state is not None and one.state.controller}
     if any(one.broker for one in evidence.nodes.values()):
-        found |= {one.id for one in quorum.observers if one.id not in evidence.nodes and _fetches(quorum, one)}
-    return sorted(found)
+        controllers |= {one.id for one in quorum.observers if one.id not in evidence.nodes and _fetches(quorum, one)}
+    return sorted(controllers)
 
 
 def _machines(evidence: Evidence) -> set[object]:
-    return {(one.state and one.state.machine) or one.id for one in evidence.nodes.values() if not one.failure}
+    return {(node.state and node.state.machine) or node.id for node in evidence.nodes.values() if not node.failure}
 
 
 # Nodes ----------------------------------------------------------------------------------------------------------------
 
 
 def _nodes_down(evidence: Evidence) -> Iterator[Finding]:
-    assigned = {node for _, one in _all_partitions(evidence) for node in one.replicas}
+    assigned = {node for _, partition in _all_partitions(evidence) for node in partition.replicas}
     for number in sorted({*evidence.nodes, *assigned}):
         if why := _why_down(evidence, number):
             advice = "Start it, or read its log. If it will not return, remove it from the cluster."
@@ -175,26 +182,26 @@ def _why_down(evidence: Evidence, number: int) -> str:
 
 
 def _is_hidden(evidence: Evidence, node: NodeEvidence) -> bool:
-    """Whether this is a controller that does not answer us, and is not known to have failed."""
+    """Whether this is a controller that does not respond to this client, and is not known to have failed."""
     quorum = evidence.quorum
     if node.broker or not node.failure or evidence.leaderless:
         return False
-    return quorum is None or any(one.id == node.id and _fetches(quorum, one) for one in quorum.voters)
+    return quorum is None or any(voter.id == node.id and _fetches(quorum, voter) for voter in quorum.voters)
 
 
 def _disks(node: NodeEvidence) -> Iterator[Finding]:
-    room = "Free space on it, enlarge it, or delete records: `odradek topic size` lists the largest topics."
+    advice = "Free space on it, enlarge it, or delete records: `odradek topic size` lists the largest topics."
     for disk in node.disks:
         name = f"the disk of node {node.id} ({disk.path})"
         if disk.failed:
             yield Finding(kinds.DISK_FAILED, f"{name} has failed", "Read the node's log; replace the disk.", [node.id])
         elif disk.full or (disk.total > 0 and disk.usable == 0):
-            yield Finding(kinds.DISK_FULL, f"{name} is full: it takes no records", room, [node.id])
+            yield Finding(kinds.DISK_FULL, f"{name} is full: it takes no records", advice, [node.id])
         elif 0 < disk.usable < min(FULL_BYTES, FULL_SHARE * disk.total):
-            yield Finding(kinds.DISK_FULL, f"{name} is full: only {sized(disk.usable)} are free", room, [node.id])
+            yield Finding(kinds.DISK_FULL, f"{name} is full: only {sized(disk.usable)} are free", advice, [node.id])
         elif disk.total > 0 and 0 < disk.usable <= (1 - NEARLY_FULL) * disk.total:
             text = f"{name} is nearly full: {disk.usable >> 20} of {disk.total >> 20} MiB are free"
-            yield Finding(kinds.DISK_NEARLY_FULL, text, room, [node.id])
+            yield Finding(kinds.DISK_NEARLY_FULL, text, advice, [node.id])
 
 
 def _certificates(node: NodeEvidence, now: float) -> Iterator[Finding]:
@@ -209,36 +216,36 @@ def _certificates(node: NodeEvidence, now: float) -> Iterator[Finding]:
 
 
 def _quarantine(node: NodeEvidence) -> Iterator[Finding]:
-    if node.state is not None and (places := node.state.quarantined):
-        text = f"node {node.id} does not serve {_some(len(places), 'damaged log')}: {_first(places)}"
+    if node.state is not None and (partitions := node.state.quarantined):
+        text = f"node {node.id} does not serve {_some(len(partitions), 'damaged log')}: {_first(partitions)}"
         advice = (
             "Check its disk. A log is copied again from another replica. If there is none, stop the node: on its "
             f"machine, `odradek log repair {shlex.quote(node.state.disk.path)}` shows what a repair would lose."
         )
-        yield Finding(kinds.QUARANTINE, text, advice, [node.id], len(places))
+        yield Finding(kinds.QUARANTINE, text, advice, [node.id], len(partitions))
 
 
 def _bucket(node: NodeEvidence) -> Iterator[Finding]:
     if node.state is None or (bucket := node.state.bucket) is None:
         return
     free = f", and {sized(node.state.disk.usable)} of its disk are free" if node.state.disk.usable >= 0 else ""
-    room = f"{sized(bucket.pending)} wait for their upload{free}"
+    backlog = f"{sized(bucket.pending)} wait for their upload{free}"
     if bucket.failing:
         _, why, detail = bucket.failing[0]
-        operations = ", ".join(one[0] for one in bucket.failing)
-        text = f"the bucket fails for node {node.id} ({operations}: {f'{why}, {detail}' if detail else why}); {room}"
+        operations = ", ".join(failure[0] for failure in bucket.failing)
+        text = f"the bucket fails for node {node.id} ({operations}: {f'{why}, {detail}' if detail else why}); {backlog}"
         check = "the keys and their rights" if why == DENIED else "the bucket, and the node's way to it"
         yield Finding(kinds.BUCKET_FAILING, text, f"Check {check}. Nothing is lost, but the disk fills.", [node.id])
     elif bucket.behind_ms is not None:
-        text = f"the uploads of node {node.id} are behind by {lasting(bucket.behind_ms / 1000)}; {room}"
+        text = f"the uploads of node {node.id} are behind by {lasting(bucket.behind_ms / 1000)}; {backlog}"
         advice = "Check the way to the bucket and the limit of uploads, or slow the producers."
         yield Finding(kinds.BUCKET_BEHIND, text, advice, [node.id])
     if bucket.disputed:
         text = f"node {node.id} deletes no objects: a copy of this cluster has written to {bucket.incarnation}/"
         advice = "Stop the copy. Then delete the folder description/ there, and restart the brokers one by one."
         yield Finding(kinds.BUCKET_HELD, text, advice, [node.id])
-    elif places := bucket.stranded:
-        text = f"the bucket does not reach the logs of node {node.id}, which does not upload them: {_first(places)}"
+    elif partitions := bucket.stranded:
+        text = f"the bucket does not reach the logs of node {node.id}, which does not upload them: {_first(partitions)}"
         advice = "Copy their folders in the bucket. Then delete their records before the local start."
         yield Finding(kinds.BUCKET_HELD, text, advice, [node.id])
 
@@ -254,8 +261,11 @@ def _upgrade(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
         yield Finding(kinds.UPGRADE, f"the nodes run different releases: {text}", advice)
         return
     for name in UPGRADED_FEATURES:
-        rows = [one for node in nodes for one in node.features if one.name == name]
-        level, highest = max((one.level for one in rows), default=0), min((one.highest for one in rows), default=0)
+        features = [feature for node in nodes for feature in node.features if feature.name == name]
+        level, highest = (
+            max((feature.level for feature in features), default=0),
+            min((feature.highest for feature in features), default=0),
+        )
         if level < highest and not any(node.failure and node.broker for node in nodes):
             text = f"{name} is at level {level}, and the nodes support {highest}"
             yield Finding(
@@ -283,44 +293,50 @@ _TROUBLES = {
 
 def _all_partitions(evidence: Evidence) -> Iterator[tuple[TopicPartition, Partition]]:
     for name, topic in sorted((evidence.topics or {}).items()):
-        yield from ((TopicPartition(name, one.number), one) for one in topic.partitions)
+        yield from ((TopicPartition(name, partition.number), partition) for partition in topic.partitions)
 
 
 def _troubled_partitions(evidence: Evidence) -> dict[TopicPartition, TroubledPartition]:
     """Without a quorum the metadata does not change, and still lists the nodes that have failed since."""
-    failed = {one.id for one in evidence.nodes.values() if one.failure and evidence.leaderless}
+    failed = {state.id for state in evidence.nodes.values() if state.failure and evidence.leaderless}
     damaged = _damaged_replicas(evidence)
     troubled = {}
-    for place, one in _all_partitions(evidence):
+    for partition, member in _all_partitions(evidence):
         if failed or damaged:
-            isr = tuple(node for node in one.isr if node not in failed and (node, place) not in damaged)
-            one = one._replace(isr=isr, leader=one.leader if one.leader in isr else -1)
-        if kind := partition_trouble(one, evidence.adding.get(place, ()), evidence.isr_min.get(place.topic, 0)):
-            troubled[place] = TroubledPartition(kind, one)
+            isr = tuple(node for node in member.isr if node not in failed and (node, partition) not in damaged)
+            member = member._replace(isr=isr, leader=member.leader if member.leader in isr else -1)
+        if kind := partition_trouble(
+            member, evidence.adding.get(partition, ()), evidence.isr_min.get(partition.topic, 0)
+        ):
+            troubled[partition] = TroubledPartition(kind, member)
     return troubled
 
 
 def _damaged_replicas(evidence: Evidence) -> set[tuple[int, TopicPartition]]:
-    return {(node.id, place) for node in evidence.nodes.values() if node.state for place in node.state.quarantined}
+    return {
+        (node.id, partition) for node in evidence.nodes.values() if node.state for partition in node.state.quarantined
+    }
 
 
 def _partitions(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledPartition]) -> Iterator[Finding]:
     """`partition list` prints the metadata, so it is recommended only where the metadata shows the trouble."""
-    damaged = {place for _, place in _damaged_replicas(evidence)}
+    damaged = {topic_partition for _, topic_partition in _damaged_replicas(evidence)}
     for kind, (what, advice) in _TROUBLES.items():
-        places = [place for place, partition in troubled.items() if partition.kind is kind]
-        if not places:
+        affected = [topic_partition for topic_partition, partition in troubled.items() if partition.kind is kind]
+        if not affected:
             continue
         if evidence.leaderless:
             advice = "Bring back the quorum first: until then no other replica takes over."
-        elif damaged.issuperset(places):
+        elif damaged.issuperset(affected):
             advice = f"Their logs are damaged: see the finding {kinds.QUARANTINE.name}."
-        yield Finding(kind, f"{_some(len(places), 'partition')} {what}: {_first(places)}", advice, amount=len(places))
+        yield Finding(
+            kind, f"{_some(len(affected), 'partition')} {what}: {_first(affected)}", advice, amount=len(affected)
+        )
 
 
 def _hanging(evidence: Evidence) -> Iterator[Finding]:
     if hanging := evidence.hanging:
-        where = _first([f"{one.place} at offset {one.start_offset}" for one in hanging])
+        where = _first([f"{producer.place} at offset {producer.start_offset}" for producer in hanging])
         text = f"{_some(len(hanging), 'transaction')} that no coordinator will end, where read_committed stops: {where}"
         (topic, partition), offset = hanging[0].place, hanging[0].start_offset
         abort = f"odradek txn abort --topic={topic} --partition {partition} --start-offset {offset}"
@@ -329,8 +345,8 @@ def _hanging(evidence: Evidence) -> Iterator[Finding]:
 
 
 def _mirrors(evidence: Evidence) -> Iterator[Finding]:
-    if stopped := [one for one in evidence.mirrors if one.state == STOPPED]:
-        where = _first(one.place for one in stopped)
+    if stopped := [mirror for mirror in evidence.mirrors if mirror.state == STOPPED]:
+        where = _first(mirror.place for mirror in stopped)
         text = f"the mirror stands still in {_some(len(stopped), 'partition')} ({where}): {stopped[0].problem}"
         advice = "`odradek mirror status` gives the reason for each."
         yield Finding(kinds.MIRROR_STOPPED, text, advice, amount=len(stopped))
@@ -345,21 +361,24 @@ def _gaps(evidence: Evidence, nodes: Sequence[NodeEvidence]) -> list[Gap]:
     for node in nodes:
         for gap in node.gaps:
             shared.setdefault(gap, []).append(node.id)
-    found = [gap._replace(what=f"{gap.what} ({_named('node', ids)})") for gap, ids in shared.items()]
-    hidden = [one for one in nodes if _is_hidden(evidence, one)]
-    found += [Gap(f"the disk and certificates of controller {one.id}", one.failure, essential=False) for one in hidden]
-    return [*evidence.gaps, *found]
+    gaps = [gap._replace(what=f"{gap.what} ({_named('node', ids)})") for gap, ids in shared.items()]
+    hidden = [controller for controller in nodes if _is_hidden(evidence, controller)]
+    gaps += [
+        Gap(f"the disk and certificates of controller {controller.id}", controller.failure, essential=False)
+        for controller in hidden
+    ]
+    return [*evidence.gaps, *gaps]
 
 
 def _summary(evidence: Evidence) -> str:
     if not evidence.nodes:
         return "no node answered"
-    answered = sum(not one.failure for one in evidence.nodes.values())
-    parts = [f"{answered} of {_some(len(evidence.nodes), 'node')} answered"]
+    responsive = sum(not node.failure for node in evidence.nodes.values())
+    parts = [f"{responsive} of {_some(len(evidence.nodes), 'node')} answered"]
     if evidence.quorum is not None:
         parts.append(f"node {evidence.quorum.leader} leads {_some(len(evidence.quorum.voters), 'voter')}")
     if evidence.topics is not None:
-        parts.append(_some(sum(len(one.partitions) for one in evidence.topics.values()), "partition"))
+        parts.append(_some(sum(len(topic.partitions) for topic in evidence.topics.values()), "partition"))
     return ", ".join(parts)
 
 

@@ -1,6 +1,6 @@
-"""Reads the batches of a segment file one by one, and says what is wrong with each.
+"""This module reads the batches of one segment file in order, and reports what is wrong with each. It does not read the
+journal, so it cannot know whether a missing tail was ever acknowledged.
 
-Knows: the bytes of one file.  Does not know: the journal, so not whether a missing tail was ever acknowledged.
 Invariant: it reads no further than the size that the file had when it was opened, and holds one batch at a time.
 """
 
@@ -33,7 +33,7 @@ class Remainder(NamedTuple):
 
 
 def batches(path: Path) -> Iterator[StoredBatch | Remainder]:
-    """A `Remainder` can only be the last.  Raises OSError."""
+    """Yield the batches of a file. A `Remainder` can only be the last item. Raises OSError."""
     with path.open("rb") as file:
         size, at = os.fstat(file.fileno()).st_size, 0
         before: Header | None = None
@@ -55,7 +55,8 @@ def batches(path: Path) -> Iterator[StoredBatch | Remainder]:
 
 
 def _damage(data: bytes, header: Header, before: Header | None) -> str:
-    """Compaction leaves no gap between batches: an empty batch stands for those that it dropped."""
+    """What is wrong with a batch; empty if nothing is. A gap in the offsets is damage, because compaction leaves none:
+    an empty batch stands for those that it dropped."""
     if not check_crc(data):
         return f"the checksum of the batch at offset {header.base_offset} is wrong"
     if before is not None and header.base_offset != before.next_offset:

@@ -1,6 +1,6 @@
-"""The files beside the segments, as rows: indexes, journals, snapshots of the metadata, and the small state files.
+"""This module decodes the files beside the segments into rows of output: indexes, journals, snapshots of the metadata,
+and the small state files. `verify.py` checks whether the files agree with one another.
 
-Knows: which format belongs to which name.  Does not know: whether the files agree with one another (`verify`).
 Invariant: the bytes of records in a journal are never shown: they may be those of the metadata.
 """
 
@@ -23,7 +23,7 @@ _KIND_NAMES = {getattr(journal, name): name for name in _KINDS}
 
 
 def reader_of(path: Path) -> Reader | None:
-    """None for segments, and for files that are not a node's."""
+    """The reader for a file, chosen by its name; None for segments, and for files that are not a node's."""
     if journal.JOURNAL_NAME.fullmatch(f"journal/{path.name}"):
         return _journal
     by_name = {ELECTION_FILE: _vote, marker.MARKER: _marker, scrub.SCRUB_FILE: _scrub}
@@ -43,10 +43,10 @@ def _damaged(what: str) -> Refused:
 
 
 def _index(path: Path) -> Iterator[Row]:
-    found = index.decode(path.read_bytes())
-    if found is None:
+    decoded = index.decode(path.read_bytes())
+    if decoded is None:
         raise _damaged("the index")
-    summary, entries = found
+    summary, entries = decoded
     yield {"kind": "index", **summary._asdict()}
     for number in range(len(entries)):
         yield {"kind": "entry", **entries.entry(number)._asdict()}
@@ -88,11 +88,11 @@ def _state(data: Buffer) -> Row:
 
 def _marker(path: Path) -> Iterator[Row]:
     data = path.read_bytes()
-    found = marker.read_marker(data)
-    if found is None and not data.startswith(marker.OPEN):
+    decoded = marker.read_marker(data)
+    if decoded is None and not data.startswith(marker.OPEN):
         raise _damaged("the clean-shutdown marker")
-    yield {"kind": "marker", "stopped_in_order": found is not None}
-    for name, described in found[1].items() if found else ():
+    yield {"kind": "marker", "stopped_in_order": decoded is not None}
+    for name, described in decoded[1].items() if decoded else ():
         yield {"kind": "entry", "log": name, **_state(described)}
 
 

@@ -1,8 +1,8 @@
-"""The records of a batch as plain values: those of users as they are, those of the broker decoded.
+"""This module converts the records of a batch to plain values. Records of users stay as they are; those of the broker's
+internal topics are decoded by their schemas.
 
-Knows: which schema belongs to which topic.  Does not know: files, or how a row is printed.
 Invariant: of the metadata it never shows raw bytes, a binary field other than an id, or the value of a setting that is
-not known to be harmless.  So credentials stay hidden, also in kinds of records that are added later.
+not known to be harmless. So credentials stay hidden, also in kinds of records that are added later.
 """
 
 from base64 import b64encode
@@ -67,7 +67,7 @@ def _metadata(record: Record) -> Row:
 
 
 def _of_unknown_topic(record: Record) -> Row:
-    """The file may be a copy from the metadata log."""
+    """Decode a record whose topic is unknown. Metadata is tried first: the file may be a copy from the metadata log."""
     if record.key is None:
         with suppress(WireError):
             return _metadata(record)
@@ -78,15 +78,15 @@ def _control(batch: StoredBatch, record: Record) -> Row:
     outcome = read_marker(batch.data)
     if outcome is not None:
         return {"type": "COMMIT" if outcome.commit else "ABORT", "coordinator_epoch": outcome.coordinator_epoch}
-    known = next((one.body for one in read_control(batch.data) if one.offset == record.offset), None)
+    known = next((control.body for control in read_control(batch.data) if control.offset == record.offset), None)
     return record_content(record) if known is None else metadata_content(known)
 
 
 def _offsets(record: Record) -> Row:
     key, value = groups.read_key(record.key or b""), record.value
     if isinstance(key, groups.OffsetKey):
-        found = None if value is None else _fields(groups.read_offset(value))
-        return {"type": "OffsetCommit", "key": key._asdict(), "value": found}
+        commit = None if value is None else _fields(groups.read_offset(value))
+        return {"type": "OffsetCommit", "key": key._asdict(), "value": commit}
     if isinstance(key, groups.GroupKey):
         return {"type": "GroupMetadata", "key": key._asdict(), "value": None if value is None else _group(value)}
     if isinstance(key, rows.RowKey):
@@ -138,12 +138,15 @@ _DECODERS: dict[str | None, Callable[[Record], Row]] = {
 def _fields(body: object, secret: bool = False) -> Row:
     """The fields of a struct of the wire."""
     declared = shape(type(body)).fields
-    return {one.name: _plain(getattr(body, one.name), one.kind == "uuid" or one.of is uuid, secret) for one in declared}
+    return {
+        field.name: _plain(getattr(body, field.name), field.kind == "uuid" or field.of is uuid, secret)
+        for field in declared
+    }
 
 
 def _plain(value: Any, is_id: bool, secret: bool) -> Any:
     if isinstance(value, tuple | list):
-        return [_plain(one, is_id, secret) for one in value]
+        return [_plain(item, is_id, secret) for item in value]
     if isinstance(value, bytes | bytearray | memoryview):
         return id_text(bytes(value)) if is_id else HIDDEN if secret else b64encode(value).decode()
     return _fields(value, secret) if hasattr(value, "__wire__") else value

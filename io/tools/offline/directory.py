@@ -1,7 +1,7 @@
-"""What a data directory holds, seen from outside: its logs, their files, and the names of their topics.
+"""This module lists what a data directory holds, without a recovery: its logs, their files, and the names of their
+topics. It uses the file names, and the metadata as far as it can be read, but not the journal.
 
-Knows: file names, and the metadata as far as it can be read.  Does not know: the journal.
-Invariant: nothing is written.  A file that a running node removes meanwhile is no error.
+Invariant: nothing is written. A file that a running node removes meanwhile is no error.
 """
 
 from collections.abc import Iterator
@@ -23,10 +23,11 @@ from odradek.io.tools.offline.batches import StoredBatch, batches
 
 
 class SegmentFile(NamedTuple):
-    """`revision` is 0 for a file as it was appended; compaction writes higher ones."""
+    """The file of a segment with the base offset `base`."""
 
     base: int
     revision: int
+    """0 for a file as it was appended; compaction writes higher revisions."""
     path: Path
 
 
@@ -40,10 +41,10 @@ def segment_file(path: Path) -> SegmentFile | None:
 def segments(log: Path) -> list[SegmentFile]:
     """The newest revision at each base offset, ascending."""
     try:
-        found = sorted(filter(None, map(segment_file, log.iterdir())))
+        files = sorted(filter(None, map(segment_file, log.iterdir())))
     except FileNotFoundError:
         return []
-    return list({one.base: one for one in found}.values())
+    return list({file.base: file for file in files}.values())
 
 
 def is_data_directory(path: Path) -> bool:
@@ -58,13 +59,13 @@ class StoredLogs:
 
     @property
     def names(self) -> list[str]:
-        """By topic and partition."""
-        found = [path.name for path in self.root.iterdir() if partition_of(path.name) and path.is_dir()]
-        return sorted(found, key=lambda name: (self.topic(name) or "", len(name), name))
+        """The names of the logs, sorted by topic and partition."""
+        log_names = [path.name for path in self.root.iterdir() if partition_of(path.name) and path.is_dir()]
+        return sorted(log_names, key=lambda name: (self.topic(name) or "", len(name), name))
 
     @property
     def snapshots(self) -> list[Path]:
-        """Those of the metadata, the newest last."""
+        """The snapshots of the metadata, the newest last."""
         return sorted(path for path in self.root.glob("*.checkpoint") if snapshots.snapshot_in(path.name))
 
     def topic(self, name: str) -> str | None:
@@ -81,10 +82,11 @@ class StoredLogs:
 
     @cached_property
     def _topics(self) -> dict[bytes, str]:
-        return {bytes(one.topic_id): one.name for one in self._metadata() if isinstance(one, TopicRecord)}
+        return {bytes(record.topic_id): record.name for record in self._metadata() if isinstance(record, TopicRecord)}
 
     def _metadata(self) -> Iterator[Metadata]:
-        """The log first: what a running node removes from it is in a snapshot by then."""
+        """Yield all readable metadata records. The log is read first: what a running node removes from it is in a
+        snapshot by then."""
         for file in segments(self.root / METADATA_LOG):
             with suppress(OSError, Refused, WireError):
                 for batch in batches(file.path):

@@ -1,7 +1,6 @@
-"""The content of segments and directories, as rows.
+"""This module lists the content of segments and directories as rows of output, which the caller prints.
 
-Knows: which files a path stands for, and which rows are wanted.  Does not know: how a row is printed.
-Invariant: files are only read, and no lock is taken.  A row that reports damage has the field `damage`.
+Invariant: files are only read, and no lock is taken. A row that reports damage has the field `damage`.
 """
 
 from collections.abc import Generator, Iterator
@@ -22,7 +21,7 @@ class NothingToDump(Exception):
 
 
 class Selection(NamedTuple):
-    """`first` and `last` are offsets, both included.  `decoder` is a key of `DECODED_TOPICS`."""
+    """What a dump shows. `first` and `last` are offsets, both included. `decoder` is a key of `DECODED_TOPICS`."""
 
     records: bool = False
     first: int = 0
@@ -33,14 +32,15 @@ class Selection(NamedTuple):
 
 
 class Dump:
-    """Reads the metadata of a data directory once, however many of its files are named."""
+    """A dump of one or more paths. It reads the metadata of a data directory once, however many of its files are
+    named."""
 
     def __init__(self, wanted: Selection) -> None:
         self._wanted = wanted
         self._roots: dict[Path, StoredLogs] = {}
 
     def rows(self, path: Path) -> Iterator[Row]:
-        """Of a file, of the directory of a log, or of a data directory.  Raises `NothingToDump` or OSError."""
+        """The rows of a file, of the directory of a log, or of a data directory. Raises `NothingToDump` or OSError."""
         path.stat()
         if path.is_file() and (read := bookkeeping.reader_of(path)) is not None:
             yield {"kind": "file", "file": str(path)}

@@ -1,6 +1,6 @@
-"""Performs the disk effects of a `Store` on the real files, one at a time, for a repair.
+"""This module performs the disk effects of a `Store` on the real files, one at a time, for a repair. It follows the
+contract in `core/effects.py`.
 
-Knows: the contract in `core/effects.py`.  Does not know: what the bytes mean.
 Invariant: a file that is replaced or removed is durably so when the call returns, and is never seen in part.
 """
 
@@ -52,7 +52,7 @@ class DurableFiles:
         self.root = root
 
     def read(self, file: FileName, at: int, size: int) -> bytes:
-        """As the effect `Read`."""
+        """Read up to `size` bytes at position `at`, as the effect `Read` does."""
         try:
             with (self.root / file).open("rb", buffering=0) as opened:
                 return os.pread(opened.fileno(), size, at)
@@ -93,7 +93,7 @@ class DurableFiles:
             self.sync(f"{folder}/{file}")
 
     def perform(self, effect: ef.Effect) -> object:
-        """Returns the value of its `Done`."""
+        """Perform an effect, and return the value of its `Done` event."""
         match effect:
             case ef.List():
                 return Overlay(self.root).perform(effect)

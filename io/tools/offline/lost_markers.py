@@ -1,7 +1,7 @@
-"""The markers that a repair writes where damage may have destroyed the end of a transaction.
+"""This module chooses the markers that a repair writes where damage may have destroyed the end of a transaction. It has
+only the open transactions before the damage and the damaged bytes, not the coordinator's decision.
 
-Knows: the open transactions before the damage, and the damaged bytes.  Does not know: the coordinator's decision.
-Invariant: a marker is called restored only if the damaged bytes prove it.  Without any marker a transaction would hang,
+Invariant: a marker is called restored only if the damaged bytes prove it. Without any marker a transaction would hang,
 or end as the next one of its producer does.
 """
 
@@ -34,21 +34,21 @@ def endings(lost: LostRange, producers: Producers, commit: bool) -> list[Ending]
         return []
     suspects = _suspects(lost)
     waiting = dict(producers.txns.open)
-    found = []
+    markers = []
     unexplained = suspects is None
     for data, header in suspects or ():
         batch = _restored(data, header, producers, waiting)
         producer_id = header.producer_id if batch is None else parse(batch).producer_id
         if producer_id in waiting:
-            made = batch or _chosen(producer_id, producers, commit)
-            found.append(Ending(producer_id, waiting.pop(producer_id), header.base_offset, made, batch is not None))
+            marker = batch or _chosen(producer_id, producers, commit)
+            markers.append(Ending(producer_id, waiting.pop(producer_id), header.base_offset, marker, batch is not None))
         else:
             unexplained = True
-    taken = {one.offset for one in found}
+    taken = {ending.offset for ending in markers}
     free = (offset for offset in range(lost.first, lost.end) if offset not in taken)
     for producer_id, first in waiting.items() if unexplained else ():
-        found.append(Ending(producer_id, first, next(free, None), _chosen(producer_id, producers, commit), False))
-    return sorted(found, key=lambda one: lost.end if one.offset is None else one.offset)
+        markers.append(Ending(producer_id, first, next(free, None), _chosen(producer_id, producers, commit), False))
+    return sorted(markers, key=lambda ending: lost.end if ending.offset is None else ending.offset)
 
 
 def may_hold_markers(lost: LostRange) -> bool:
@@ -60,14 +60,14 @@ def _suspects(lost: LostRange) -> list[tuple[bytes, Header]] | None:
     """The damaged batches that look like markers; None if the headers do not explain the range."""
     if lost.first == lost.end or (lost.end - lost.first == 1 and lost.size > MARKER_BYTES_MAX):
         return []
-    found = []
+    suspects = []
     for at, header in claimed_batches(lost.source, lost.at, lost.first):
         unsequenced = header.is_transactional and header.base_sequence < 0 and header.size == MARKER_BYTES
         if header.size <= MARKER_BYTES_MAX and (header.is_control or unsequenced):
-            found.append((lost.source.read(at, header.size), header))
+            suspects.append((lost.source.read(at, header.size), header))
         if at + header.size >= lost.at + lost.size:
             if (at + header.size, header.next_offset) == (lost.at + lost.size, lost.end):
-                return found
+                return suspects
             break
     if (lost.size, lost.end - lost.first) == (MARKER_BYTES, 1):
         data = lost.source.read(lost.at, lost.size)

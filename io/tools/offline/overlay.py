@@ -1,7 +1,7 @@
-"""Performs the disk effects of a recovery without changing the disk: changes stay in memory.
+"""This module performs the disk effects of a recovery without changing the disk: changes stay in memory. It follows the
+contract in `core/effects.py`.
 
-Knows: the contract in `core/effects.py`.  Does not know: what the bytes mean.
-Invariant: a file is a prefix of the real one, followed by bytes in memory.  No file is opened for writing.
+Invariant: a file is a prefix of the real one, followed by bytes in memory. No file is opened for writing.
 """
 
 import os
@@ -32,7 +32,7 @@ class Overlay:
                     self._files[name] = entry.stat().st_size, b""
 
     def read(self, file: FileName, at: int, size: int) -> bytes:
-        """As the effect `Read`."""
+        """Read up to `size` bytes at position `at`, as the effect `Read` does."""
         kept, added = self._files.get(file, (0, b""))
         data = b""
         if at < kept:
@@ -42,7 +42,7 @@ class Overlay:
         return data + added[max(0, at - kept) : max(0, at + size - kept)]
 
     def perform(self, effect: ef.Effect) -> object:
-        """Returns the value of its `Done`."""
+        """Perform an effect, and return the value of its `Done` event."""
         files = self._files
         match effect:
             case ef.List():

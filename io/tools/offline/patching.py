@@ -1,7 +1,7 @@
-"""Plans the new files of a damaged log: its intact batches, and batches without records in the place of lost ones.
+"""This module plans the new files of a damaged log: its intact batches, and batches without records in the place of
+lost ones. `repair.py` replaces the files.
 
-Knows: what a log must look like.  Does not know: how the files are replaced (`repair`).
-Invariant: every record that stays keeps its offset.  The plan for files that were patched already changes nothing.
+Invariant: every record that stays keeps its offset. The plan for files that were patched already changes nothing.
 """
 
 from collections.abc import Iterable, Iterator
@@ -30,32 +30,36 @@ Pieces = list[CopiedBytes | bytes]
 
 
 class LogPatch:
-    """`files` has the pieces of every file of the repaired log, and `rows` says what changes.  `epoch_max` is the
-    partition's leader epoch; `commit` the outcome of transactions in doubt.  The log continued `tier`, and must still
-    have its epoch at its end: otherwise the node would drop all later records."""
+    """The plan for the files of one damaged log.
+
+    `epoch_max` is the partition's leader epoch, and `commit` the outcome of transactions in doubt. The log continued
+    `tier`, and must still have the tier's epoch at the tier's end: otherwise the node would drop all later records.
+    """
 
     def __init__(
         self, found: Iterable[IntactBatch | LostRange], start: Offset, epoch_max: int, commit: bool, tier: Tier | None
     ) -> None:
         self.start = self.end = start
         self.files: dict[FileName, Pieces] = {}
+        """The pieces of every file of the repaired log."""
         self.changed: dict[FileName, None] = {}
         self.rows: list[Row] = []
+        """The rows of the report, which describe what changes."""
         self.fills = False
         """Whether new batches without records are written."""
         self.filled_end: Offset = -1
         """The offset after the last batch that stands for missing ones."""
         self._epoch, self._epoch_max, self._commit = 0, epoch_max, commit
         self._producers = Producers(0)
-        for one in found:
-            pieces = self.files.setdefault(one.source.file, [])
-            end = one.header.next_offset if isinstance(one, IntactBatch) else one.end
+        for item in found:
+            pieces = self.files.setdefault(item.source.file, [])
+            end = item.header.next_offset if isinstance(item, IntactBatch) else item.end
             if tier is not None and self.end < tier.end <= end:
                 self._epoch = max(self._epoch, tier.epoch)
-            if isinstance(one, IntactBatch):
-                self._keep(one, pieces)
+            if isinstance(item, IntactBatch):
+                self._keep(item, pieces)
             else:
-                self._fill(one, pieces)
+                self._fill(item, pieces)
 
     def _keep(self, batch: IntactBatch, pieces: Pieces) -> None:
         source, at, header = batch

@@ -1,7 +1,5 @@
-"""Runs the node's own storage code without a node: each effect is performed at once.
-
-Knows: how a `Store` is driven, and how a whole log is checked.  Does not know: whether the disk is real or an overlay.
-"""
+"""This module runs the node's own storage code without a node: each effect of the `Store` is performed at once, on the
+real disk or on an overlay."""
 
 import fcntl
 from collections import deque
@@ -24,14 +22,15 @@ class OfflineDisk(Protocol):
     """The files of a data directory.  Both methods raise OSError."""
 
     def read(self, file: FileName, at: int, size: int) -> bytes:
-        """As the effect `Read`."""
+        """Read up to `size` bytes at position `at`, as the effect `Read` does."""
 
     def perform(self, effect: Effect) -> object:
-        """Returns the value of its `Done`."""
+        """Perform an effect, and return the value of its `Done` event."""
 
 
 def is_in_use(root: Path) -> bool:
-    """The lock is released at once: a long check must not keep a node from starting."""
+    """Whether another process has locked the directory. The lock is released at once: a long check must not keep a node
+    from starting."""
     try:
         with (root / LOCK).open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -66,12 +65,12 @@ def read_all(log: Log, disk: OfflineDisk, now: Now) -> None:
     """Check every batch, as the scrub does.  Quarantines the log at its first damage."""
     offset, out = log.start, Out()
     while not log.quarantined:
-        asked = checked.read(log, offset, MIB, log.written, True, now.mono + 1)
-        if isinstance(asked, Slice):
+        request = checked.read(log, offset, MIB, log.written, True, now.mono + 1)
+        if isinstance(request, Slice):
             return
         try:
-            log.learn(asked, disk.read(asked.file, asked.at, asked.size), now, out)
+            log.learn(request, disk.read(request.file, request.at, request.size), now, out)
         except OSError as error:
-            log.unreadable(asked, disk_fault(error), now, out)
-        if isinstance(asked, Unchecked):
-            offset = asked.next
+            log.unreadable(request, disk_fault(error), now, out)
+        if isinstance(request, Unchecked):
+            offset = request.next

@@ -1,8 +1,8 @@
-"""Repairs the damaged logs of a stopped node that no other replica can replace.
+"""This module repairs the damaged logs of a stopped node that no other replica can replace. It decides which logs may
+be repaired, and orders the writes; `patching.py` plans their bytes.
 
-Knows: which logs may be repaired, and the order of the writes.  Does not know: the bytes of a repair (`patching`).
 Invariant: a log stays quarantined until all its files are repaired, so after an interruption nothing wrong is served,
-and the next run plans the rest.  No file is replaced or removed before it is kept aside.
+and the next run plans the rest. No file is replaced or removed before it is kept aside.
 
     1. keep the journals and the files that will change
     2. recover, and begin a journal that says of these logs only that they are quarantined
@@ -52,24 +52,27 @@ JOURNAL_LOST = "the commit journal is damaged: the last records may be missing w
 
 
 class RepairChoice(NamedTuple):
-    """With a `topic`, its logs are repaired even if they have other copies.  `commit`: the outcome of transactions in
-    doubt."""
+    """The user's options for a repair."""
 
     topic: str | None = None
+    """If it is set, the logs of this topic are repaired even if they have other copies."""
     partition: int | None = None
     commit: bool = False
+    """Whether transactions in doubt are committed rather than aborted."""
 
 
 class _LogOwner(NamedTuple):
-    """`copies` are the other nodes that have every committed record, `behind` those that may have some.  `tier` is
-    what the bucket has, if this replica is known to agree with it."""
+    """The partition to which a log belongs, according to the metadata."""
 
     topic: str | None
     partition: int
     epoch: int = EPOCH_MAX
     copies: tuple[NodeId, ...] = ()
+    """The other nodes that have every committed record."""
     behind: tuple[NodeId, ...] = ()
+    """The other replicas, which may have some of the records."""
     tier: Tier | None = None
+    """What the bucket has, if this replica is known to agree with it."""
 
 
 class Repair:
@@ -99,13 +102,17 @@ class Repair:
             nodes = sorted({*image.brokers, *image.controllers} - {me})
             return _LogOwner(METADATA_TOPIC, 0, copies=tuple(nodes))
         partition = partition_of(name)
-        found = None if partition is None else image.partition(partition)
-        if partition is None or found is None:
+        assignment = None if partition is None else image.partition(partition)
+        if partition is None or assignment is None:
             return _LogOwner(None, -1 if partition is None else partition.partition)
-        copies = tuple(node for node in (*found.isr, *found.elr) if node != me)
-        behind = tuple(node for node in found.replicas if node != me and node not in copies)
-        epoch = found.leader_epoch if self._metadata.complete and not self._journal_lost else EPOCH_MAX
-        tier = image.tiers.get(partition) if me in (*found.isr, *found.elr) or found.replicas == (me,) else None
+        copies = tuple(node for node in (*assignment.isr, *assignment.elr) if node != me)
+        behind = tuple(node for node in assignment.replicas if node != me and node not in copies)
+        epoch = assignment.leader_epoch if self._metadata.complete and not self._journal_lost else EPOCH_MAX
+        tier = (
+            image.tiers.get(partition)
+            if me in (*assignment.isr, *assignment.elr) or assignment.replicas == (me,)
+            else None
+        )
         return _LogOwner(image.topics_by_id[partition.topic_id].name, partition.partition, epoch, copies, behind, tier)
 
     @property
@@ -114,23 +121,23 @@ class Repair:
         return directory is not None and bool(directory.damaged) and not directory.whole
 
     def _plan(self, log: Log, owner: _LogOwner, choice: RepairChoice) -> None:
-        place: Row = {"topic": owner.topic, "partition": owner.partition}
-        self.rows.append({"kind": "damaged", **place, "log": log.name, "why": log.quarantined})
+        identity: Row = {"topic": owner.topic, "partition": owner.partition}
+        self.rows.append({"kind": "damaged", **identity, "log": log.name, "why": log.quarantined})
         if owner.copies and choice.topic is None:
             how = "empty this node's directory" if log.name == METADATA_LOG else "start the node"
             why = f"other nodes have a copy: {how}; if they are lost for good, name the topic with --topic"
-            self.rows.append({"kind": "skipped", **place, "copies": list(owner.copies), "why": why})
+            self.rows.append({"kind": "skipped", **identity, "copies": list(owner.copies), "why": why})
             return
         extent = extent_of(log)
-        found = salvage(self._survey.disk, log.name, self._survey.segments(log.name), extent)
-        patch = LogPatch(found, extent[0], owner.epoch, choice.commit, owner.tier)
+        salvaged = salvage(self._survey.disk, log.name, self._survey.segments(log.name), extent)
+        patch = LogPatch(salvaged, extent[0], owner.epoch, choice.commit, owner.tier)
         if why := self._obstacle(patch):
             self.refused += 1
-            self.rows.append({"kind": "skipped", **place, "why": why})
+            self.rows.append({"kind": "skipped", **identity, "why": why})
             return
         self.patches[log.name] = patch
-        self.rows += [{"kind": row["kind"], **place, **row} for row in patch.rows]
-        self.rows += [{"kind": "note", **place, "text": text} for text in self._warnings(owner, patch)]
+        self.rows += [{"kind": row["kind"], **identity, **row} for row in patch.rows]
+        self.rows += [{"kind": "note", **identity, "text": text} for text in self._warnings(owner, patch)]
 
     def _obstacle(self, patch: LogPatch) -> str:
         if not self._metadata.complete:

@@ -1,6 +1,6 @@
-"""Finds the intact batches in the files of a damaged log, and the offsets that are lost between them.
+"""This module finds the intact batches in the files of a damaged log, and the offsets that are lost between them.
+`patching.py` decides what takes the place of lost offsets.
 
-Knows: how to find the next batch after damage.  Does not know: what takes the place of lost offsets (`patching`).
 Invariant: the batches and gaps of a log follow one another without a hole, and every batch has the right CRC.
 """
 
@@ -83,8 +83,7 @@ class IntactBatch(NamedTuple):
 
 
 class LostRange(NamedTuple):
-    """The `size` bytes from `at` on held the offsets from `first` to before `end`.  `guessed`: nothing records the end,
-    and it is chosen high, so that no offset is used twice."""
+    """The `size` damaged bytes from `at` on, which held the offsets from `first` to before `end`."""
 
     source: SegmentBytes
     at: int
@@ -92,6 +91,7 @@ class LostRange(NamedTuple):
     first: Offset
     end: Offset
     guessed: bool = False
+    """True if nothing records the end. It is then chosen high, so that no offset is used twice."""
 
 
 def salvage(
@@ -112,15 +112,15 @@ def salvage(
             continue
         source, end = SegmentBytes(disk, file, sizes.get(file, 0)), base
         # A compacted file may hold the offsets of files that are still there.
-        appended = (one for one, other in newest.items() if one > base and not revision_of(other))
+        appended = (other_base for other_base, other in newest.items() if other_base > base and not revision_of(other))
         limit = BEHIND_ALL if revision_of(file) else next(appended, BEHIND_ALL)
         at = 0
-        for found in intact_batches(source, base, limit):
-            if found.at > at:
-                yield LostRange(source, at, found.at - at, end, found.header.base_offset)
-            yield found
-            at, end = found.at + found.header.size, found.header.next_offset
-        following = next((one for one in newest if one > base and one >= end), None)
+        for batch in intact_batches(source, base, limit):
+            if batch.at > at:
+                yield LostRange(source, at, batch.at - at, end, batch.header.base_offset)
+            yield batch
+            at, end = batch.at + batch.header.size, batch.header.next_offset
+        following = next((other_base for other_base in newest if other_base > base and other_base >= end), None)
         rest = LostRange(source, at, source.size - at, end, following or end)
         rest = rest if following is not None else _last(rest, known_end)
         if rest.size or rest.end > end:

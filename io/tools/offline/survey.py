@@ -1,6 +1,6 @@
-"""A stopped node's data directory after its recovery: its logs, and the metadata as far as it is intact.
+"""This module recovers a stopped node's data directory in memory, to find its quarantined logs, and its metadata as far
+as that is intact.
 
-Knows: which logs are quarantined, and what the metadata on this disk says.  Does not know: what is done about it.
 Invariant: the image has no record that follows a lost one.
 """
 
@@ -36,14 +36,15 @@ LIMITS = Limits(disk_reserve_bytes=0, producers_max=1 << 62)
 
 
 class KnownMetadata(NamedTuple):
-    """The metadata below `last.end`, committed or not.  `complete`: no durable record after that is lost.  `covered`:
-    the end of the newest snapshot."""
+    """The metadata below the offset `last.end`, committed or not."""
 
     image: Image
     history: VoterHistory
     last: SnapshotId
     covered: Offset
+    """The end of the newest snapshot."""
     complete: bool
+    """Whether no durable record after `last.end` is lost."""
 
 
 def require_stopped(root: Path) -> None:
@@ -81,7 +82,7 @@ def extent_of(log: Log) -> tuple[Offset, Offset]:
 
 
 class Survey:
-    """Nothing is written.  Raises `Unusable` or OSError."""
+    """A data directory after a recovery on an overlay, so nothing is written. Raises `Unusable` or OSError."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -114,10 +115,10 @@ class Survey:
         log = self.store.logs.get(METADATA_LOG)
         extent = (0, 0) if log is None else extent_of(log)
         end = extent[1]
-        for found in salvage(self.disk, METADATA_LOG, self.segments(METADATA_LOG), extent):
-            if not isinstance(found, IntactBatch):
+        for item in salvage(self.disk, METADATA_LOG, self.segments(METADATA_LOG), extent):
+            if not isinstance(item, IntactBatch):
                 continue
-            source, at, header = found
+            source, at, header = item
             end = max(end, header.next_offset)
             if header.base_offset == last.end:
                 batch = memoryview(source.read(at, header.size))

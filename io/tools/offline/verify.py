@@ -1,9 +1,7 @@
-"""Checks a data directory: the node's own recovery runs on an overlay, then every record is read as the scrub reads it.
+"""This module checks a data directory: the node's own recovery runs on an overlay, then every record is read as the
+scrub reads it. The files of a running node keep changing, so in that case each file is checked by itself.
 
-Knows: what is damage, and what a start repairs.  Does not know: other replicas.
-Invariant: nothing is written.  A row that reports damage has the field `damage`.
-
-The files of a running node do not stand still, so then each is checked by itself.
+Invariant: nothing is written. A row that reports damage has the field `damage`.
 """
 
 from collections.abc import Iterator
@@ -57,7 +55,7 @@ def _last_start(root: Path) -> int:
 
 
 def _damage_of(path: Path) -> str:
-    """These files have one checksum, so the first row tells."""
+    """The damage of a small file; empty if there is none. Such a file has one checksum, so its first row is enough."""
     read = bookkeeping.reader_of(path)
     try:
         return "" if read is None else str(next(bookkeeping.rows(read, path)).get("damage", ""))

@@ -1,6 +1,6 @@
-"""Reads the records of many batches at once.  Python only steps from record to record; NumPy reads their fields.
+"""This module decodes the records of many batches at once. Python only steps from record to record; NumPy reads their
+fields.
 
-Knows: the layout of a record.  Does not know: fetching, SQL.
 Invariant: the records and the errors are those of `in_pieces`, which reads every batch that is unusual or very large.
 """
 
@@ -62,10 +62,14 @@ class RecordArrays(NamedTuple):
         return len(self.offsets)
 
     def as_columns(self) -> RecordColumns:
-        found = RecordColumns()
-        found.offsets, found.timestamps, found.headers = self.offsets.tolist(), self.timestamps.tolist(), self.headers
-        found.keys, found.values = self.keys.as_list(), self.values.as_list()
-        return found
+        columns = RecordColumns()
+        columns.offsets, columns.timestamps, columns.headers = (
+            self.offsets.tolist(),
+            self.timestamps.tolist(),
+            self.headers,
+        )
+        columns.keys, columns.values = self.keys.as_list(), self.values.as_list()
+        return columns
 
     def within(self, span: range) -> "RecordArrays":
         part = slice(*self.offsets.searchsorted([span.start, span.stop]))
@@ -81,9 +85,9 @@ class _Opened(NamedTuple):
 def read_batches(place: TopicPartition, batches: Iterable[Buffer], span: range) -> Iterator[RecordArrays]:
     """The records in `span`, at least one at a time.  Raises `ClientError`, after the records before the flaw."""
     for run in _runs(batch for batch in batches if int.from_bytes(batch[:8], signed=True) < span.stop):
-        found = _at_once(run) if isinstance(run, list) else None
-        unusual = [one.batch for one in run] if isinstance(run, list) else [run]
-        for records in _one_by_one(place, unusual, span) if found is None else [found]:
+        decoded = _at_once(run) if isinstance(run, list) else None
+        unusual = [opened.batch for opened in run] if isinstance(run, list) else [run]
+        for records in _one_by_one(place, unusual, span) if decoded is None else [decoded]:
             if (wanted := records.within(span)).size:
                 yield wanted
 
@@ -91,7 +95,7 @@ def read_batches(place: TopicPartition, batches: Iterable[Buffer], span: range) 
 def _runs(batches: Iterable[Buffer]) -> Iterator[list[_Opened] | Buffer]:
     """Unpacked batches that are small enough together; or one batch that is too large, or cannot be unpacked."""
     run: list[_Opened] = []
-    room = RUN_BYTES_MAX
+    budget = RUN_BYTES_MAX
     for batch in batches:
         try:
             header = whole(batch)
@@ -99,38 +103,38 @@ def _runs(batches: Iterable[Buffer]) -> Iterator[list[_Opened] | Buffer]:
             weight = len(body) + RECORD_OVERHEAD * header.count
         except Refused:
             weight = RUN_BYTES_MAX + 1
-        if run and weight > room:
+        if run and weight > budget:
             yield run
-            run, room = [], RUN_BYTES_MAX
-        if weight > room:
+            run, budget = [], RUN_BYTES_MAX
+        if weight > budget:
             yield batch
         else:
             run.append(_Opened(batch, header, body))
-            room -= weight
+            budget -= weight
     if run:
         yield run
 
 
-def _one_by_one(place: TopicPartition, batches: list[Buffer], span: range) -> Iterator[RecordArrays]:
-    found, room = RecordColumns(), RUN_BYTES_MAX
+def _one_by_one(partition: TopicPartition, batches: list[Buffer], span: range) -> Iterator[RecordArrays]:
+    columns, budget = RecordColumns(), RUN_BYTES_MAX
     try:
-        for piece in (piece for batch in batches for piece in in_pieces(place, batch, span.start)):
-            found.extend(piece.records)
-            room -= piece.weight
-            if found.offsets[-1] + 1 >= span.stop:
+        for piece in (piece for batch in batches for piece in in_pieces(partition, batch, span.start)):
+            columns.extend(piece.records)
+            budget -= piece.weight
+            if columns.offsets[-1] + 1 >= span.stop:
                 break
-            if room <= 0:
-                yield RecordArrays.of(found)
-                found, room = RecordColumns(), RUN_BYTES_MAX
+            if budget <= 0:
+                yield RecordArrays.of(columns)
+                columns, budget = RecordColumns(), RUN_BYTES_MAX
     except ClientError:
-        yield RecordArrays.of(found)
+        yield RecordArrays.of(columns)
         raise
-    yield RecordArrays.of(found)
+    yield RecordArrays.of(columns)
 
 
 def _at_once(run: list[_Opened]) -> RecordArrays | None:
-    """None if anything is unusual."""
-    data = b"".join([one.body for one in run])
+    """Decode a run of batches with NumPy. Returns None if anything in them is unusual."""
+    data = b"".join([opened.body for opened in run])
     view = np.frombuffer(data, np.uint8)
     try:
         bounds = _bounds(data, run)
@@ -142,7 +146,7 @@ def _at_once(run: list[_Opened]) -> RecordArrays | None:
         if (at >= bounds[1:]).any():  # Positions only grow, so each field is in its record.
             return None
         headers = _headers(data, view, at, bounds[1:])
-        offsets, timestamps = _absolute([one.header for one in run], deltas, times)
+        offsets, timestamps = _absolute([opened.header for opened in run], deltas, times)
     except (IndexError, ValueError, OverflowError):
         return None
     return RecordArrays(offsets, timestamps, keys, values, headers) if (offsets[:-1] < offsets[1:]).all() else None
@@ -150,15 +154,15 @@ def _at_once(run: list[_Opened]) -> RecordArrays | None:
 
 def _bounds(data: bytes, run: list[_Opened]) -> Numbers:
     """Where each record begins, and where the last one ends."""
-    steps, found, at = STEPS, [0], 0
+    steps, positions, at = STEPS, [0], 0
     for _, header, body in run:
         end = at + len(body)
         for _ in repeat(None, header.count):
             at += steps[data[at]][data[at + 1]] or _long_step(data, at)
-            found.append(at)
+            positions.append(at)
         if at != end:
             raise ValueError("the records do not fill their batch")
-    return np.frombuffer(Struct(f"{len(found)}q").pack(*found), np.int64)  # The fastest way out of a list.
+    return np.frombuffer(Struct(f"{len(positions)}q").pack(*positions), np.int64)  # The fastest way out of a list.
 
 
 def _long_step(data: bytes, at: int) -> int:
@@ -204,7 +208,10 @@ def _headers(data: bytes, view: NDArray[np.uint8], at: Numbers, ends: Numbers) -
 
 def _absolute(headers: list[Header], deltas: Numbers, times: Numbers) -> tuple[Numbers, Numbers]:
     """The offsets and the timestamps."""
-    rows = [(one.base_offset, one.base_timestamp, one.max_timestamp, one.attributes, one.count) for one in headers]
+    rows = [
+        (header.base_offset, header.base_timestamp, header.max_timestamp, header.attributes, header.count)
+        for header in headers
+    ]
     table = np.array(rows, np.int64)
     if table.max() > BASE_MAX or table.min() < -BASE_MAX:
         raise ValueError("a sum may overflow")

@@ -1,6 +1,6 @@
-"""Many byte strings as positions in one buffer, and as an Arrow array.  No object is made for each of them.
+"""This module holds many byte strings as positions in one buffer, and as an Arrow array, without a Python object for
+each. It uses Arrow's C data interface, because arro3 makes binary arrays only from lists.
 
-Knows: Arrow's C data interface, because arro3 makes binary arrays only from lists.  Does not know: records.
 Invariant: no array that leaves this file points into Python's memory.
 """
 
@@ -21,7 +21,8 @@ BYTES = DataType.large_binary()
 
 
 class Blobs:
-    """`starts` and `ends` are in order.  Where `present` is false, the string is None and has no bytes."""
+    """A column of byte strings in one buffer. `starts` and `ends` are in order. Where `present` is false, the string is
+    None and has no bytes."""
 
     def __init__(self, data: bytes, starts: Numbers, ends: Numbers, present: Flags) -> None:
         self.present = present
@@ -31,28 +32,28 @@ class Blobs:
 
     @classmethod
     def of(cls, strings: Sequence[bytes | None]) -> "Blobs":
-        filled = [one or b"" for one in strings]
+        filled = [string or b"" for string in strings]
         sizes = np.fromiter(map(len, filled), np.int64, len(filled))
         present, ends = sizes > 0, np.cumsum(sizes)
         if not present.all():
-            present = np.array([one is not None for one in strings], np.bool_)
+            present = np.array([string is not None for string in strings], np.bool_)
         return cls(b"".join(filled), ends - sizes, ends, present)
 
     def __getitem__(self, chosen: slice) -> "Blobs":
         return Blobs(self._data, self._starts[chosen], self._ends[chosen], self.present[chosen])
 
     def first_bytes(self) -> NDArray[np.uint8]:
-        """Of the strings that have one."""
+        """The first byte of each string that is not empty."""
         return np.frombuffer(self._data, np.uint8)[self._starts[self._starts < self._ends]]
 
     def as_list(self) -> list[bytes | None]:
         if not self.present.any():
             return [None] * len(self.present)
         data, spans = self._data, zip(self._starts.tolist(), self._ends.tolist(), strict=True)
-        found: list[bytes | None] = [data[start:end] for start, end in spans]
+        strings: list[bytes | None] = [data[start:end] for start, end in spans]
         for number in np.flatnonzero(~self.present).tolist():
-            found[number] = None
-        return found
+            strings[number] = None
+        return strings
 
     def as_arrow(self) -> Array:
         if not self.present.any():

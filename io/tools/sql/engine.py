@@ -1,6 +1,6 @@
-"""Runs SQL statements in which topics are tables.
+"""This module runs SQL statements in which topics are tables. Each topic that a statement names becomes a DuckDB view
+on a stream of its records.
 
-Knows: how a name becomes a view on a stream of records, and the bounds of a query.  Does not know: output.
 Invariant: all scans of a statement end at the offsets that its topics had when it began.
 """
 
@@ -92,10 +92,12 @@ class TopicStream:
 
 
 class Session:
-    """One database.  `strict`: a record that does not decode ends the statement.  `settings` are DuckDB's.
+    """A DuckDB database in which topics can be queried. With `strict`, a record that does not decode ends the
+    statement. `settings` are passed to DuckDB.
 
-    Three stages overlap: `reader` fetches and reads the next records, a thread of DuckDB checks or decodes those before
-    under `lock`, and its other threads compute.  While a scan may run, only `reader` uses the client."""
+    Three stages overlap: `reader` fetches and reads the next records, a thread of DuckDB checks or decodes the previous
+    ones under `lock`, and its other threads compute. While a scan may run, only `reader` uses the client.
+    """
 
     def __init__(
         self,
@@ -172,16 +174,16 @@ class Session:
             raise QueryError("the statement is nested too deeply") from None
 
     def warnings(self) -> list[str]:
-        """About the last statement."""
-        found = list(self.notes)
+        """The warnings about the last statement."""
+        messages = list(self.notes)
         for stream in self._streams.values():
-            found += stream.problems.sentences()
+            messages += stream.problems.sentences()
             if new := [name for name, shape in stream.table.fields.items() if stream.fields.get(name) != shape]:
-                found.append(
+                messages.append(
                     f"the sample of {stream.table.topic} did not show the types of {', '.join(new[:10])}: "
                     "values may be missing or rounded; use a larger sample"
                 )
-        return list(dict.fromkeys(found))
+        return list(dict.fromkeys(messages))
 
     def _run(self, statement: duckdb.Statement, as_json: bool) -> Iterator[Rows]:
         text = _without_end(statement.query)
@@ -196,7 +198,9 @@ class Session:
                 yield Rows(["plan"], [(json.dumps(line) if as_json else line,) for line in lines])
             return
         page = self._first_page(text, as_json)
-        if stale := {name: one for name, one in self._streams.items() if one.fields != one.table.fields}:
+        if stale := {
+            name: scanned for name, scanned in self._streams.items() if scanned.fields != scanned.table.fields
+        }:
             self.database.execute("select 1")  # Ends the scans.
             for name, stream in stale.items():  # The sample was too small, and no row was returned yet.
                 self._create_view(name, stream)
@@ -242,10 +246,10 @@ class Session:
         own = [row[0].lower() for row in self.database.execute("select table_name from duckdb_tables()").fetchall()]
         views = [(name, name, window) for name, window in tables.items() if name.lower() not in own]
         for view, name, window in views + [(f"latest:{name}", name, Window()) for name in dict.fromkeys(latest)]:
-            alike = [name] if name in topics else [one for one in topics if one.lower() == name.lower()]
+            alike = [name] if name in topics else [topic for topic in topics if topic.lower() == name.lower()]
             if len(alike) != 1:
                 continue
-            if known := [one for other, one in self._streams.items() if other.lower() == view.lower()]:
+            if known := [bound for other, bound in self._streams.items() if other.lower() == view.lower()]:
                 if known[0].table.topic != alike[0]:
                     raise QueryError(f"SQL ignores case: one statement cannot read {name} and {known[0].table.topic}")
                 continue
@@ -261,10 +265,10 @@ class Session:
         """A table that has seen the first records of `part` and the last of the topic, in some partitions."""
         table = TopicTable(topic, self._scratch.result(), self._decoder, self._mask)
         for spans, last in ((part, False), (whole, True)):
-            filled = [(at, one) for at, one in spans.items() if one][: max(SAMPLE_PARTITIONS, self._sample // 125)]
+            filled = [(at, span) for at, span in spans.items() if span][: max(SAMPLE_PARTITIONS, self._sample // 125)]
             count = max(1, self._sample // (2 * len(filled) or 1))
-            some = {at: one[-count:] if last else one[:count] for at, one in filled}
-            for chunk in chunks(self.client, some, self.notes.append):
+            sample = {at: span[-count:] if last else span[:count] for at, span in filled}
+            for chunk in chunks(self.client, sample, self.notes.append):
                 self.check()
                 table.batch(*chunk, Problems())
         self.fields_seen[topic] = list(table.fields)
@@ -294,7 +298,7 @@ def bounded_query(
     with closing(Session(client, decode, mask=mask, settings=settings)) as session:
         session.database.execute("set enable_external_access = false; set lock_configuration = true")
         statements = session.statements(text)
-        if [one.type for one in statements] != [SELECT]:
+        if [statement.type for statement in statements] != [SELECT]:
             raise QueryError("write one query: only SELECT, DESCRIBE and SUMMARIZE run here")
         ended = threading.Event()
 
@@ -321,11 +325,11 @@ def bounded_query(
 def _first_rows(pages: Iterator[Rows], rows_max: int) -> tuple[list[str], list[list[Any]], bool]:
     columns: list[str] = []
     rows: list[list[Any]] = []
-    room = ANSWER_CHARACTERS_MAX
+    budget = ANSWER_CHARACTERS_MAX
     for columns, page in pages:
         for cells in page:
-            room -= sum(len(cell or "") for cell in cells)
-            if len(rows) == rows_max or room < 0:
+            budget -= sum(len(cell or "") for cell in cells)
+            if len(rows) == rows_max or budget < 0:
                 return columns, rows, True
             rows.append([json.loads(cell or "null", parse_constant=str) for cell in cells])
     return columns, rows, False

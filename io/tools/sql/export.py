@@ -1,7 +1,6 @@
-"""Writes the committed records of a topic into Parquet files.
+"""This module writes the committed records of a topic into Parquet files.
 
-Knows: the names of the files.  Does not know: output, options.
-Invariant: a file has its name only when it is whole and on disk, and the name has its offsets.  So the directory alone
+Invariant: a file has its name only when it is whole and on disk, and the name has its offsets. So the directory alone
 says where to continue, and each record is in one file, also after a kill.
 """
 
@@ -41,7 +40,8 @@ class Written(NamedTuple):
 
 
 class Export:
-    """`file_bytes`: a file ends when its records take so much memory.  `strict`: see `Problems`."""
+    """The export of one topic into the directory `home`. A file ends when its records take `file_bytes` of memory. With
+    `strict`, a record that does not decode raises `QueryError`."""
 
     def __init__(
         self,
@@ -70,35 +70,35 @@ class Export:
             positions = self._positions()
             while True:
                 began = monotonic()
-                for place, span in self._spans(positions).items():
-                    yield from self._partition(database, table, place, span)
-                    positions[place.partition] = span.stop
+                for partition, span in self._spans(positions).items():
+                    yield from self._partition(database, table, partition, span)
+                    positions[partition.partition] = span.stop
                 if interval_s is None:
                     return
                 sleep(max(0.0, began + interval_s - monotonic()))
 
     def _positions(self) -> dict[int, int]:
-        found: dict[int, int] = {}
+        positions: dict[int, int] = {}
         for path in self._home.iterdir():
             if named := FILE.fullmatch(path.name):
-                found[int(named[1])] = max(found.get(int(named[1]), 0), int(named[3]) + 1)
-        return found
+                positions[int(named[1])] = max(positions.get(int(named[1]), 0), int(named[3]) + 1)
+        return positions
 
     def _spans(self, positions: dict[int, int]) -> Spans:
         self._client.forget()
         spans = spans_of(self._client, self._topic)
         self._check_source()
-        for place, span in spans.items():
-            at = positions.get(place.partition, span.start)
+        for partition, span in spans.items():
+            at = positions.get(partition.partition, span.start)
             if at > span.stop:
                 raise Failed(
-                    f"{self._home} has {place} up to offset {at}, but it ends at {span.stop}: use a new directory"
+                    f"{self._home} has {partition} up to offset {at}, but it ends at {span.stop}: use a new directory"
                 )
             if at < span.start:
                 self._notes.append(
-                    f"offsets {at} to {span.start - 1} of {place} were deleted before they were exported"
+                    f"offsets {at} to {span.start - 1} of {partition} were deleted before they were exported"
                 )
-            spans[place] = range(max(at, span.start), span.stop)
+            spans[partition] = range(max(at, span.start), span.stop)
         return spans
 
     def _check_source(self) -> None:
@@ -112,31 +112,31 @@ class Export:
             raise Failed(f"{self._home} has the export of another topic, or of a deleted one: use a new directory")
 
     def _partition(
-        self, database: duckdb.DuckDBPyConnection, table: TopicTable, place: TopicPartition, span: range
+        self, database: duckdb.DuckDBPyConnection, table: TopicTable, partition: TopicPartition, span: range
     ) -> Iterator[Written]:
         batches: list[RecordBatch] = []
         first, size, problems = span.start, 0, Problems(self._strict)
-        for _, records in chunks(self._client, {place: span}, self._notes.append):
+        for _, records in chunks(self._client, {partition: span}, self._notes.append):
             if size >= self._file_bytes:  # The last file must not be empty: its name has the end of the span.
                 offsets = range(first, int(records.offsets[0]))
-                yield self._write(database, table, place, offsets, batches, problems)
+                yield self._write(database, table, partition, offsets, batches, problems)
                 batches, first, size, problems = [], offsets.stop, 0, Problems(self._strict)
-            batches.append(table.batch(place, records, problems))
+            batches.append(table.batch(partition, records, problems))
             size += batches[-1].nbytes
         if batches:
-            yield self._write(database, table, place, range(first, span.stop), batches, problems)
+            yield self._write(database, table, partition, range(first, span.stop), batches, problems)
 
     def _write(
         self,
         database: duckdb.DuckDBPyConnection,
         table: TopicTable,
-        place: TopicPartition,
+        partition: TopicPartition,
         offsets: range,
         batches: list[RecordBatch],
         problems: Problems,
     ) -> Written:
         self._check_source()
-        name = f"{place.partition}-{offsets.start:020}-{offsets.stop - 1:020}.parquet"
+        name = f"{partition.partition}-{offsets.start:020}-{offsets.stop - 1:020}.parquet"
         target = literal(str(self._home.absolute() / UNFINISHED))
         database.register("pending", Table.from_batches(batches))
         try:
@@ -171,7 +171,7 @@ def _opened(home: Path) -> Iterator[int]:
 
 @contextmanager
 def _locked(home: Path) -> Iterator[None]:
-    """Windows has no such lock."""
+    """Lock the directory against other exports, except on Windows, which has no such lock."""
     if not UNIX:
         yield
         return

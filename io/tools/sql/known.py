@@ -1,7 +1,8 @@
-"""Tells, without a parse, that JSON documents are well formed and have no field or type that is new.
+"""This module checks with one regular expression, without a parse, that JSON documents are well formed and have no new
+field or type.
 
-Knows: the grammar of JSON.  Does not know: DuckDB, records.
-Invariant: what is accepted, DuckDB reads as an object whose shape the fields hold already.  A rejection says nothing.
+Invariant: DuckDB reads an accepted document as an object whose shape the fields hold already. A rejection proves
+nothing.
 """
 
 import json
@@ -38,7 +39,8 @@ SCALARS = {TEXT: STRING, "BIGINT": INTEGER, "DOUBLE": NUMBER, "BOOLEAN": "true|f
 
 
 class KnownDocuments:
-    """One pass of RE2 over many documents mostly takes a fraction of the time of `json_structure`."""
+    """A matcher for the documents that fit the known `fields`. One pass of RE2 over many documents mostly takes a
+    fraction of the time of `json_structure`."""
 
     def __init__(self, fields: dict[str, Shape]) -> None:
         self.fields = fields

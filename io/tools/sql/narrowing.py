@@ -1,6 +1,6 @@
-"""Finds the tables of a statement, and the conditions that let a fetch leave records out.
+"""This module finds in DuckDB's syntax tree the tables of a statement, and the conditions that let a fetch leave
+records out.
 
-Knows: DuckDB's syntax tree.  Does not know: the cluster.
 Invariant: a `Window` holds every record that the statement can use; DuckDB still checks each condition.
 """
 
@@ -35,16 +35,19 @@ class Window:
 
 
 class Wanted(NamedTuple):
-    """The names of the tables with their windows, and the arguments of `latest`.  `columns`: the names that are used,
-    in lower case, or None for all; a guess, on which only the speed may depend."""
+    """What a statement reads."""
 
     tables: dict[str, Window]
+    """The window of each table, by its name."""
     latest: list[str]
+    """The arguments of the calls of `latest`."""
     columns: set[str] | None
+    """The column names that are used, in lower case, or None for all. It is a guess, on which only the speed may
+    depend."""
 
 
 def wanted(database: duckdb.DuckDBPyConnection, statement: str) -> Wanted:
-    """Evaluates the constants of the conditions in `database`."""
+    """Find what a statement reads. The constants of its conditions are evaluated in `database`."""
     nodes = list(_nodes(_tree(database, statement)))
     names = [node["table_name"] for node in nodes if node.get("type") == "BASE_TABLE"]
     latest = [
@@ -53,7 +56,7 @@ def wanted(database: duckdb.DuckDBPyConnection, statement: str) -> Wanted:
         if node.get("function_name") == "latest"
         for argument in node["arguments"]
     ]
-    ctes = [one["key"] for node in nodes if "cte_map" in node for one in node["cte_map"]["map"]]
+    ctes = [cte["key"] for node in nodes if "cte_map" in node for cte in node["cte_map"]["map"]]
     uses = Counter(name.lower() for name in (*names, *ctes))
     tables = {name: Window() for name in names}
     for node in nodes:
@@ -64,8 +67,8 @@ def wanted(database: duckdb.DuckDBPyConnection, statement: str) -> Wanted:
                     prefixes += [[]] if table is node["from_table"] else []
                     _narrow(database, tables[table["table_name"]], node["where_clause"], prefixes)
     columns = {name.lower() for node in nodes for name in node.get("column_names", ())}
-    listed = [one for node in nodes for one in node.get("select_list", ())]
-    return Wanted(tables, latest, None if any(one["class"] == "STAR" for one in listed) else columns)
+    listed = [expression for node in nodes for expression in node.get("select_list", ())]
+    return Wanted(tables, latest, None if any(expression["class"] == "STAR" for expression in listed) else columns)
 
 
 def _tree(database: duckdb.DuckDBPyConnection, statement: str) -> Any:
@@ -96,12 +99,12 @@ def _value(database: duckdb.DuckDBPyConnection, expression: str, *parameters: st
 def _nodes(tree: Any) -> Iterator[Node]:
     waiting = [tree]
     while waiting:
-        one = waiting.pop()
-        if isinstance(one, dict):
-            yield one
-            waiting += one.values()
-        elif isinstance(one, list):
-            waiting += one
+        item = waiting.pop()
+        if isinstance(item, dict):
+            yield item
+            waiting += item.values()
+        elif isinstance(item, list):
+            waiting += item
 
 
 def _joined(source: Node) -> list[Node]:

@@ -1,6 +1,5 @@
-"""Reads the committed records of a topic between offsets that are fixed before the first fetch.
+"""This module reads the committed records of a topic between offsets that are fixed before the first fetch.
 
-Knows: ListOffsets and the fetcher.  Does not know: SQL, the content of records.
 Invariant: the memory in use does not depend on the number of records.
 """
 
@@ -21,29 +20,31 @@ STALL_S = 60.0
 
 
 def spans_of(client: Client, topic: str) -> Spans:
-    """From the start of each partition to its oldest open transaction, or its end."""
-    places = [TopicPartition(topic, one.number) for one in client.topics([topic])[topic].partitions]
-    starts = offsets_at(client, dict.fromkeys(places, EARLIEST))
-    ends = offsets_at(client, dict.fromkeys(places, LATEST), committed=True)
-    return {place: range(starts[place], ends[place]) for place in places}
+    """The offsets of each partition, from its start to its oldest open transaction, or to its end."""
+    partitions = [TopicPartition(topic, metadata.number) for metadata in client.topics([topic])[topic].partitions]
+    starts = offsets_at(client, dict.fromkeys(partitions, EARLIEST))
+    ends = offsets_at(client, dict.fromkeys(partitions, LATEST), committed=True)
+    return {partition: range(starts[partition], ends[partition]) for partition in partitions}
 
 
 def narrowed(client: Client, spans: Spans, window: Window) -> Spans:
-    """An upper bound of time narrows nothing: a record can be older than the one before it."""
+    """The parts of the spans that the window can need. An upper bound of time narrows nothing: a record can be older
+    than the one before it."""
     low, high = window.low["_offset"], window.high["_offset"] + 1
-    found = {
-        at: range(max(one.start, low), min(one.stop, high)) for at, one in spans.items() if window.has(at.partition)
+    narrow = {
+        at: range(max(span.start, low), min(span.stop, high)) for at, span in spans.items() if window.has(at.partition)
     }
-    if window.low["_timestamp"] > 0 and found:
-        firsts = offsets_at(client, dict.fromkeys(found, window.low["_timestamp"]))
-        found = {at: range(max(one.start, firsts[at]), one.stop) for at, one in found.items() if firsts[at] >= 0}
-    return found
+    if window.low["_timestamp"] > 0 and narrow:
+        firsts = offsets_at(client, dict.fromkeys(narrow, window.low["_timestamp"]))
+        narrow = {at: range(max(span.start, firsts[at]), span.stop) for at, span in narrow.items() if firsts[at] >= 0}
+    return narrow
 
 
 def chunks(client: Client, spans: Spans, warn: Callable[[str], None]) -> Iterator[tuple[TopicPartition, RecordArrays]]:
-    """At least one record at a time.  `warn` is told of records that were deleted before they were read."""
+    """Fetch the spans, and yield at least one record at a time. `warn` is called for records that were deleted before
+    they were read."""
     fetched: deque[tuple[TopicPartition, list[memoryview], int]] = deque()
-    starts = {at: one.start for at, one in spans.items() if one}
+    starts = {at: span.start for at, span in spans.items() if span}
 
     def keep(place: TopicPartition, batches: list[memoryview]) -> None:
         fetched.append((place, batches, fetcher.positions[place]))

@@ -1,6 +1,6 @@
-"""The types of the fields of JSON documents, and the SQL that reads documents into columns.
+"""This module describes the types of the fields of JSON documents, and writes the SQL that reads documents into
+columns.
 
-Knows: SQL's types and its quoting.  Does not know: DuckDB's API, schemas, records.
 Invariant: a name or a text from a topic enters SQL only through `identifier` or `literal`.
 """
 
@@ -33,7 +33,8 @@ Shape: TypeAlias = "str | dict[str, Shape] | ListOf | MapOf"
 
 
 class Typed(NamedTuple):
-    """A key or a value as JSON, with the shape that its schema gives; None if the document itself must tell."""
+    """A key or a value as JSON, with the shape that its schema gives; the shape is None if it must be inferred from the
+    document."""
 
     document: bytes
     shape: "Shape | None"
@@ -46,7 +47,7 @@ class RecordDecoder(Protocol):
         """None if the data names no schema.  Raises ValueError for a bad record, `Failed` in an outage."""
 
     def decode_quickly(self, records: RecordColumns) -> "tuple[list[bytes | None], list[Shape]]":
-        """The document of each value, or None where `decode` must tell; and the shapes of the documents."""
+        """The document of each value, or None where `decode` is needed; and the shapes of the documents."""
 
     def shapes(self, topic: str) -> "list[Shape]":
         """The shapes of the schemas that are registered for the values of a topic."""
@@ -65,7 +66,7 @@ def of_structure(structure: Any, depth: int = 0) -> Shape:
     if depth > DEPTH_MAX:
         return JSON
     if isinstance(structure, dict):
-        return {name: of_structure(one, depth + 1) for name, one in structure.items()}
+        return {name: of_structure(member, depth + 1) for name, member in structure.items()}
     if isinstance(structure, list):
         return ListOf(of_structure(structure[0], depth + 1))
     return "BIGINT" if structure in ("UBIGINT", "HUGEINT") else str(structure)  # HUGEINT: numbers of both signs.
@@ -92,7 +93,7 @@ def merged(one: Shape, other: Shape, depth: int = 0) -> Shape:
         return "BIGINT" if {one, other} == {"INTEGER", "BIGINT"} else "DOUBLE"
     if (first := DECIMAL.fullmatch(one)) and (second := DECIMAL.fullmatch(other)):
         scale = max(int(first[2]), int(second[2]))
-        return decimal(scale + max(int(found[1]) - int(found[2]) for found in (first, second)), scale)
+        return decimal(scale + max(int(match[1]) - int(match[2]) for match in (first, second)), scale)
     return JSON
 
 
@@ -109,7 +110,7 @@ def columns(
     own, so a query that uses no others converts no others.
 
     SQL ignores case, so a field whose name is taken gets a number: `ID_1` after `id`."""
-    taken, found = set(META), {}
+    taken, expressions = set(META), {}
     parsed: dict[str, dict[str, str]] = {}
     for field, shape in fields.items():
         if "\0" in field:
@@ -126,8 +127,8 @@ def columns(
         else:
             pointer = literal("/" + field.replace("~", "~0").replace("/", "~1"))
             read = _parsed(f"json_extract({document}, {pointer})", _stored(shape))
-        found[name] = _converted(read, shape, 0)
-    return {struct: _parsed(document, types) for struct, types in parsed.items()}, found
+        expressions[name] = _converted(read, shape, 0)
+    return {struct: _parsed(document, types) for struct, types in parsed.items()}, expressions
 
 
 def _parsed(document: str, types: str | dict[str, str]) -> str:
@@ -147,7 +148,7 @@ def _stored(shape: Shape) -> str:
     if isinstance(shape, MapOf):
         return f"MAP(VARCHAR, {_stored(shape.value)})"
     if isinstance(shape, dict):
-        fields = ", ".join(f"{identifier(name)} {_stored(one)}" for name, one in shape.items())
+        fields = ", ".join(f"{identifier(name)} {_stored(member)}" for name, member in shape.items())
         return f"STRUCT({fields})" if _is_struct(shape) else JSON
     return TEXT if shape in (BLOB, UNKNOWN) else shape
 
@@ -163,7 +164,7 @@ def _converted(value: str, shape: Shape, depth: int) -> str:
         return f"map(map_keys({value}), list_transform(map_values({value}), lambda {item}: {inner}))"
     if isinstance(shape, dict) and _is_struct(shape):
         plain = {name: f"struct_extract({value}, {literal(name)})" for name in shape}
-        fields = {name: _converted(plain[name], one, depth) for name, one in shape.items()}
-        packed = ", ".join(f"{identifier(name)} := {one}" for name, one in fields.items())
+        fields = {name: _converted(plain[name], member, depth) for name, member in shape.items()}
+        packed = ", ".join(f"{identifier(name)} := {expression}" for name, expression in fields.items())
         return value if fields == plain else f"case when {value} is not null then struct_pack({packed}) end"
     return f"try(from_base64({value}))" if shape == BLOB else value

@@ -1,7 +1,7 @@
-"""Turns the records of one topic into Arrow batches, and learns its columns from them.
+"""This module decodes and masks the records of one topic, turns them into Arrow batches, and learns the topic's columns
+from them.
 
-Knows: decoding, masking, the columns.  Does not know: which records are read, or the query.
-Invariant: every record becomes a row.  A value that does not decode has NULL in its fields, and is counted.
+Invariant: every record becomes a row. A value that does not decode has NULL in its fields, and is counted.
 """
 
 import json
@@ -67,13 +67,14 @@ class Problems:
 
 
 class TopicTable:
-    """`fields` grows with the records that `batch` sees.  `scratch` is a database that runs no other query."""
+    """One topic as a table. `scratch` is a database that runs no other query."""
 
     def __init__(
         self, topic: str, scratch: duckdb.DuckDBPyConnection, decoder: RecordDecoder | None, mask: Mask | None = None
     ) -> None:
         self.topic = topic
         self.fields: dict[str, Shape] = {}
+        """The shape of each field of the values. It grows with the records that `batch` sees."""
         self._scratch = scratch
         self._decoder = decoder
         self._mask = mask
@@ -83,22 +84,22 @@ class TopicTable:
 
     def select(self, source: str, likely: Container[str] | None = None) -> str:
         """The query for all columns, on a table of batches.  It is fastest for those in `likely`."""
-        structs, found = columns(self.fields, "decode(v)", likely)
+        structs, expressions = columns(self.fields, "decode(v)", likely)
         parsed = "".join(f", {value} as {name}" for name, value in structs.items())
-        named = "".join(f"{value} as {identifier(name)}, " for name, value in found.items())
+        named = "".join(f"{value} as {identifier(name)}, " for name, value in expressions.items())
         return f"select {named}{META_COLUMNS} from (select *{parsed} from {source})"
 
     def batch(self, place: TopicPartition, records: RecordArrays, problems: Problems) -> RecordBatch:
-        """Records of one partition; at least one."""
+        """The Arrow batch for records of one partition; there must be at least one."""
         typed = np.zeros(records.size, np.bool_)
         decoder = self._decoder if self._decoder is not None and _may_have_schema(records) else None
         if decoder is not None or self._mask is not None:
-            found = records.as_columns()
+            plain = records.as_columns()
             if decoder is not None:
-                found, typed[:] = self._decoded(decoder, place, found, problems)
+                plain, typed[:] = self._decoded(decoder, place, plain, problems)
             if self._mask is not None:
-                found = RecordColumns([self._mask(self.topic, record) for record in found])
-            records = RecordArrays.of(found)
+                plain = RecordColumns([self._mask(self.topic, record) for record in plain])
+            records = RecordArrays.of(plain)
         numbers = np.full(records.size, place.partition, np.int64), records.offsets, records.timestamps
         values, flags = records.values.as_arrow(), Array(typed.view(np.uint8)).cast(FLAG)
         others = [records.keys.as_arrow(), values, _header_texts(records.headers), flags]
@@ -108,12 +109,12 @@ class TopicTable:
         return batch
 
     def _decoded(
-        self, decoder: RecordDecoder, place: TopicPartition, records: RecordColumns, problems: Problems
+        self, decoder: RecordDecoder, partition: TopicPartition, records: RecordColumns, problems: Problems
     ) -> tuple[RecordColumns, list[bool]]:
         """The records with JSON for what has a schema, and which values need no inspection."""
-        found, last = copy(records), None
-        found.values, shapes = decoder.decode_quickly(records)
-        typed = [value is not None for value in found.values]
+        result, last = copy(records), None
+        result.values, shapes = decoder.decode_quickly(records)
+        typed = [value is not None for value in result.values]
         for shape in shapes:
             self._learn(shape)
         for number in [number for number, done in enumerate(typed) if not done]:
@@ -125,13 +126,13 @@ class TopicTable:
                         self._learn(last := decoded.shape)
             except ValueError as error:
                 reason = "its schema does not read it" if self._mask else str(error)
-                problems.add(reason, place, [records.offsets[number]])
+                problems.add(reason, partition, [records.offsets[number]])
                 value, typed[number] = b"" if self._mask else value, True  # A mask cannot find fields in raw bytes.
-            found.values[number] = value
+            result.values[number] = value
         if any(records.keys):
             pairs = zip(records.keys, records.headers, strict=True)
-            found.keys = [key and self._key(decoder, key, headers) for key, headers in pairs]
-        return found, typed
+            result.keys = [key and self._key(decoder, key, headers) for key, headers in pairs]
+        return result, typed
 
     def _key(self, decoder: RecordDecoder, key: bytes, headers: Sequence[tuple[bytes, bytes | None]]) -> bytes:
         try:
@@ -165,7 +166,7 @@ class TopicTable:
         self._learn(of_structure(fields))
         return True
 
-    def _inspect(self, place: TopicPartition, batch: RecordBatch, problems: Problems) -> None:
+    def _inspect(self, partition: TopicPartition, batch: RecordBatch, problems: Problems) -> None:
         self._scratch.register("batch", Table.from_batches([batch]))
         others = []
         for structure, framed, count, offsets in self._scratch.execute(STRUCTURES).fetchall():
@@ -173,14 +174,14 @@ class TopicTable:
                 try:
                     self._learn(of_structure(json.loads(structure)))
                 except RecursionError:
-                    problems.add("the value is nested too deeply", place, offsets, count)
+                    problems.add("the value is nested too deeply", partition, offsets, count)
             elif structure != EMPTY_OBJECT:
                 others.append((framed, count, offsets))
         for framed, count, offsets in others:
             if framed and self._decoder is None:
-                problems.add(NO_REGISTRY, place, offsets, count)
+                problems.add(NO_REGISTRY, partition, offsets, count)
             elif self.fields:
-                problems.add(NO_OBJECT, place, offsets, count)
+                problems.add(NO_OBJECT, partition, offsets, count)
 
     def _learn(self, shape: Shape) -> None:
         if isinstance(shape, dict):
