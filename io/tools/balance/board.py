@@ -36,12 +36,12 @@ class Board:
     def __init__(self, sites: Iterable[Site], partitions: Iterable[Load], wishes: Wishes) -> None:
         self.sites = {site.id: site for site in sorted(sites) if site.id not in wishes.remove}
         """The brokers that stay in the cluster, by id."""
-        self.partitions = sorted(partitions, key=lambda one: (one.partition, one.topic))
-        self.replicas = [list(one.replicas) for one in self.partitions]
-        self.copy: list[Weights] = [(one.size, 0, one.bytes_in, 0, one.size, 1) for one in self.partitions]
+        self.partitions = sorted(partitions, key=lambda load: (load.partition, load.topic))
+        self.replicas = [list(load.replicas) for load in self.partitions]
+        self.copy: list[Weights] = [(load.size, 0, load.bytes_in, 0, load.size, 1) for load in self.partitions]
         """The load that one replica of each partition puts on its broker."""
         self.lead: list[Weights] = [
-            (0, 1, 0, one.bytes_out + one.bytes_in * (len(one.replicas) - 1), 0, 0) for one in self.partitions
+            (0, 1, 0, load.bytes_out + load.bytes_in * (len(load.replicas) - 1), 0, 0) for load in self.partitions
         ]
         """The load that the leader of each partition has in addition to `copy`."""
         nodes = sorted({*self.sites, *wishes.remove})
@@ -50,10 +50,10 @@ class Board:
         """The partitions of which each broker has a replica."""
         self.topics: dict[int, Counter[str]] = {node: Counter() for node in nodes}
         self.loads: dict[int, Weights] = dict.fromkeys(nodes, (0,) * len(LOADS))
-        for index, one in enumerate(self.partitions):
-            for node in one.replicas:
+        for index, load in enumerate(self.partitions):
+            for node in load.replicas:
                 self.held[node].add(index)
-                self.topics[node][one.topic] += 1
+                self.topics[node][load.topic] += 1
                 self.loads[node] = tuple(map(add, self.loads[node], self.weight(index, node)))
         self.shares = self._shares(wishes)
         self.bounds = {

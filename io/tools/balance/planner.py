@@ -56,18 +56,18 @@ def plan(sites: Sequence[Site], partitions: Sequence[Load], wishes: Wishes) -> P
 
 def _check(sites: Sequence[Site], partitions: Sequence[Load], wishes: Wishes) -> None:
     live = {site.id for site in sites}
-    used = {node for one in partitions for node in one.replicas}
+    used = {node for load in partitions for node in load.replicas}
     staying = live - set(wishes.remove)
     for node in wishes.add:
         if node not in staying:
             raise Impossible(f"broker {node} cannot be filled: it must be running, and not be removed")
     for node in sorted(used - live - set(wishes.remove)):
         raise Impossible(f"broker {node} has replicas but is down: start it, or use --remove-broker {node}")
-    for one in partitions:
-        if len(one.replicas) > len(staying):
+    for load in partitions:
+        if len(load.replicas) > len(staying):
             raise Impossible(
-                f"topic {one.topic} has {len(one.replicas)} replicas, but {len(staying)} brokers would be left: add a "
-                "broker first"
+                f"topic {load.topic} has {len(load.replicas)} replicas, but {len(staying)} brokers would be left: add "
+                "a broker first"
             )
 
 

@@ -149,11 +149,11 @@ class _Examination:
     def _best(self) -> Address:
         """The node whose view is most likely current.  Of the controllers, only the leader describes the quorum."""
 
-        def rank(one: NodeEvidence) -> tuple[bool, ...]:
-            leader = None if one.state is None else one.state.leader
-            return leader == -1, one.fenced, leader != one.id, one.address != self._seed
+        def rank(node: NodeEvidence) -> tuple[bool, ...]:
+            leader = None if node.state is None else node.state.leader
+            return leader == -1, node.fenced, leader != node.id, node.address != self._seed
 
-        usable = [one for one in self._nodes.values() if not one.failure and one.broker != self._at_controllers]
+        usable = [node for node in self._nodes.values() if not node.failure and node.broker != self._at_controllers]
         return (min(usable, key=rank).address if usable else None) or self._seed
 
     def ask_quorum(self) -> None:

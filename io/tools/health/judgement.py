@@ -44,7 +44,8 @@ def judge(evidence: Evidence) -> Health:
     for node in nodes:
         findings += [*_disks(node), *_certificates(node, evidence.at), *_quarantine(node), *_bucket(node)]
     for shortfall in evidence.shortfalls:
-        text = f"{shortfall.topic} has {_some(shortfall.replicas, 'replica')} of a partition, and should have {shortfall.wanted}"
+        replicas = _some(shortfall.replicas, "replica")
+        text = f"{shortfall.topic} has {replicas} of a partition, and should have {shortfall.wanted}"
         findings.append(Finding(kinds.INTERNAL_TOPIC, text, f"Run `{shortfall.command}`."))
     findings += [*_hanging(evidence), *_mirrors(evidence), *unreadable_records(nodes)]
     findings += election_findings(nodes)
@@ -146,9 +147,13 @@ def _is_replaced(evidence: Evidence, quorum: Quorum, voter: Replica) -> bool:
 
 def _controllers(evidence: Evidence, quorum: Quorum) -> list[int]:
     """The nodes that report that they are controllers, and the observers that are not brokers."""
-    controllers = {one.id for one in evidence.nodes.values() if one.state is not None and one.state.controller}
-    if any(one.broker for one in evidence.nodes.values()):
-        controllers |= {one.id for one in quorum.observers if one.id not in evidence.nodes and _fetches(quorum, one)}
+    controllers = {node.id for node in evidence.nodes.values() if node.state is not None and node.state.controller}
+    if any(node.broker for node in evidence.nodes.values()):
+        controllers |= {
+            observer.id
+            for observer in quorum.observers
+            if observer.id not in evidence.nodes and _fetches(quorum, observer)
+        }
     return sorted(controllers)
 
 

@@ -85,17 +85,19 @@ def _group(group: GroupLag, reading: Reading, cluster: str) -> _Samples:
     topics = reading.cluster.topics
     for name in dict.fromkeys(suffix.topic for suffix in group.partitions if suffix.topic in topics):
         topic = labels(topic=name)
-        lags = {one.number: group.partitions.get(TopicPartition(name, one.number)) for one in topics[name].partitions}
-        offsets = {number: one.offset if one and one.committed else -1 for number, one in lags.items()}
+        lags = {
+            state.number: group.partitions.get(TopicPartition(name, state.number)) for state in topics[name].partitions
+        }
+        offsets = {number: lag.offset if lag and lag.committed else -1 for number, lag in lags.items()}
         yield "kafka_consumergroup_current_offset_sum", f"{own},{topic}", sum(offsets.values())
-        yield "kafka_consumergroup_lag_sum", f"{own},{topic}", sum(one.lag for one in lags.values() if one)
-        for number, one in lags.items():
+        yield "kafka_consumergroup_lag_sum", f"{own},{topic}", sum(lag.lag for lag in lags.values() if lag)
+        for number, lag in lags.items():
             partition = f',partition="{number}",{topic}'
             yield "kafka_consumergroup_current_offset", own + partition, offsets[number]
-            yield "kafka_consumergroup_lag", own + partition, one.lag if one else -1
-            if one is not None:
-                yield "kafka_consumergroup_lag_seconds", own + partition, one.seconds
-                yield "kafka_consumergroup_lost_records", own + partition, one.lost or None
-                yield "burrow_kafka_consumer_partition_lag", burrow + partition, one.lag
-                yield "burrow_kafka_consumer_current_offset", burrow + partition, one.offset if one.committed else None
-                yield "burrow_kafka_topic_partition_status", burrow + partition, int(one.status)
+            yield "kafka_consumergroup_lag", own + partition, lag.lag if lag else -1
+            if lag is not None:
+                yield "kafka_consumergroup_lag_seconds", own + partition, lag.seconds
+                yield "kafka_consumergroup_lost_records", own + partition, lag.lost or None
+                yield "burrow_kafka_consumer_partition_lag", burrow + partition, lag.lag
+                yield "burrow_kafka_consumer_current_offset", burrow + partition, lag.offset if lag.committed else None
+                yield "burrow_kafka_topic_partition_status", burrow + partition, int(lag.status)

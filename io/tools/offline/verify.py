@@ -101,7 +101,7 @@ def _recovered(logs: StoredLogs) -> Iterator[Row]:
 
 
 def _missing_metadata(logs: StoredLogs, log: Log) -> str:
-    end = max((one.end for path in logs.snapshots if (one := snapshot_in(path.name))), default=0)
+    end = max((snapshot.end for path in logs.snapshots if (snapshot := snapshot_in(path.name))), default=0)
     return f"no snapshot holds the metadata before offset {log.start}" if end < log.start else ""
 
 
