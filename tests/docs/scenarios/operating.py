@@ -2,12 +2,15 @@
 
 import json
 import re
+import shutil
+from pathlib import Path
 
 import yaml
 
 from odradek.io.base.properties import read_properties
 from odradek.io.testing import SERVE, Broker, Cluster
 from tests.docs.scenarios.records import AWKWARD, read, values, write, write_until_refused
+from tests.support.losses import SHORT_SESSIONS, cut_after_an_election
 from tests.support.node_errors import expect_errors
 from tests.support.releases import MADE_UP
 
@@ -250,6 +253,7 @@ def add_remove_nodes(page):
 def replace_disk(page):
     _quorum_that_can_change(page)
     page.shell("kill ${servers[2]}; wait ${servers[2]}; rm -r data3")
+    page.shell("for n in 0 1 2 3; do echo without-3 | odradek produce events -p $n; done")
     page.wait_for("WARNING", "odradek cluster health")
 
     page.run("Before")
@@ -260,7 +264,11 @@ def replace_disk(page):
 
     page.shell("kill ${servers[0]}; wait ${servers[0]}")
     page.shell("odradek topic create later -r 2 -b node3:9092")
-    assert sorted(page.shell("odradek consume events -e -b node3:9092").split()) == ["0", "1", "2", "3"]
+    acknowledged = [f"{n} {offset} {value}" for n in range(4) for offset, value in enumerate((n, "without-3"))]
+    consumed = page.shell("odradek consume events -e -f '%p %o %s\\n' -b node3:9092")
+    assert sorted(consumed.splitlines()) == acknowledged
+    rows = [json.loads(row) for row in page.shell("odradek log dump data3 -t events --records --json").splitlines()]
+    assert [row["value"] for row in rows if row["kind"] == "record"] == [row.split()[2] for row in acknowledged]
 
 
 def disk_full(page):
@@ -343,6 +351,7 @@ def no_quorum(page):
         echo before | odradek produce events
         kill ${pids[1]}; wait ${pids[1]}
         odradek topic create unknown -r 2 -b node2:9092  # The survivor never learns of this topic.
+        echo lost | odradek produce events -b node2:9092  # Nor of this record, which is acknowledged.
         kill -9 ${pids[2]} ${pids[3]}; wait ${pids[2]} ${pids[3]} || true
     """)
 
@@ -351,6 +360,10 @@ def no_quorum(page):
     page.shell("for n in 2 3; do odradek serve --config node$n.properties & pids[n]=$!; done; in_sync")
     assert page.shell("voters") == "1", "a majority of the old voters is back, and follows"
     assert page.shell("odradek topic list -b node3:9092").split() == ["events"]
+    losses = [json.loads(row) for row in page.shell("odradek partition losses -o json").splitlines()]
+    cuts = [(row["node"], row["topic"], row["first_offset"], row["last_offset"]) for row in losses if row["file"]]
+    assert cuts == [(2, "events", 1, 1), (3, "events", 1, 1)], losses
+    assert '"lost"' in page.shell("odradek log dump /var/lib/odradek3/set-aside/*.log --records --json")
     page.shell("echo during | odradek produce events")
 
     page.shell("""
@@ -366,6 +379,22 @@ def no_quorum(page):
     for path in page.session.home.glob("var/lib/odradek/*/*.log"):
         path.write_bytes(path.read_bytes().replace(b"before", b"BEFORE"))
     assert "skipped topic=events" in page.shell("odradek log repair /var/lib/odradek"), "other nodes have a copy"
+
+
+def lost_records(page):
+    cluster = page.cluster(config=SHORT_SESSIONS)
+    cut_after_an_election(cluster)
+    page.wait_for("events-0 offsets 1 to 5", "odradek cluster health")
+    rows = [json.loads(row) for row in page.shell("odradek partition losses -o json").splitlines()]
+    (file,) = [row["file"] for row in rows if row["file"]]
+    shutil.copytree(Path(file).parent, page.session.directory / "set-aside")  # A session stays in its directory.
+    page.shell(f"FILE=set-aside/{Path(file).name}")
+
+    page.run()
+
+    assert "data-loss" not in page.shell("odradek cluster health || true")
+    written = [(record["key"], record["value"], record.get("headers")) for record in AWKWARD]
+    assert [record[1:4] for record in read(cluster.bootstrap_servers, "events")] == [(None, b"kept", None), *written]
 
 
 def tiered_storage(page):
