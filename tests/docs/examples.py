@@ -65,9 +65,9 @@ class Page:
         assert chosen or heading is None, f"{self.name} has no further block under {heading!r}"
         return "".join([self._perform(block) for block in chosen])
 
-    def step(self) -> str:
-        """Run the next block."""
-        return self._perform(self.left[0])
+    def step(self, heading: str | None = None) -> str:
+        """Run the next block, or the next one under a heading."""
+        return self._perform(next(block for block in self.left if heading in (None, block.heading)))
 
     def lines(self, *beginnings: str) -> str:
         """Run single commands of the page in another order than the page's, as a tired reader would: for each

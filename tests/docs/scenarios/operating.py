@@ -312,6 +312,12 @@ def upgrades(page):
 
 
 def damage(page):
+    _damage_without_a_copy(page)
+    page.stop_servers()
+    _damage_in_a_cluster(page)
+
+
+def _damage_without_a_copy(page):
     expect_errors("a partition is damaged")
     page.serve()
     page.shell("for n in 1 2 3; do seq ${n}00 ${n}99 | odradek produce events; done; echo fine | odradek produce other")
@@ -321,15 +327,66 @@ def damage(page):
     page.serve()
 
     assert "refused" in page.lines("odradek log repair odradek-data --execute"), "the node still runs"
-    assert "events-0" in page.step()
+    assert "events-0" in page.step("Repair a partition")
     page.stop_servers()
     page.lines("odradek log verify")
-    page.run()
+    page.run("Repair a partition")
 
     page.shell("echo 400 | odradek produce events; odradek restore before-repair --prefix old- --topic other")
     kept = (*range(100, 200), *range(300, 401))
     assert page.shell("odradek consume events -e -f '%o %s\\n'") == "".join(f"{n - 100} {n}\n" for n in kept)
     assert page.shell("odradek consume old-other -e") == "fine\n"
+
+
+def _damage_in_a_cluster(page):
+    """A record changes on the disk of its leader, and later the metadata log of node 3 is damaged."""
+    expect_errors("a replica is damaged", "the metadata log cannot be used")
+    page.shell("""
+        CLUSTER_ID=$(odradek random-uuid)
+        for n in 1 2 3; do
+            printf '%s\\n' node.id=$n listeners=PLAINTEXT://node$n:9092,CONTROLLER://node$n:9093 log.dirs=data$n \\
+                controller.listener.names=CONTROLLER controller.quorum.election.timeout.ms=300 \\
+                controller.quorum.voters=1@node1:9093,2@node2:9093,3@node3:9093 min.insync.replicas=2 \\
+                broker.session.timeout.ms=3000 broker.heartbeat.interval.ms=300 > node$n.properties
+            odradek format --config node$n.properties --cluster-id "$CLUSTER_ID"
+            odradek serve --config node$n.properties &
+            pids[n]=$!
+        done
+        until odradek topic create orders -r 3 --if-not-exists; do sleep 0.2; done
+    """)
+    broker, directory = page.session.broker, page.session.directory
+    acknowledged = [b"order-%03d" % number for number in range(200)]
+    write(broker, "orders", [{"value": value} for value in acknowledged[:100]])
+    leader = json.loads(page.shell("odradek partition list orders -o json"))["leader"]
+
+    assert _overwrite(directory / f"data{leader}", b"order-050")
+    assert values(broker, "orders") == acknowledged[:100]
+    write(broker, "orders", [{"value": value} for value in acknowledged[100:]])
+    assert "HEALTHY" in page.run("Wait for the copy")
+    assert _has_all(directory / f"data{leader}", acknowledged)
+
+    page.shell("kill ${pids[3]}; wait ${pids[3]}")
+    assert _overwrite(directory / "data3", b"orders")
+    refusal = page.shell("timeout 60 odradek serve --config node3.properties || true")
+    assert "the metadata log cannot be used" in refusal
+    assert "HEALTHY" in page.run("An empty directory")
+    assert _has_all(directory / "data3", acknowledged)
+    assert values(broker, "orders") == acknowledged
+
+
+def _overwrite(data_dir, text):
+    """Change the text, in place, in each segment that has it.  Returns whether one had it."""
+    paths = [path for path in data_dir.glob("*/*.log") if text in path.read_bytes()]
+    for path in paths:
+        with path.open("r+b") as file:
+            file.seek(path.read_bytes().index(text))
+            file.write(text.upper())
+    return bool(paths)
+
+
+def _has_all(data_dir, texts):
+    stored = b"".join(path.read_bytes() for path in data_dir.glob("*/*.log"))
+    return all(text in stored for text in texts)
 
 
 def no_quorum(page):
