@@ -1,11 +1,11 @@
-"""Checks the CRCs of stored batches before they are sent to clients and followers.
+"""This module checks the CRCs of stored batches before they are sent to clients and followers.
 
-Knows: which bytes of a log this process wrote or checked, and when.  Does not know: who reads them, how they are sent.
+Responses are sent straight from the files, and a disk may change a byte without an error. Only a reader that checks
+CRCs notices that, and not every client does: librdkafka checks none unless it is configured to. So each log remembers
+which bytes this process wrote or checked recently, and all other bytes are read and checked first.
+
 Invariant: all bytes of a `Slice` that `read` returns were written by this process, or read and found intact, at `since`
 or later.
-
-Responses are sent straight from the files, and a disk may change a byte without an error.  Only a reader that checks
-CRCs notices that, and not every client does: librdkafka checks none unless it is configured to.
 """
 
 from __future__ import annotations
@@ -41,32 +41,37 @@ class CheckedRange(NamedTuple):
 
 
 class Unchecked(NamedTuple):
-    """Read `size` bytes of `file` from `at`, pass them to `Log.learn`, and ask again.  They are whole batches: the
-    first holds `offset`, and `next` is the offset after the last one.  They are a part of the `wanted` bytes that will
-    be sent, none of which may have been checked before `since`."""
+    """A range of whole batches that must be checked before it is sent. The caller reads `size` bytes of `file` from
+    position `at`, passes them to `Log.learn`, and repeats its read."""
 
     file: FileName
     at: int
     size: int
     generation: int
     offset: Offset
+    """An offset that the first batch holds."""
     next: Offset
+    """The offset after the last batch."""
     wanted: int
+    """The size of all the bytes that will be sent, of which this range is a part."""
     since: Instant
+    """A check of those bytes counts only if it was made at this time or later."""
 
 
 class Checked:
-    """The parts of one log that need no check.  `due`: from then on `wrote` must be called for the next append."""
+    """This class tracks the parts of one log that need no check, because they were written or checked recently."""
 
     __slots__ = ("due", "newer", "older", "stretches")
 
     def __init__(self) -> None:
         self.due: Instant = BEFORE_ALL
+        """From this time on, the next append must call `wrote`."""
         self.newer: tuple[Instant, Offset] = (BEFORE_ALL, BEHIND_ALL)
         """(Instant, offset): everything from this offset on was written at this instant or later."""
         self.older = self.newer
         """The value of `newer` before the current one."""
         self.stretches: list[CheckedRange] = []
+        """The most recently checked ranges, the newest last."""
 
     def wrote(self, first: Offset, now: Instant, trust_ms: int) -> None:
         """A batch is appended at `first`.  Two marks are enough to know what was written in the last half of
@@ -85,21 +90,25 @@ class Checked:
         """These bytes are intact.  They extend the range directly before them if that one was checked at `found.since`
         or later."""
         start, at = found.at, now
-        for one in self.stretches:
-            is_before = one.stop == start and one.file == found.file and one.generation == found.generation
-            if is_before and one.at >= found.since:
-                self.stretches.remove(one)
-                start, at = one.start, one.at
+        for stretch in self.stretches:
+            is_before = stretch.stop == start and stretch.file == found.file and stretch.generation == found.generation
+            if is_before and stretch.at >= found.since:
+                self.stretches.remove(stretch)
+                start, at = stretch.start, stretch.at
                 break
         self.stretches.append(CheckedRange(found.file, found.generation, start, found.at + found.size, found.next, at))
         del self.stretches[:-STRETCHES_KEPT]
 
     def stretch(self, generation: int, part: FileSlice, since: Instant) -> CheckedRange | None:
         """The checked range in which a slice begins, if it was checked at `since` or later."""
-        for one in reversed(self.stretches):
-            is_known = one.start <= part.at < one.stop and one.file == part.file and one.generation == generation
-            if is_known and one.at >= since:
-                return one
+        for stretch in reversed(self.stretches):
+            is_known = (
+                stretch.start <= part.at < stretch.stop
+                and stretch.file == part.file
+                and stretch.generation == generation
+            )
+            if is_known and stretch.at >= since:
+                return stretch
         return None
 
 
@@ -113,28 +122,28 @@ def read(
     """
     if offset < log.start and log.remote is not None and offset >= log.earliest:
         return log.remote.read(log, offset, max_bytes, upto, at_least_one, since)
-    found = reader.read(log, offset, max_bytes, upto, at_least_one)
+    result = reader.read(log, offset, max_bytes, upto, at_least_one)
     written = log.checked.written(since)
-    if isinstance(found, Probe) or not found.size or offset >= written:
-        return found
-    (part,) = found.slices
+    if isinstance(result, Probe) or not result.size or offset >= written:
+        return result
+    (part,) = result.slices
     stop = part.at + part.size
-    piece: Slice | Probe = found
-    most = log.ledger.limits.recovery_read_bytes
+    piece: Slice | Probe = result
+    read_bytes_max = log.ledger.limits.recovery_read_bytes
     known = log.checked.stretch(log.generation, part, since)
     if known is not None:
         if stop <= known.stop or known.next >= written:
-            return found
+            return result
         if not whole:
             size = known.stop - part.at
             return Slice((FileSlice(part.file, part.at, size),), size, offset, known.next)
-        piece = reader.read(log, known.next, min(most, stop - known.stop), upto, True)
-    elif found.size > most:
-        piece = reader.read(log, offset, most, upto, True)
+        piece = reader.read(log, known.next, min(read_bytes_max, stop - known.stop), upto, True)
+    elif result.size > read_bytes_max:
+        piece = reader.read(log, offset, read_bytes_max, upto, True)
     if isinstance(piece, Probe):
         return piece
     (part,) = piece.slices
-    return Unchecked(part.file, part.at, part.size, log.generation, piece.first, piece.next, found.size, since)
+    return Unchecked(part.file, part.at, part.size, log.generation, piece.first, piece.next, result.size, since)
 
 
 def learn(log: Log, asked: Unchecked, data: bytes, now: Now, out: Out) -> None:
@@ -149,7 +158,7 @@ def learn(log: Log, asked: Unchecked, data: bytes, now: Now, out: Out) -> None:
 
 
 def unreadable(log: Log, asked: Unchecked, why: str, out: Out) -> None:
-    """The bytes cannot be read."""
+    """Quarantine the log after a failed read, unless the range is stale."""
     if not is_stale(log, asked):
         log.quarantine(f"reading {asked.file} at byte {asked.at} failed: {why}", out)
 

@@ -1,9 +1,15 @@
-"""The group commit of one data directory: one sync makes the written bytes of many logs durable.
+"""This module implements the group commit of one data directory: one sync makes the writes of many logs durable.
 
-Knows: which logs hold written bytes that no sync covers, and the commit round in flight.  Does not know: batches,
-replicas, or the format of the journal (`recorder`).
-Invariant: a log's `durable` moves only when a whole round is synced; at most one round is in flight.  A round covers
-only bytes whose appends are complete, so the journal never holds a refused append.
+Theory of operation. A log with durability SYNC becomes dirty when one of its appends completes. A commit round covers
+all logs that are dirty when it begins. If few files are dirty, the round syncs each of them directly. If many are, one
+sync for each would be slow: the round copies their new bytes into one frame of the commit journal, and syncs only the
+journal. `recorder` writes the frames.
+
+The journal must not grow without bound, and recovery must stay short. So a checkpoint begins a new journal from time to
+time, syncs the segment files in the background, and then removes the old journal.
+
+Invariants: a round moves a log's `durable` only when the whole round is synced, and at most one round is in flight. A
+round covers only bytes whose appends are complete, so the journal never holds a failed append.
 """
 
 from __future__ import annotations
@@ -50,14 +56,14 @@ APPEND_BYTES: Final = 2048
 """Added to the bytes of each append in `unscanned`: recovery spends time on every batch, however small."""
 
 DESCRIPTION_BYTES: Final = 128
-"""About the size of the description of a log with one segment."""
+"""The approximate size of the journal entry that describes a log with one segment."""
 
 DESCRIPTION_SHARE: Final = 512
 """A checkpoint that only shortens recovery waits for this many times the bytes that the last one wrote."""
 
 
 class Committer:
-    """The commit rounds and the background work of one data directory."""
+    """The committer runs the commit rounds, the background syncs and the clean shutdown of one data directory."""
 
     __slots__ = (
         "batches",
@@ -109,7 +115,7 @@ class Committer:
         self.large = False
         """Whether a large append is among these bytes: then the next round may be postponed."""
         self.postponed: Instant | None = None
-        """Since when a round could have begun."""
+        """The time at which the postponed round could have begun; None if no round is postponed."""
         self.round: Round | None = None
         self.rounds = 0
         self.batches = 0
@@ -125,9 +131,11 @@ class Committer:
         """Logs that were synced while the journal did not hold their last truncation yet, because the disk was full."""
         self.checkpoint: Checkpoint | None = None
         self.since_checkpoint = 0
+        """Bytes that rounds have covered since the current journal began."""
         self.unscanned = 0
         """Bytes appended since the journal began, under any durability: recovery would have to scan them."""
         self.closing: str = ""
+        """The stage of the clean shutdown: writing, syncing, recording or marking. Empty outside of a shutdown."""
         self.marks = True
         """While closing: whether to write the clean-shutdown marker."""
         self.closing_frame = 0
@@ -142,7 +150,7 @@ class Committer:
             self.flushes.ask(log.name, now.mono + log.config.flush_ms * MS)
 
     def steady(self, log: Log, now: Now, out: Out) -> None:
-        """The log's producer state is complete again."""
+        """Handle the end of a rebuild or reset: the log's producer state is complete and can be journaled again."""
         self.recorder.restate(log, now)
         if self.checkpoint is not None:
             self.checkpoint.steady(log.name, out)
@@ -322,14 +330,14 @@ class Committer:
             self._end_round(current, now, out)
 
     def _shares(self) -> list[Share]:
-        """What must become durable for each dirty log, and how: a few files are synced directly, many go through the
-        journal."""
+        """Decide what must become durable for each dirty log, and how. A few files are synced directly; the bytes of
+        many files go through the journal."""
         limits = self.limits
-        found = [(log, log.uncovered()) for log in self.dirty.values() if not log.quarantined]
-        few = sum([len(segments) for _, segments in found]) <= limits.direct_sync_files
-        few = few or self.recorder.size >= 2 * self.recorder.enough
+        uncovered = [(log, log.uncovered()) for log in self.dirty.values() if not log.quarantined]
+        few_files = sum([len(segments) for _, segments in uncovered]) <= limits.direct_sync_files
+        few_files = few_files or self.recorder.size >= 2 * self.recorder.enough
         shares = []
-        for log, segments in found:
+        for log, segments in uncovered:
             covered = []
             before = False
             for segment in segments:
@@ -337,7 +345,7 @@ class Committer:
                 whole = bool(segment.held) and segment.held[0][0] == segment.covered
                 # A journaled range proves all bytes before it durable.  So the segments after one that is synced
                 # directly are synced too.
-                direct = before = before or few or not whole or size > limits.journal_range_bytes_max
+                direct = before = before or few_files or not whole or size > limits.journal_range_bytes_max
                 covered.append(made(Covered, (segment, segment.written, direct)))
             shares.append(made(Share, (log, log.generation, covered, log.written)))
         return shares
@@ -447,7 +455,7 @@ class Committer:
         self.fullness.wake(now, out)
 
     def flush(self, log: Log, out: Out) -> None:
-        """Ask for a background sync of everything written."""
+        """Request a background sync of everything that the log has written."""
         log.flush_asked = log.written
         for segment in log.solid():
             if segment.durable.position < segment.written.position:
@@ -463,7 +471,7 @@ class Committer:
     # Faults --------------------------------------------------------------------------------------------------------
 
     def die(self, why: str, out: Out) -> None:
-        """A write or a sync failed: this directory is never written again (KAFKA-10778)."""
+        """Mark the directory as failed after a write or sync error. It is never written again (KAFKA-10778)."""
         if self.refusal.startswith("dead"):
             return
         self.refusal = f"dead: {why}"
@@ -474,14 +482,14 @@ class Committer:
         out.note("data directory failed", why=why)
 
     def append_refused(self, token: Appended, now: Now, out: Out) -> None:
-        """ENOSPC on a segment."""
+        """Handle ENOSPC on a segment: undo the append, and mark the disk as full."""
         log = self.logs.get(token.name)
         if log is not None:
             log.refused(token, now, out)
         self.fullness.begin(now, out)
 
     def reserve_taken(self, out: Out) -> None:
-        """The disk has room, also for the frames that it refused."""
+        """The reserve file was written, so the disk has free space again, also for the journal frames that failed."""
         self.fullness.taken(out)
         for name in self.recorder.uncut:
             if name in self.logs:
@@ -515,8 +523,9 @@ class Committer:
     # Clean shutdown ------------------------------------------------------------------------------------------------
 
     def close(self, now: Now, out: Out, whole: bool) -> None:
-        """Refuse appends, make everything durable, write the marker if the logs are `whole`, and tell
-        `DirectoryClosed`.  Does nothing after a failure of the directory."""
+        """Reject further appends, make everything durable, and emit `DirectoryClosed`. The clean-shutdown marker is
+        written only if the logs are `whole`, that is, lack no records. Does nothing after a failure of the
+        directory."""
         if self.refusal.startswith("dead") or self.closing:
             return
         self.refusal = "the node is stopping"
@@ -582,8 +591,8 @@ def _is_unsynced(log: Log) -> bool:
 
 
 def files_of(log: Log) -> tuple[FileName, ...]:
-    """Every file a log may have."""
-    found: list[FileName] = []
+    """Return the names of all segment and index files that a log may have."""
+    files: list[FileName] = []
     for segment in log.segments:
-        found += (segment.file, segment.index_file)
-    return tuple(found)
+        files += (segment.file, segment.index_file)
+    return tuple(files)

@@ -1,10 +1,9 @@
-"""Reads the compacted part of a log for a consumer: only the batches that hold a record for it.
+"""This module reads the compacted part of a log for a consumer, and leaves out the batches that have no record for it.
 
-Knows: how far one fetch has searched one log.  Does not know: who reads the files.
+Clients differ in what they do with a batch without records: some fetch the same offset for ever, some grow their
+buffers, and some fail. All of them accept offsets that are simply missing.
+
 Invariant: no record at or after the consumer's offset is left out, and every byte that is returned was checked.
-
-Clients differ in what they do with a batch without records: some ask for the same offset for ever, some grow their
-buffers, some fail.  All of them accept offsets that are simply missing.
 """
 
 from __future__ import annotations
@@ -32,17 +31,22 @@ SLICE_BYTES_MIN: Final = 8192
 
 
 class Sifted(NamedTuple):
-    """As a `Slice`.  `hollow`: it is one batch without a record for the consumer, which only moves its position."""
+    """The batches that were selected for a consumer. The first four fields are those of `reader.Slice`."""
 
     slices: Chunks
     size: int
     first: Offset
     next: Offset
     hollow: bool = False
+    """Whether the result is one batch without a record for the consumer, which only moves its position."""
 
 
 class CompactedRead:
-    """Call `read`.  Pass the bytes of an `Unchecked` to `Log.learn`, then to `learn`, and call `read` again."""
+    """This class tracks how far one fetch has searched one compacted log.
+
+    Call `read`. If it returns `Unchecked`, read those bytes, pass them to `Log.learn` and then to `learn`, and call
+    `read` again.
+    """
 
     __slots__ = ("_asked", "_budget", "_found", "_source", "log", "offset")
 
@@ -60,19 +64,19 @@ class CompactedRead:
         """As `checked.read`.  The result is hollow if no record follows below `upto`, or if the caller is not `patient`
         any more."""
         log, nothing = self.log, Sifted((), 0, self.offset, self.offset)
-        found = self._found
+        sifted = self._found
         if self._source is not None and (log.quarantined or checked.is_stale(log, self._source)):
-            found = None
-        if found is not None and found.next > upto:
-            found = None
-        if found is not None and not (found.hollow and patient and found.next < upto):
-            return found if found.size <= max_bytes or at_least_one else nothing
+            sifted = None
+        if sifted is not None and sifted.next > upto:
+            sifted = None
+        if sifted is not None and not (sifted.hollow and patient and sifted.next < upto):
+            return sifted if sifted.size <= max_bytes or at_least_one else nothing
         self._budget = max_bytes
-        most = log.ledger.limits.recovery_read_bytes
-        if found is None:
-            piece = reader.read(log, self.offset, min(most, max_bytes), upto, at_least_one)
+        read_bytes_max = log.ledger.limits.recovery_read_bytes
+        if sifted is None:
+            piece = reader.read(log, self.offset, min(read_bytes_max, max_bytes), upto, at_least_one)
         else:
-            piece = reader.read(log, found.next, most, upto, True)
+            piece = reader.read(log, sifted.next, read_bytes_max, upto, True)
         if isinstance(piece, Probe):
             return piece
         if not piece.size:
@@ -91,13 +95,13 @@ class CompactedRead:
     def learn(self, probe: Probe | Unchecked, data: bytes, reaches: bool = True) -> None:
         """Choose among the batches that the log has just checked.  `reaches` is the result of `reaching`, if the
         consumer `begins_inside`."""
-        asked = self._asked
-        if asked is None or probe is not asked or self.log.quarantined or checked.is_stale(self.log, asked):
+        pending = self._asked
+        if pending is None or probe is not pending or self.log.quarantined or checked.is_stale(self.log, pending):
             return
         view = memoryview(data)
         ranges: list[list[int]] = []
         size = at = 0
-        after = asked.next
+        after = pending.next
         for at, header in scan(data):
             if not header.count or (at == 0 and not reaches):
                 continue
@@ -109,13 +113,13 @@ class CompactedRead:
                 ranges[-1][1] += header.size
             else:
                 ranges.append([at, at + header.size])
-        self._source = asked
+        self._source = pending
         if not ranges:
             self._found = Sifted((data[at:],), len(data) - at, self.offset, after, hollow=True)
         elif len(ranges) > 1 and size < SLICE_BYTES_MIN * len(ranges):
             self._found = Sifted((b"".join([view[start:stop] for start, stop in ranges]),), size, self.offset, after)
         else:
-            slices = tuple([FileSlice(asked.file, asked.at + start, stop - start) for start, stop in ranges])
+            slices = tuple([FileSlice(pending.file, pending.at + start, stop - start) for start, stop in ranges])
             self._found = Sifted(slices, size, self.offset, after)
 
 

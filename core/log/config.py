@@ -1,6 +1,6 @@
-"""The settings of one log, as the topic's and the broker's configuration give them.
+"""This module defines the settings of one log, which come from the configuration of the topic and the broker.
 
-Knows: Kafka's names, units and defaults.  Does not know: where a setting came from.
+The settings have Kafka's units and defaults.
 """
 
 from enum import IntEnum
@@ -10,7 +10,7 @@ import attrs
 
 
 class Durability(IntEnum):
-    """What an acknowledgement waits for on this node."""
+    """The durability of a log determines what an acknowledgement waits for on this node."""
 
     SYNC = 0
     """Written and synced, by group commit."""
@@ -23,7 +23,7 @@ class Durability(IntEnum):
 
 
 SYNC: Final = Durability.SYNC
-"""The member as a name of its own, for the hot paths: looking it up in the enum costs more than comparing it."""
+"""An alias of `Durability.SYNC` for the hot paths: looking the member up in the enum costs more than comparing it."""
 
 
 NEVER: Final = 2**63 - 1
@@ -31,7 +31,8 @@ NEVER: Final = 2**63 - 1
 
 
 class CompactionConfig(NamedTuple):
-    """`min.cleanable.dirty.ratio`, `min.compaction.lag.ms`, `max.compaction.lag.ms` and `delete.retention.ms`."""
+    """The settings of a compacted log. In order, the fields are `min.cleanable.dirty.ratio`, `min.compaction.lag.ms`,
+    `max.compaction.lag.ms` and `delete.retention.ms`."""
 
     dirty_ratio: float
     lag_ms_min: int
@@ -41,17 +42,18 @@ class CompactionConfig(NamedTuple):
 
 @attrs.frozen(kw_only=True)
 class LogConfig:
-    """All bounds are inclusive; -1 means no bound where Kafka says so."""
+    """This class holds the settings of one log. All bounds are inclusive; -1 means no bound where it does in Kafka."""
 
     durability: Durability = Durability.SYNC
     flush_ms: int = NEVER
-    """A sync is asked for at most this long after a byte was written.  SYNC does not wait for it."""
+    """A sync is requested at most this long after a byte was written. Durability SYNC does not wait for it."""
 
     flush_messages: int = NEVER
-    """A sync is asked for when this many records were written since the last one.  SYNC does not wait for it."""
+    """A sync is requested when this many records were written since the last sync. Durability SYNC does not wait for
+    it."""
 
     flushes: bool = attrs.field(init=False)
-    """Whether either of the two applies."""
+    """Whether `flush_ms` or `flush_messages` applies to this log."""
 
     segment_bytes: int = 1 << 30
     segment_ms: int = 7 * 24 * 3_600_000
@@ -63,7 +65,8 @@ class LogConfig:
     retention_ms: int = 7 * 24 * 3_600_000
     retention_bytes: int = -1
     tiered: bool = False
-    """The log start moves by decisions of the quorum, and the local start by the next two, up to the tiered end."""
+    """Whether the log uses tiered storage. The quorum then moves the log start, and `local_retention_ms` and
+    `local_retention_bytes` move the local start, at most up to the tiered end."""
     local_retention_ms: int = -1
     local_retention_bytes: int = -1
     retention_check_ms: int = 300_000

@@ -1,10 +1,15 @@
-"""Truncates the end of a log: files, marks, epochs and producers go back together.
+"""This module truncates the end of a log, and rolls back its files, positions, leader epochs and producers together.
 
-Knows: what a truncation changes in memory, and what it asks of the disk and the journal.  Does not know: why the log is
-truncated.
-Invariant: bytes that were ever proven durable are removed only after the journal durably records it, and nothing is
-appended until then.  Nothing is appended to a new file while a power cut could restore what was removed from the last
-one.  Afterwards the producers are those of the remaining log, at once or when the files were read again.
+The state in memory changes at once. The order of the changes on the disk matters, because recovery treats missing
+durable bytes as corruption.
+
+Invariants:
+
+* Bytes that were ever proven durable are removed only after the journal durably records the truncation, and nothing is
+  appended until then.
+* Nothing is appended to a new file while a power cut could restore what was removed from the previous file.
+* Afterwards the producer state is that of the remaining log, either at once or when the files have been read again
+  (`rebuild`).
 """
 
 from __future__ import annotations
@@ -39,12 +44,12 @@ def truncate(log: Log, to: Offset, now: Now, out: Out) -> None:
 
     log.generation = next(log.ledger.generations)
     effects: list[Effect] = []
-    gone = log.segments[kept + 1 :]
-    proven = any(segment.covered > 0 for segment in gone)
-    _drop_segments(log, gone, effects)
+    removed = log.segments[kept + 1 :]
+    proven = any(segment.covered > 0 for segment in removed)
+    _drop_segments(log, removed, effects)
     del log.segments[kept + 1 :], log.bases[kept + 1 :]
     log.active = log.segments[-1] if log.segments else None
-    if gone and log.active is not None:
+    if removed and log.active is not None:
         _reopen(log, log.active, effects)
     if log.active is not None and cut is not None:
         proven = proven or cut[0] < log.active.covered

@@ -1,8 +1,10 @@
-"""Removals and truncations of files that wait until the journal durably records them.
+"""This module queues removals and truncations of files until the journal durably records them.
 
-Knows: which frame records each of them, and when it is due.  Does not know: logs, or what a frame is.
-Invariant: nothing is returned before the frame that records it is synced; what is due first comes first, and of items
-due at the same time the one that was added first.
+If a file were changed first, recovery after a crash would take the missing bytes for lost data. So an item passes three
+stages: it is in no journal frame yet, its frame is being synced, and it waits for its due time.
+
+Invariant: no item is returned before the frame that records it is synced. Items are returned in the order of their due
+times, and for equal times in the order in which they were added.
 """
 
 from heapq import heapify, heappop, heappush
@@ -13,17 +15,19 @@ from odradek.core.types import Instant
 
 
 class Doomed(NamedTuple):
-    """`effects` on the files of log `name`, not before `due`.  `cutting`: the log takes no appends until then."""
+    """One deferred item: `effects` on the files of log `name`, which must not be performed before `due`."""
 
     due: Instant
     number: int
     name: str
     effects: tuple[Effect, ...]
     cutting: bool
+    """Whether the log accepts no appends until the effects are emitted."""
 
 
 class DeferredRemovals:
-    """Every method except `withdraw` costs O(1) or O(log n) for each item it touches."""
+    """This class is the queue of deferred items of one data directory. Every method except `withdraw` costs O(1) or
+    O(log n) for each item that it touches."""
 
     __slots__ = ("_counts", "_frames", "_number", "_ready", "_untold", "deadline")
 
@@ -42,7 +46,7 @@ class DeferredRemovals:
         sync."""
 
     def __len__(self) -> int:
-        return len(self._untold) + len(self._ready) + sum(len(found) for found in self._frames.values())
+        return len(self._untold) + len(self._ready) + sum(len(items) for items in self._frames.values())
 
     def add(self, due: Instant, name: str, effects: tuple[Effect, ...], cutting: bool = False) -> None:
         """Add an item, which the next frame will record."""
@@ -62,12 +66,12 @@ class DeferredRemovals:
         if self._counts.pop(name, 0) == 0:
             return []
         waiting = [self._untold, self._ready, *self._frames.values()]
-        found = [doomed for items in waiting for doomed in items if doomed.name == name]
+        withdrawn = [doomed for items in waiting for doomed in items if doomed.name == name]
         for items in waiting:
             items[:] = [doomed for doomed in items if doomed.name != name]
         heapify(self._ready)
         self._reordered()
-        return sorted(found, key=lambda doomed: doomed.number)
+        return sorted(withdrawn, key=lambda doomed: doomed.number)
 
     def told(self, sequence: int) -> None:
         """Frame `sequence` was written, and records everything added so far."""
@@ -76,7 +80,7 @@ class DeferredRemovals:
             self._untold = []
 
     def untold(self, sequence: int) -> None:
-        """Frame `sequence` was refused: the next one records its items."""
+        """The write of frame `sequence` failed, so the next frame must record its items."""
         self._untold = self._frames.pop(sequence, []) + self._untold
 
     def synced(self, sequence: int) -> None:
@@ -93,14 +97,14 @@ class DeferredRemovals:
 
     def take(self, now: Instant, early: bool = False) -> list[Doomed]:
         """Take out the items that are due, in order; with `early` also those whose time has not come."""
-        found = []
+        due = []
         while self._ready and (early or self._ready[0].due <= now):
-            doomed = heappop(self._ready)
+            item = heappop(self._ready)
             self._reordered()
-            found.append(doomed)
-            left = self._counts[doomed.name] - 1
+            due.append(item)
+            left = self._counts[item.name] - 1
             if left:
-                self._counts[doomed.name] = left
+                self._counts[item.name] = left
             else:
-                del self._counts[doomed.name]
-        return found
+                del self._counts[item.name]
+        return due

@@ -1,7 +1,6 @@
-"""Where each leader epoch of a log begins.
+"""This module records the offset at which each leader epoch of a log begins.
 
-Knows: (epoch, first offset) pairs.  Does not know: which node was the leader.
-Invariant: epochs ascend strictly, and offsets never fall; epoch 0 counts like any other (KAFKA-10432).
+Invariant: epochs ascend strictly, and offsets never fall. Epoch 0 counts like any other (KAFKA-10432).
 """
 
 from bisect import bisect_right

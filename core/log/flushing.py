@@ -1,7 +1,6 @@
-"""When each log must be flushed, the earliest first.
+"""This module schedules the background flushes of logs.
 
-Knows: one instant for each waiting log.  Does not know: what a flush is.
-Invariant: the head of the heap is the earliest instant of a waiting log.  Outdated entries lie behind it, and are
+Invariant: the head of the heap is the earliest flush time of a waiting log. Outdated entries lie behind it, and are
 removed when they reach the head.
 """
 
@@ -11,7 +10,8 @@ from odradek.core.types import Instant
 
 
 class FlushTimes:
-    """`deadline` is O(1); everything else O(log n)."""
+    """This class is a priority queue with one flush time for each waiting log. Reading `deadline` is O(1); everything
+    else is O(log n)."""
 
     __slots__ = ("_heap", "by_name", "deadline")
 
@@ -19,9 +19,10 @@ class FlushTimes:
         self.by_name: dict[str, Instant] = {}
         self._heap: list[tuple[Instant, str]] = []
         self.deadline: Instant | None = None
+        """The earliest flush time; None if no log is waiting."""
 
     def ask(self, name: str, at: Instant) -> None:
-        """Flush `name` at `at`, or earlier if that was asked for."""
+        """Schedule a flush of log `name` at time `at`, unless an earlier flush is scheduled."""
         before = self.by_name.get(name)
         if before is None or at < before:
             self.by_name[name] = at
@@ -34,14 +35,14 @@ class FlushTimes:
 
     def take(self, now: Instant) -> list[str]:
         """Take out the logs that are due, the earliest first."""
-        found = []
+        due = []
         while self._heap and self._heap[0][0] <= now:
             at, name = heappop(self._heap)
             if self.by_name.get(name) == at:
                 del self.by_name[name]
-                found.append(name)
+                due.append(name)
         self._prune()
-        return found
+        return due
 
     def _prune(self) -> None:
         while self._heap and self.by_name.get(self._heap[0][1]) != self._heap[0][0]:

@@ -1,7 +1,6 @@
-"""Appending as a follower: whole batches as their leader wrote them.
+"""This module appends batches to a follower's log, exactly as the leader wrote them.
 
-Knows: what a batch must be to follow the log's last one.  Does not know: leaders, fetches, what was asked for.
-Invariant: nothing changes unless every batch is accepted; offsets have no gap, and epochs never fall.
+Invariant: nothing changes unless every batch is accepted. Offsets have no gap, and leader epochs never fall.
 """
 
 from __future__ import annotations

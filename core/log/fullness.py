@@ -1,7 +1,10 @@
-"""A full disk, and the reserve file that is removed to make room.
+"""This module handles a full disk by means of a reserve file.
 
-Knows: whether ordinary appends find room, and when to try again.  Does not know: which append found none.
-Invariant: `full` ends only when the whole reserve and some more could be written, which proves that there is room.
+At the first ENOSPC the reserve file is removed, which frees space for the journal and the system logs. Ordinary appends
+are rejected from then on, and writing the reserve is retried at intervals.
+
+Invariant: `full` ends only when the whole reserve and some headroom could be written, which proves that there is free
+space.
 """
 
 from typing import Final
@@ -17,12 +20,12 @@ from odradek.core.types import MS, Buffer, FileName, Instant, Now
 RESERVE: Final[FileName] = "reserve"
 
 HEADROOM_DIVISOR: Final = 4
-"""A full disk must take the reserve and this part of it on top.  The reserve alone fits as soon as it was removed, and
-would leave no byte for records."""
+"""A full disk must accept the reserve plus the reserve divided by this number. The reserve alone fits as soon as it was
+removed, and would leave no byte for records."""
 
 CALM_RETRIES: Final = 4
-"""The operator is told that there is room when every append found some for this many times `full_retry_ms`: removing
-the reserve alone makes room for a few appends."""
+"""Free space is reported to the operator only when no append has failed for this many times `full_retry_ms`. Removing
+the reserve alone frees enough space for a few appends."""
 
 FULL: Final = (
     "the disk is full: records are refused until there is room, and can still be read; free some space, or lower the"
@@ -32,8 +35,8 @@ ROOM: Final = "the disk has room again: records are accepted"
 
 
 class Fullness:
-    """The reserve has `limits.disk_reserve_bytes`.  While the disk is full, writing it is tried every
-    `full_retry_ms`."""
+    """This class tracks whether the disk is full, and manages the reserve file of `limits.disk_reserve_bytes`. While
+    the disk is full, it tries to write the reserve every `full_retry_ms`."""
 
     __slots__ = ("_limits", "_tried", "full", "held", "retry_due", "scarce")
 
@@ -43,10 +46,10 @@ class Fullness:
         self.held = False
         """Whether the reserve file is complete."""
         self.retry_due: Instant | None = None
-        """When to try the reserve again; or, if there is room, when to tell the operator so."""
+        """When to try writing the reserve again; or, if the disk is no longer full, when to report that."""
         self._tried: Instant = 0
         self.scarce = False
-        """From the first append that found no room until the operator is told that there is room again."""
+        """True from the first ENOSPC until free space is reported to the operator."""
 
     @property
     def _reserve_file_bytes(self) -> int:
@@ -59,7 +62,7 @@ class Fullness:
         return max(0, free_bytes - self._limits.disk_reserve_bytes) if self.full else free_bytes
 
     def begin(self, now: Now, out: Out) -> None:
-        """An append found no room."""
+        """Handle ENOSPC on an append: mark the disk as full, and remove the reserve file."""
         if self.retry_due is None or not self.full:
             self.retry_due = now.mono + self._limits.full_retry_ms * MS
         if self.full:
@@ -105,7 +108,7 @@ class Fullness:
             out.tell(SpaceChanged(False))
 
     def refused(self, now: Now, out: Out) -> None:
-        """There is no room for the reserve yet."""
+        """Handle ENOSPC on the reserve file: remove what was written of it, and try again later."""
         out.do(Truncate(RESERVE, 0, Dropped("", RESERVE)))
         out.do(Remove(RESERVE, Dropped("", RESERVE)))
         if not self.full:

@@ -1,8 +1,9 @@
-"""The sparse index of one segment: some batch boundaries, each with the largest timestamp before it.
+"""This module implements the sparse index of one segment, which serves lookups both by offset and by time.
 
-Knows: offsets, positions and times of some batches.  Does not know: how dense it is.  A lookup finds the last entry
-before the goal, and the caller searches on from there: a lost index costs time, but no result is wrong.
-Invariant: all three columns ascend; entry 0 is (base offset, 0, -1).
+An entry is a batch boundary, with the largest timestamp before it. A lookup finds the last entry before its goal, and
+the caller searches on from there. So the index may have any density: a lost index costs time, but no result is wrong.
+
+Invariant: all three columns ascend, and entry 0 is (base offset, 0, -1).
 """
 
 import struct
@@ -29,7 +30,7 @@ class IndexEntry(NamedTuple):
 
 
 class Summary(NamedTuple):
-    """What is known of a segment without reading it."""
+    """A summary holds what is known of a segment without reading it. Its fields are those of `Segment`."""
 
     base: Offset
     size: int
@@ -41,7 +42,7 @@ class Summary(NamedTuple):
 
 
 class Index:
-    """Three columns of 64-bit numbers."""
+    """An index stores its entries in three parallel columns of 64-bit numbers: offsets, positions and timestamps."""
 
     __slots__ = ("offsets", "positions", "times")
 

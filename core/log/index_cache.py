@@ -1,12 +1,11 @@
-"""Which closed segments keep their index in memory: those used recently, up to a bound in bytes.
+"""This module decides which closed segments keep their index in memory: the recently used ones, up to a bound in bytes.
 
-Knows: segments, and the size of their indexes.  Does not know: readers; they set `index_used`.
-Invariant: `size` is the sum of the listed indexes, and at most `most` bytes, or one index larger than that.  An index
-without a file is never dropped.
-
-Finding an offset takes several reads, and other readers may evict an index or a probed range between two of them.  So
+Finding an offset takes several reads, and other readers may evict an index or a probed range between two of them. So
 that readers cannot undo each other's progress for ever, the cache also keeps the result of each recent read for the
 offset that it was made for: a `Landmark`.
+
+Invariant: `size` is the sum of the listed indexes. It is at most `most` bytes, unless a single index is larger than
+that. An index without a file is never dropped.
 """
 
 from typing import Final, NamedTuple
@@ -34,12 +33,14 @@ class Landmark(NamedTuple):
 
 
 class IndexCache:
-    """A clock cache: an index that was used since the last look is spared once."""
+    """This cache evicts indexes by the clock algorithm. Readers set `Segment.index_used`, and an index with that flag
+    is spared once."""
 
     __slots__ = ("_held", "landmarks", "landmarks_max", "most", "size")
 
     def __init__(self, most: int) -> None:
         self.most = most
+        """The bound on `size`, in bytes."""
         self.size = 0
         self._held: dict[tuple[str, Offset], tuple[Segment, int]] = {}
         """(Segment, bytes of its index when it was added), in the order of the clock's hand."""
@@ -76,9 +77,9 @@ class IndexCache:
     def forget(self, name: str, segments: list[Segment]) -> None:
         """These segments, or their indexes, no longer exist."""
         for segment in segments:
-            found = self._held.pop((name, segment.base), None)
-            if found is not None:
-                self.size -= found[1]
+            entry = self._held.pop((name, segment.base), None)
+            if entry is not None:
+                self.size -= entry[1]
 
     def _turn(self) -> None:
         key = next(iter(self._held))

@@ -1,6 +1,5 @@
-"""The files that a data directory was found to hold, by log.
+"""This module lists the names and sizes of the files in a data directory, grouped by log.
 
-Knows: names and sizes.  Does not know: contents.
 Invariant: the cost of an operation on one log depends on the files of that log only, however many others there are.
 """
 
@@ -25,7 +24,7 @@ def revision_of(file: FileName) -> int:
 
 
 class Inventory:
-    """Kept up to date while recovery writes."""
+    """The inventory is the listing of a data directory. Recovery updates it whenever it changes a file."""
 
     __slots__ = ("_by_log", "_sizes")
 
@@ -84,5 +83,5 @@ class Inventory:
 
     def bases(self, name: str) -> list[Offset]:
         """Base offsets of a log's segment files, ascending."""
-        found = (FILE_NAME.fullmatch(file) for file in self._by_log.get(name, ()))
-        return sorted(int(match[2]) for match in found if match is not None and match[3] == "log")
+        matches = (FILE_NAME.fullmatch(file) for file in self._by_log.get(name, ()))
+        return sorted(int(match[2]) for match in matches if match is not None and match[3] == "log")

@@ -1,16 +1,21 @@
-"""The format of the commit journal: frames of entries about the files of a data directory.
+"""This module defines the format of the commit journal: frames of entries about the files of a data directory.
 
-Knows: bytes.  Does not know: when a frame is written, or what its entries cause (`commit`, `replay`).
+`commit` decides when a frame is written, and `replay` interprets the entries. A frame has this layout, big-endian:
+
+    magic 4s | salt i64 | sequence i64 | payload bytes u32 | CRC-32C u32 | payload
+
+The CRC covers salt, sequence, length and payload. The salt is a random number of this journal, so that bytes that a
+client sent can never be taken for a frame. The payload is a series of entries:
+
+    kind u8 | name bytes u16 | base i64 | position i64 | data bytes u32 | name | data
+
+The sequence ascends. With bit 62 set it also names the earlier frame that was durable when this one was written:
+
+    0 1 | number of the frame, 46 bits | frames since the durable one, 16 bits; 0 if there is none
+
+A power cut tears only frames that were not durable, so this distinguishes damage from a tear (`specs/Journal.tla`).
+
 Invariant: a frame is accepted as a whole or not at all; `parse` returns no entry of a frame whose CRC is wrong.
-
-A frame, big-endian:      magic 4s | salt i64 | sequence i64 | payload bytes u32 | CRC-32C u32 | payload
-The CRC covers salt, sequence, length and payload.  The salt is a random number of this journal, so that bytes that a
-client sent can never be taken for a frame.  The payload is entries:
-                          kind u8 | name bytes u16 | base i64 | position i64 | data bytes u32 | name | data
-
-The sequence ascends.  With bit 62 set it also says which earlier frame was durable when this one was written:
-                          0 1 | number of the frame, 46 bits | frames since that one, 16 bits; 0 if there is none
-A power cut tears only frames that were not durable, so this tells damage from a tear (`specs/Journal.tla`).
 """
 
 import re
@@ -65,19 +70,22 @@ class JournalEntry(NamedTuple):
 
 
 class Frame(NamedTuple):
-    """`size` bytes in `chunks`."""
+    """An encoded frame, as `chunks` of `size` bytes in total."""
 
     chunks: tuple[Buffer, ...]
     size: int
 
 
 class Parsed(NamedTuple):
-    """`torn`: the last frame is not whole.  `rotten`: whole frames follow one that is not."""
+    """The result of parsing one journal file."""
 
     entries: list[JournalEntry]
     end: int
+    """The file position after the last whole frame."""
     torn: bool
+    """Whether the last frame is not whole."""
     rotten: bool
+    """Whether whole frames follow a frame that is not whole."""
     damaged: bool = False
     """A frame is not whole although a later one says that it was durable: no crash explains that."""
     garbled: bool = False
@@ -133,8 +141,8 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
     before_gap: int | None = None
     headless = True
     while at < len(view):
-        found = _frame_at(view, at, salt, last)
-        if found is None:
+        whole_frame = _frame_at(view, at, salt, last)
+        if whole_frame is None:
             torn = True
             following = _next_frame(data, view, at + 1, salt, last)
             if following is None:
@@ -143,7 +151,7 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
                 before_gap = _numbers(last)[0]
             at = following
             continue
-        last, payload = found
+        last, payload = whole_frame
         headless = headless and at > 0
         damaged = damaged or (before_gap is not None and _numbers(last)[1] > before_gap)
         (take or entries.extend)(list(_entries(payload)))

@@ -1,9 +1,9 @@
-"""One partition's log: appending, rolling, truncation and retention; how far it is written, and how far it is durable.
+"""This module implements the log of one partition: appends, segment rolls, truncation and retention.
 
-Knows: its segments, epochs and producers.  Does not know: replicas, requests, when the disk is synced (`commit`).
+A record passes three offsets. Below `end` it is accepted in memory, with its producer and epoch; below `written` it is
+in the page cache; below `durable` it is synced, in a segment or in the journal (`commit` decides when).
+
 Invariant: start <= end, durable <= written <= end; segments ascend, and each ends at or before the base of the next.
-In memory only: end, producers, epochs.  Below `written`: in the page cache.  Below `durable`: synced, in a segment or
-in the journal.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class LogDirectory(Protocol):
 
 
 class Log:
-    """`name` is the log's directory.  Created by `Store.create` or `Store.open` only."""
+    """A log holds one partition's segments in the folder `name`. Only `Store.create` and `Store.open` create one."""
 
     __slots__ = (
         "active",
@@ -122,10 +122,10 @@ class Log:
         self.start: Offset = start
         """The local start: no record before it is on this disk.  Unless the log is tiered, it is the log start."""
         self.tier: Tier | None = None
-        """What the quorum has decided to be in the object store, and who reads it."""
+        """The part of the log that is in the object store, as the quorum has decided. `remote` reads it."""
         self.remote: RemoteRecords | None = None
         self.kept_start: Offset = start
-        """The smallest log start that a power cut could restore; `StartKept` is told when it moves."""
+        """The smallest log start that a power cut could restore; `StartKept` is emitted when it moves."""
         self.end: Offset = start
         """The next offset."""
         self.written: Offset = start
@@ -135,7 +135,7 @@ class Log:
         self.committed: Offset = start
         """The log is not expected to be truncated below this offset.  Its replica sets it from the high watermark."""
         self.flush_asked: Offset = start
-        """A sync was asked for everything written before this offset, unless the log was truncated since."""
+        """A sync was requested for everything written before this offset, unless the log was truncated since."""
         self.extent: tuple[Offset, Offset] = (0, 0)
         """While the log is quarantined: its start and its end before the damage, as far as they are known."""
         self.quarantined = ""
@@ -295,7 +295,7 @@ class Log:
         return first
 
     def write_staged(self, out: Out) -> None:
-        """Ask for one `Append` of the staged batches, if there are any."""
+        """Emit one `Append` for the staged batches, if there are any."""
         batches, segment = self.staged, self.active
         if not batches:
             return
@@ -498,17 +498,17 @@ class Log:
     def uncertified(self) -> list[Segment]:
         """The segments for the next certificates: from where the last certificates ended, up to and including the first
         one with bytes that neither its file nor the journal covers."""
-        found = []
+        segments = []
         for segment in self.segments[bisect_left(self.bases, self.certified_base) :]:
-            found.append(segment)
+            segments.append(segment)
             if segment.covered < segment.size:
                 break
-        if found:
+        if segments:
             # Bytes that only this journal covers are synced later, and certified then: the next journal has no other
             # proof of them.
-            unsynced = (segment for segment in found if segment.durable.position < segment.size)
-            self.certified_base = next(unsynced, found[-1]).base
-        return [segment for segment in found if segment.durable.position > 0]
+            unsynced = (segment for segment in segments if segment.durable.position < segment.size)
+            self.certified_base = next(unsynced, segments[-1]).base
+        return [segment for segment in segments if segment.durable.position > 0]
 
     def certify_anew(self) -> None:
         """A new journal begins: the segments that are not durable in their own files yet are certified again when they
@@ -563,7 +563,7 @@ class Log:
         return reader.read(self, offset, max_bytes, upto, at_least_one)
 
     def learn(self, probe: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
-        """Take the bytes that a `Read` of the probe's range returned.  Then repeat the call that returned the probe."""
+        """Process the bytes that were read for `probe`. The caller then repeats the call that returned the probe."""
         if self.remote is not None and probe.file.startswith(CACHE):
             self.remote.learn(probe, data, now, out)
         elif isinstance(probe, Unchecked):

@@ -1,7 +1,9 @@
-"""Finds the record that a timestamp refers to.
+"""This module finds a record by its timestamp, as ListOffsets requires.
 
-Knows: how to narrow a search by segment, index entry and batch down to one record.  Does not know: who reads the file.
-Invariant: every result lies in [log start, upto); records are used only if their batch has the right CRC.
+The search narrows from segment to index entry to batch, and finally to one record. It reads no file itself: it returns
+the range that the caller must read.
+
+Invariant: every result lies in [log start, upto). Records are used only if their batch has the right CRC.
 """
 
 from __future__ import annotations
@@ -45,11 +47,12 @@ class CandidateBatch(NamedTuple):
 
 
 class TimeLookup:
-    """Call `next`, until it returns a `FoundRecord` or None.  If it returns a `Probe`, read the bytes that this asks
-    for, and pass them to `learn`.  If it returns a `CandidateBatch`, pass the result of its search to `searched`.
+    """A time lookup is one search in progress for the first record with the timestamp `target` or a later one.
 
-    With `target` None it searches for the largest timestamp: first for its value, then for the first record that has
-    it.
+    Call `next` until it returns a `FoundRecord` or None. If it returns a `Probe`, read that range and pass the bytes to
+    `learn`. If it returns a `CandidateBatch`, pass the result of its `search` to `searched`.
+
+    If `target` is None, the lookup first finds the largest timestamp, and then the first record that has it.
     """
 
     __slots__ = (
@@ -78,7 +81,7 @@ class TimeLookup:
         self._answer: FoundRecord | None = None
         self._candidate: CandidateBatch | None = None
         self._generation = log.generation
-        """That of the log when the candidate was read."""
+        """The generation that the log had when the candidate batch was read."""
         self._base: Offset = -1
         """Base of the segment that is being searched; -1 before the first."""
         self._file = ""
@@ -86,8 +89,11 @@ class TimeLookup:
         self._want = 0
         """Bytes that the current batch needs, if it did not fit into a probe."""
         self._step = log.config.index_interval_bytes
+        """The size of a read in bytes. It doubles with each probe, up to a limit."""
         self._seek_best = target is None
+        """Whether the lookup is still searching for the value of the largest timestamp."""
         self._best: WallMs = NO_TIMESTAMP
+        """The largest timestamp found so far."""
         self._trust = True
         """Whether to trust the largest timestamps of segments; after a truncation they may be too large."""
 

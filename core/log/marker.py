@@ -1,12 +1,14 @@
-"""The file that records how the last run on a data directory ended, and the state of its logs.
+"""This module encodes the clean-shutdown marker, the file that records how the last run on a data directory ended.
 
-Knows: its contents.  Does not know: what they are used for.
+The file has one of three contents:
+
+    clean …       The node stopped in order.  The state of all logs follows.
+    open BOOT     The node runs, or was killed.  If the system has not restarted since (BOOT identifies the boot), the
+                  logs hold everything that they acknowledged: the page cache survives a killed process.
+    open          The node runs, or was killed.  An earlier run may have lost records, and this has not been reported
+                  to the cluster yet.
+
 Invariant: "clean" is durably replaced by "open" before anything is loaded (KAFKA-10471), and so before the first write.
-
-    clean …       the node stopped in order: the state of all logs
-    open BOOT     the node runs, or was killed.  If the system has not restarted since (BOOT identifies the boot), the
-                  logs hold everything that they acknowledged: the page cache survives a killed process
-    open          the same, but an earlier run may have lost records, and the cluster was not told yet
 """
 
 import struct

@@ -1,7 +1,7 @@
-"""The bound on the producers that all logs of a data directory remember together.
+"""This module bounds the number of producers that all logs of a data directory remember together.
 
-Knows: how many each log has.  Does not know: which of them matter.
-Invariant: at most `limit` and one hundredth more.  A log with few producers loses none because another log has many.
+Invariant: the total exceeds `limit` by at most one hundredth. A log with few producers loses none because another log
+has many.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ SLACK: Final = 100
 
 
 class ProducerBudget:
-    """`fresh` counts the producers added since the last count; removed ones are noticed by the next count."""
+    """The budget counts the producers of all logs from time to time, and evicts idle ones above `limit`."""
 
     __slots__ = ("_logs", "fresh", "limit", "spare")
 
@@ -26,19 +26,20 @@ class ProducerBudget:
         self._logs = logs
         self.limit = limit
         self.fresh = 0
+        """The number of producers added since the last count. Removed producers are noticed by the next count."""
         self.spare = limit
         """`enforce` must be called when `fresh` is larger than this."""
 
     def enforce(self, out: Out) -> None:
-        """Count the producers.  If there are too many, the logs with the most forget those unused for longest."""
+        """Count the producers. If there are too many, the logs with the most forget their least recently used ones."""
         slack = max(1, self.limit // SLACK)
         counts = {name: len(log.producers) for name, log in self._logs.items()}
         total = sum(counts.values())
         if total > self.limit:
-            most = fair_share(list(counts.values()), self.limit - slack)
+            cap = fair_share(list(counts.values()), self.limit - slack)
             for name, count in counts.items():
-                if count > most:
-                    gone = self._logs[name].producers.forget_oldest(count - most)
+                if count > cap:
+                    gone = self._logs[name].producers.forget_oldest(count - cap)
                     total -= gone
                     text = "idle producers forgotten before they expired, there are too many"
                     out.note(text, level="warning", log=name, forgotten=gone, known=count - gone, bound=self.limit)
@@ -47,7 +48,7 @@ class ProducerBudget:
 
 
 def fair_share(counts: list[int], total: int) -> int:
-    """The largest bound for each count with which the sum is `total` or less."""
+    """Return the largest cap such that the sum of the capped `counts` is at most `total`."""
     left = total
     for done, count in enumerate(sorted(counts)):
         share = left // (len(counts) - done)

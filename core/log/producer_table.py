@@ -1,8 +1,9 @@
-"""What one partition remembers of its producers, in memory and as a snapshot.
+"""This module stores the producer states of one partition, in memory and as a snapshot.
 
-Knows: how a producer's state is packed.  Does not know: what a state means for a batch (`producers`).
-Invariant: only the few producers used last are objects; the others are held as the bytes of a snapshot.  So a million
-idle producers take 250 MB at most, and a snapshot does not have to pack them.
+`producers` has the rules that check a batch against a state.
+
+Invariant: only the few most recently used producers are Python objects; the others are held as the bytes that they have
+in a snapshot. So a million idle producers take 250 MB at most, and a snapshot does not have to pack them.
 """
 
 import struct
@@ -49,22 +50,25 @@ class Producer(NamedTuple):
 
 
 class ProducerTable(Mapping[int, Producer]):
-    """Producers by id, the one unused for longest first, except those with an open transaction."""
+    """The table maps producer ids to states. It is ordered by last use, the least recently used first; producers with
+    an open transaction are exempt from that order."""
 
     __slots__ = ("_asleep", "_awake", "_awake_max", "appendix")
 
     def __init__(self, awake_max: int = AWAKE_MAX) -> None:
         self._awake_max = awake_max
         self._awake: dict[int, Producer] = {}
+        """The producers that are held as objects: the recently used ones, and all with an open transaction."""
         self._asleep: dict[int, bytes] = {}
+        """All other producers, packed as in a snapshot."""
         self.appendix = b""
         """What followed the producers in the snapshot that this table was decoded from."""
 
     def __getitem__(self, producer_id: int) -> Producer:
-        found = self.find(producer_id)
-        if found is None:
+        state = self.find(producer_id)
+        if state is None:
             raise KeyError(producer_id)
-        return found
+        return state
 
     def __contains__(self, producer_id: object) -> bool:
         return producer_id in self._awake or producer_id in self._asleep
@@ -78,10 +82,10 @@ class ProducerTable(Mapping[int, Producer]):
 
     def find(self, producer_id: int) -> Producer | None:
         """The producer's state, None for one that is not known."""
-        found = self._awake.get(producer_id)
-        if found is None and (packed := self._asleep.get(producer_id)) is not None:
+        state = self._awake.get(producer_id)
+        if state is None and (packed := self._asleep.get(producer_id)) is not None:
             return _unpacked(packed)
-        return found
+        return state
 
     def put(self, producer_id: int, state: Producer) -> bool:
         """Store the state of the producer that was used last.  Returns whether it is new."""
@@ -122,20 +126,20 @@ class ProducerTable(Mapping[int, Producer]):
 
     def in_transactions(self) -> dict[int, Producer]:
         """The producers with an open transaction."""
-        return {one: state for one, state in self._awake.items() if state.txn_first != NO_OFFSET}
+        return {producer_id: state for producer_id, state in self._awake.items() if state.txn_first != NO_OFFSET}
 
     def older_than(self, timestamp: WallMs) -> list[int]:
         """Producers whose newest record is older than `timestamp`, and that have no open transaction."""
         read = _TIMESTAMP.unpack_from
-        found = [one for one, packed in self._asleep.items() if read(packed, _TIMESTAMP_AT)[0] < timestamp]
+        expired = [one for one, packed in self._asleep.items() if read(packed, _TIMESTAMP_AT)[0] < timestamp]
         for one, state in self._awake.items():
             if state.timestamp < timestamp and state.txn_first == NO_OFFSET:
-                found.append(one)
-        return found
+                expired.append(one)
+        return expired
 
     def oldest(self, count: int) -> list[int]:
-        """Up to `count` producers without an open transaction, those unused for longest."""
-        idle = (one for one, state in self._awake.items() if state.txn_first == NO_OFFSET)
+        """Return up to `count` of the least recently used producers that have no open transaction."""
+        idle = (producer_id for producer_id, state in self._awake.items() if state.txn_first == NO_OFFSET)
         return list(islice(chain(self._asleep, idle), count))
 
     def encode(self, offset: Offset, appendix: bytes = b"") -> bytes:

@@ -1,7 +1,9 @@
-"""The transactions of one partition: those that bound its last stable offset, and those that were aborted.
+"""This module tracks the transactions of one partition, and encodes and decodes transaction markers.
 
-Knows: first offsets and markers, and the bytes of a marker.  Does not know: coordinators, sequences, files.
-Invariant: the state equals that of replaying the log, on leaders and followers alike.  A transaction bounds the last
+Open transactions bound the last stable offset. Aborted transactions are kept for the responses to read_committed
+fetches.
+
+Invariant: the state equals that of replaying the log, on leaders and followers alike. A transaction bounds the last
 stable offset until its marker is below the high watermark (KIP-98).
 """
 
@@ -59,7 +61,7 @@ class TxnMarker(NamedTuple):
 
 
 class TxnOutcome(NamedTuple):
-    """What the record of a marker says."""
+    """The content of a marker's record: commit or abort, and the epoch of the coordinator."""
 
     commit: bool
     coordinator_epoch: int
@@ -107,16 +109,17 @@ def outcome_in(record: Record) -> TxnOutcome | None:
 
 
 class PartitionTxns:
-    """`open`: the first offset of each open transaction by producer id, ascending.  `ended`: (first offset, marker) of
-    those whose markers may not be committed yet, by marker.  An aborted transaction takes 32 bytes until its marker is
-    deleted."""
+    """This class holds the open, the recently ended and the aborted transactions of one partition."""
 
     __slots__ = ("_aborted", "ended", "open")
 
     def __init__(self) -> None:
         self.open: dict[int, Offset] = {}
+        """The first offset of each open transaction by producer id, in ascending order of offsets."""
         self.ended: list[tuple[Offset, Offset]] = []
+        """(First offset, marker offset) of the transactions whose markers may not be committed yet, in marker order."""
         self._aborted = bytearray()
+        """The aborted transactions in marker order. Each takes 32 bytes until its marker is deleted."""
 
     def stable(self, high: Offset) -> Offset:
         """The last stable offset under this high watermark."""
@@ -132,14 +135,14 @@ class PartitionTxns:
     def aborted(self, first: Offset, upto: Offset) -> list[Aborted]:
         """The aborted transactions that begin below `upto` and end at `first` or later, by marker."""
         index = self._aborted
-        found: list[Aborted] = []
+        transactions: list[Aborted] = []
         for at in range(self._position(first) if index else 0, len(index), _ABORTED.size):
             producer_id, began, marker, later = _ABORTED.unpack_from(index, at)
             if began < upto:
-                found.append(Aborted(producer_id, began, marker))
+                transactions.append(Aborted(producer_id, began, marker))
             if later >= upto:
                 break
-        return found
+        return transactions
 
     def end(self, producer_id: int, marker: Offset, aborted: bool, committed: Offset) -> None:
         """A marker ends the open transaction of this producer.  The log is committed below `committed`."""

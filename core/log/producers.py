@@ -1,7 +1,10 @@
-"""The producers of one partition: their last batches, by which a retry is recognised.
+"""This module tracks the idempotent and transactional producers of one partition, so that retries are recognised.
 
-Knows: for each producer id its epoch, its last five batches and its transaction.  Does not know: files, durability.
-Invariant: the state equals that of replaying the log from its start, except for producers that were forgotten.  `undo`
+For each producer id it keeps the epoch, the last five batches and the open transaction. The state changes when a batch
+is appended, before the write is complete. An append can still fail or be truncated, so the previous states are kept in
+an undo list.
+
+Invariant: the state equals that of replaying the log from its start, except for producers that were forgotten. `undo`
 restores exactly the state before an append that was undone, but no producer that was forgotten since.
 """
 
@@ -21,7 +24,8 @@ BATCHES_KEPT: Final = 5
 
 
 class Duplicate(NamedTuple):
-    """The append was a retry: answer with the result of the first attempt.  Nothing was changed."""
+    """The offsets and timestamp of a batch that was appended earlier. A retry of that batch gets them in its response,
+    and changes nothing."""
 
     first: Offset
     last: Offset
@@ -29,13 +33,16 @@ class Duplicate(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """A batch that was not appended: Recognise (a duplicate) or Refuse of `specs/IdempotentProducer.tla`."""
+    """The outcome for a batch that was not appended. It corresponds to the action Recognise (`duplicate` is set) or
+    Refuse of `specs/IdempotentProducer.tla`."""
 
     header: Header
     duplicate: Duplicate | None
 
 
 class _Undo(NamedTuple):
+    """The state that a producer had before the batch that was appended at log end `end_before`."""
+
     end_before: Offset
     producer_id: int
     before: Producer | None
@@ -43,7 +50,8 @@ class _Undo(NamedTuple):
 
 _UNKNOWN: Final = Producer(NO_EPOCH, (), -1)
 _PARTIAL: Final = b"P"
-"""In a snapshot it follows the transactions, whose size is even."""
+"""The last byte of a snapshot's appendix if the state is `partial`. The encoded transactions before it have an even
+size, so an odd size shows that the byte is present."""
 
 
 def check(header: Header, producer: Producer | None) -> Duplicate | None:
@@ -119,8 +127,8 @@ def after_control(header: Header, producer: Producer | None) -> Producer:
 
 
 class Producers:
-    """All producers of one partition.  They are forgotten when they expire, or when the `budget` requires it.  Without
-    a budget they are not counted."""
+    """This class holds the state of all producers of one partition. A producer is forgotten when it expires, or when
+    the directory's `budget` requires it. Without a budget, producers are not counted."""
 
     __slots__ = ("_undo", "awake_max", "budget", "floor", "partial", "table", "txns", "undo_limit", "verdicts")
 
@@ -139,7 +147,7 @@ class Producers:
         """A list that collects the verdicts, or None.  The simulator puts it here, and empties it."""
 
     def judged(self, header: Header, duplicate: Duplicate | None) -> None:
-        """A client's batch was not appended."""
+        """Record that a client's batch was rejected or was a duplicate, if the simulator collects verdicts."""
         if self.verdicts is not None:
             self.verdicts.append(Verdict(header, duplicate))
 
@@ -148,7 +156,7 @@ class Producers:
 
     @property
     def by_id(self) -> dict[int, Producer]:
-        """A new dict of all producers, the one unused for longest first."""
+        """A new dict of all producers, the least recently used first."""
         return dict(self.table)
 
     @by_id.setter
@@ -159,8 +167,8 @@ class Producers:
         self._find_open()
 
     def _find_open(self) -> None:
-        began = sorted([(state.txn_first, one) for one, state in self.table.in_transactions().items()])
-        self.txns.open = {one: first for first, one in began}
+        began = sorted([(state.txn_first, producer_id) for producer_id, state in self.table.in_transactions().items()])
+        self.txns.open = {producer_id: first for first, producer_id in began}
 
     def get(self, producer_id: int) -> Producer | None:
         return self.table.find(producer_id)
@@ -177,7 +185,8 @@ class Producers:
             self.budget.fresh += len(table)
 
     def snapshot(self, end: Offset) -> bytes:
-        """The state at log end `end`, which `undo` can reach, as `load` takes it; empty if there is none."""
+        """Encode the state at log end `end`, which `undo` must be able to reach. The result is empty if there is no
+        state to store."""
         ended = self.txns.encode(end) + (_PARTIAL if self.partial else b"")
         return self.at(end).encode(end, ended) if ended or len(self.table) else b""
 
@@ -226,7 +235,8 @@ class Producers:
         self.put(producer_id, state, header.base_offset, header.base_offset if written is None else written, committed)
 
     def adopt(self, producer_id: int, uploaded: Producer) -> None:
-        """Add what the snapshot at the tiered end knows of a producer.  Its transaction there has ended since."""
+        """Merge in a producer's state from the snapshot at the tiered end. A transaction that is open in that snapshot
+        has ended since."""
         uploaded, known = uploaded._replace(txn_first=NO_OFFSET), self.table.find(producer_id)
         if self.table.put(producer_id, _continued(uploaded, known)) and self.budget is not None:
             self.budget.fresh += 1
@@ -259,13 +269,17 @@ class Producers:
     def _changed_since(self, end: Offset) -> dict[int, Producer | None]:
         """The earlier states, at log end `end`, of the producers that changed since.  Those forgotten meanwhile are
         left out, unless a transaction of theirs is open again."""
-        found: dict[int, Producer | None] = {}
+        earlier_states: dict[int, Producer | None] = {}
         for end_before, producer_id, before in reversed(self._undo):
             if end_before < end:
                 break
-            if producer_id in found or producer_id in self.table or (before or _UNKNOWN).txn_first != NO_OFFSET:
-                found[producer_id] = before
-        return found
+            if (
+                producer_id in earlier_states
+                or producer_id in self.table
+                or (before or _UNKNOWN).txn_first != NO_OFFSET
+            ):
+                earlier_states[producer_id] = before
+        return earlier_states
 
     def expire(self, before: WallMs) -> int:
         """Forget the producers whose last record is older than `before` and that have no open transaction.  Returns how
@@ -274,7 +288,7 @@ class Producers:
         return self._forget(self.table.older_than(before))
 
     def forget_oldest(self, count: int) -> int:
-        """Forget up to `count` producers, those unused for longest.  Returns how many."""
+        """Forget up to `count` of the least recently used producers. Returns how many were forgotten."""
         return self._forget(self.table.oldest(count))
 
     def _forget(self, gone: list[int]) -> int:
@@ -306,7 +320,9 @@ def _continued(earlier: Producer, later: Producer | None) -> Producer:
     """A state that was made from the end of a log, with the batches of an earlier state that it lacks."""
     if later is None or later.epoch != earlier.epoch:
         return later or earlier
-    older = [one for one in earlier.batches if not later.batches or one.last_offset < later.batches[0].last_offset]
+    older = [
+        batch for batch in earlier.batches if not later.batches or batch.last_offset < later.batches[0].last_offset
+    ]
     return later._replace(batches=(*older, *later.batches)[-BATCHES_KEPT:])
 
 

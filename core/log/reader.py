@@ -1,6 +1,9 @@
-"""Finds where the bytes of an offset lie: returns slices of files, or what must be read first.
+"""This module translates an offset into a range of a segment file, which the driver can send without copying it.
 
-Knows: the boundaries that a log remembers (tail, probed ranges, sparse index).  Does not know: the bytes, or who asks.
+A log remembers only some batch boundaries: those at the tail of a segment, those of recently probed ranges, and those
+in the sparse index. If they suffice, `read` returns a `Slice`. Otherwise it returns a `Probe`: the caller reads that
+range, passes the bytes to `learn`, and calls `read` again.
+
 Invariant: a slice begins with the batch that holds the offset, ends at a batch boundary, and holds nothing at or above
 `upto` and nothing that is not yet written.
 """
@@ -29,18 +32,20 @@ INDEX_FILE_BYTES_MAX: Final = 1 << 30
 
 
 class Slice(NamedTuple):
-    """Whole batches: `size` bytes in `slices`, from the batch that holds `first`; `next` is the offset to read on from.
-    If there are none, `size` is 0."""
+    """A slice is the result of a read: whole batches, given as ranges of files."""
 
     slices: tuple[FileSlice, ...]
     size: int
+    """The bytes of all ranges; 0 if there are no batches."""
     first: Offset
+    """The requested offset, which the first batch holds."""
     next: Offset
+    """The offset at which the next read continues."""
 
 
 class Probe(NamedTuple):
-    """Read `size` bytes of `file` from `at`, pass them to `Log.learn`, and ask again.  Only the log uses the other
-    fields."""
+    """A probe is a disk read that the log needs in order to find a batch boundary. The caller reads `size` bytes of
+    `file` from position `at`, passes them to `Log.learn`, and repeats its call. Only the log uses the other fields."""
 
     file: FileName
     at: int
@@ -97,8 +102,8 @@ def locate(log: Log, offset: Offset) -> Probe | None:
     segment = log.segment_of(offset)
     if segment is None or offset >= log.end or boundary_of(log, segment, offset) is not None:
         return None
-    found = _locate(log, segment, offset)
-    return found if isinstance(found, Probe) else None
+    location = _locate(log, segment, offset)
+    return location if isinstance(location, Probe) else None
 
 
 def boundary_of(log: Log, segment: Segment, offset: Offset) -> tuple[int, Offset] | None:
@@ -160,18 +165,18 @@ def _floor(log: Log, segment: Segment, position: int, upto: Offset) -> tuple[int
     """The last known boundary at or before `position` that has no record at or above `upto` before it."""
     best = segment.index.floor_position(position, upto)
     for window in _windows(log, segment):
-        found = window.floor(position, upto) if window.close > best[0] else None
-        if found is not None and found[0] > best[0]:
-            best = found
+        boundary = window.floor(position, upto) if window.close > best[0] else None
+        if boundary is not None and boundary[0] > best[0]:
+            best = boundary
     return best
 
 
 def _batch_at(log: Log, segment: Segment, position: int, offset: Offset) -> tuple[int, Offset] | None:
     """(End position, end offset) of the batch that begins at `position` and holds `offset`; None if it is not known."""
     for window in _windows(log, segment):
-        found = window.batch_at(position)
-        if found is not None:
-            return found
+        batch_end = window.batch_at(position)
+        if batch_end is not None:
+            return batch_end
     landmark = _landmark(log, segment, offset)
     if landmark is not None and landmark.next is not None and landmark.position == position:
         return landmark.stop, landmark.next
@@ -179,11 +184,11 @@ def _batch_at(log: Log, segment: Segment, position: int, offset: Offset) -> tupl
 
 
 def _windows(log: Log, segment: Segment) -> list[Window]:
-    found = [segment.recent]
+    windows = [segment.recent]
     for base, window in log.windows:
         if base == segment.base:
-            found.append(window)
-    return found
+            windows.append(window)
+    return windows
 
 
 def _probe(log: Log, segment: Segment, at: int, size: int, goal: Offset) -> Probe:
@@ -273,12 +278,12 @@ def _remember(log: Log, segment: Segment, offset: Offset, landmark: Landmark) ->
 
 def _learn_index(segment: Segment, data: bytes, out: Out, log: Log) -> None:
     segment.index_loaded = True
-    found = index_rules.decode(data)
-    if found is None or found[0] != segment.summary:
+    decoded = index_rules.decode(data)
+    if decoded is None or decoded[0] != segment.summary:
         segment.index_stored = False
         out.note("index file unusable, it is rebuilt when needed", log=log.name, base=segment.base)
         return
-    segment.index.take(found[1])
+    segment.index.take(decoded[1])
     if segment is not log.active:
         log.ledger.indexes.take(log.name, segment)
 

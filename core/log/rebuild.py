@@ -1,9 +1,10 @@
-"""Reads the producer state from the files, after a truncation that goes further back than the state can be undone.
+"""This module rebuilds a log's producer state from its files, after a truncation that is too deep to be undone in
+memory.
 
-Knows: how to walk the remaining batches, and the producer of each.  Does not know: who asked for the truncation.
-Invariant: at the end the state is what a replay of the remaining files gives, whatever the depth of the truncation.
-While it runs, the log takes no appends and its state is not written to the journal: the older descriptions there are
-valid.
+While the rebuild runs, the log accepts no appends and its state is not written to the journal. The older descriptions
+in the journal stay valid.
+
+Invariant: the result equals a replay of the remaining files, whatever the depth of the truncation.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class Rebuild:
-    """One pass over the files of `log`, one read at a time."""
+    """A rebuild is one pass over the batch headers in the files of `log`, with one read in flight at a time."""
 
     __slots__ = ("_at", "_base", "generation", "log", "producers")
 
@@ -37,7 +38,7 @@ class Rebuild:
         self._at = 0
 
     def go_on(self, now: Now, out: Out) -> None:
-        """Ask for the next bytes, or finish."""
+        """Request the next read, or finish if all segments have been read."""
         log = self.log
         segment = self._segment()
         if segment is None:
@@ -58,7 +59,8 @@ class Rebuild:
         return None
 
     def learn(self, token: ProducersRead, data: bytes, now: Now, out: Out) -> None:
-        """Take the headers in the bytes that were read.  A batch that reaches beyond them is stepped over."""
+        """Process the bytes that were read, and continue. The rest of a batch that extends beyond them is skipped.
+        Invalid bytes quarantine the log."""
         if (token.base, token.at) != (self._base, self._at):
             return
         log = self.log
@@ -71,7 +73,7 @@ class Rebuild:
         self.go_on(now, out)
 
     def _take(self, segment: Segment, data: bytes) -> bool:
-        """Whether the bytes begin with whole headers of batches."""
+        """Replay the batch headers in `data`. Returns False if a header is invalid, or if no batch could be taken."""
         at = 0
         while at + HEADER_BYTES <= len(data):
             header = parse(data, at)
@@ -100,12 +102,12 @@ class Rebuild:
 
     def _end(self, now: Now, out: Out) -> None:
         log = self.log
-        found = self.producers
-        found.clear_undo(log.end)
-        found.cut_start(log.start)
-        found.partial = log.config.tiered
-        log.producers = found
+        producers = self.producers
+        producers.clear_undo(log.end)
+        producers.cut_start(log.start)
+        producers.partial = log.config.tiered
+        log.producers = producers
         log.rebuild = None
         log.ledger.steady(log, now, out)
         out.tell(LogMoved(log.name))
-        out.note("producer state read again after a truncation", log=log.name, producers=len(found))
+        out.note("producer state read again after a truncation", log=log.name, producers=len(producers))

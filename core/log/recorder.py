@@ -1,9 +1,12 @@
-"""Writes the commit journal: collects the entries of the next frame, and tracks which frames are durable.
+"""This module writes the commit journal: it collects the entries of the next frame, and tracks which frames are
+durable.
 
-Knows: pending entries, frames in flight, which truncations the journal holds.  Does not know: rounds, or the bytes that
-they cover.
-Invariant: every entry reaches a durable frame, in the order it was made: the entries of a refused frame go into the
-next one.
+Changes to a log, such as a truncation or a new start offset, become pending entries. `put` writes them as one frame,
+together with the byte ranges of a commit round, and syncs the journal. It also adds certificates: entries that prove
+how far a segment file is durable by itself. Changes to files that must not precede their entry wait in `deferred`.
+
+Invariant: every entry reaches a durable frame, in the order in which it was made. If the write of a frame fails because
+the disk is full, its entries go into the next frame.
 """
 
 from __future__ import annotations
@@ -27,7 +30,7 @@ if TYPE_CHECKING:
 
 
 class Recorder:
-    """Writes one journal at a time; `begin` starts the next."""
+    """The recorder writes the journal of one data directory, one file at a time. `begin` starts the next file."""
 
     __slots__ = (
         "_derived",
@@ -96,6 +99,7 @@ class Recorder:
         self.urgent = False
         """The next frame must not wait."""
         self.lazy_due: Instant | None = None
+        """The time by which the next frame must be written; None if there is no such deadline."""
         self._pending: list[JournalEntry] = []
         """Entries for the next frame."""
         self._shortened: dict[str, None] = {}
@@ -115,7 +119,7 @@ class Recorder:
     def gone(self, log: Log, base: Offset) -> None:
         """A segment was removed by a truncation.  On a full disk each append may begin and lose the same one."""
         entry = JournalEntry(journal.GONE, log.name, base, 0, b"")
-        earlier = (one for one in reversed(self._pending) if one.name == log.name)
+        earlier = (pending for pending in reversed(self._pending) if pending.name == log.name)
         if self.uncut.get(log.name) != 0 or next(earlier, None) != entry:
             self._pending.append(entry)
         self.uncut[log.name] = 0
@@ -131,8 +135,8 @@ class Recorder:
         self.urgent = True
 
     def started(self, log: Log) -> None:
-        """The log start offset moved.  It is recorded at once: when a client was told that records are deleted, they
-        must not be served again after a kill."""
+        """Record the new log start offset at once. When a response has confirmed that records are deleted, they must
+        not be served again after a kill."""
         self._pending.append(JournalEntry(journal.START, log.name, 0, log.start, b""))
         self._starts[log.name] = log.start
         self.urgent = True
@@ -162,7 +166,7 @@ class Recorder:
     @property
     def swapping(self) -> bool:
         """Whether a swap is in no written frame yet."""
-        return any(entry.kind == journal.SWAP for said in (self._pending, *self.said.values()) for entry in said)
+        return any(entry.kind == journal.SWAP for entries in (self._pending, *self.said.values()) for entry in entries)
 
     def defer(self, log: Log, effects: list[Effect], now: Now) -> None:
         """Hold back a truncation below what was proven durable until the journal records it.  Otherwise a crash in
@@ -199,7 +203,7 @@ class Recorder:
         self.defer(log, [], now)
 
     def forget(self) -> None:
-        """The journals before this one are removed."""
+        """Forget the deleted logs that only earlier journals named, because those journals are now removed."""
         self.dropped = {name: number for name, number in self.dropped.items() if number >= self.journal_id}
 
     def lazily(self, now: Now) -> None:
@@ -301,10 +305,10 @@ class Recorder:
 
     def kept_starts(self) -> dict[str, Offset]:
         """The log starts that became durable since the last call."""
-        found: dict[str, Offset] = {}
+        durable_starts: dict[str, Offset] = {}
         for sequence in [sequence for sequence in self.starts if sequence <= self.synced] if self.starts else ():
-            found |= self.starts.pop(sequence)
-        return found
+            durable_starts |= self.starts.pop(sequence)
+        return durable_starts
 
     def unsay(self, token: FrameWritten, now: Now) -> bool:
         """A frame was refused, and so are all later ones in flight.  The next frame is the one that would have been

@@ -1,12 +1,11 @@
-"""Recovery of a data directory before it serves: replays the journal, and opens every log up to its last whole batch.
+"""This module recovers a data directory at boot: it replays the journal and opens each log up to its last whole batch.
 
-Knows: how to tell a torn tail from corruption.  Does not know: how its effects are performed.
 Invariant: a recovered log is a prefix, at a batch boundary, of what was appended, and holds everything below the
-durable boundary that certificates and journal prove.  Otherwise it is quarantined and left unchanged.  If the journal
-is damaged, the boundary is unknown, and no byte is dropped.
+durable boundary that certificates and journal prove. Otherwise it is quarantined and left unchanged. Only bad bytes
+above that boundary are a torn tail. If the journal is damaged, the boundary is unknown, and no byte is dropped.
 
-Boot scripts are generators.  Each yields a list of effects, whose `then` the caller fills in, and receives the list of
-their results, with a `Fault` in place of a failed one.  Nothing is served while they run.
+Boot scripts are generators. Each yields a list of effects, whose `then` the caller fills in, and receives the list of
+their results, with a `Fault` in place of a failed one. Nothing is served while they run.
 """
 
 from __future__ import annotations
@@ -51,7 +50,7 @@ LogOpening = Generator[list[Effect], Values, Log]
 
 
 class Directory:
-    """The files on the disk, and what the last run recorded about them."""
+    """This class holds the files that recovery found on the disk, and what the last run recorded about them."""
 
     __slots__ = ("clean", "damaged", "files", "journal_id", "journals", "lost", "pictures", "rotten", "whole")
 
@@ -80,11 +79,11 @@ class Directory:
     @property
     def names(self) -> tuple[str, ...]:
         """The names of all logs that have files here, or that the journal or the marker names, sorted."""
-        found = dict.fromkeys(self.files.logs)
-        found.update(dict.fromkeys(self.pictures.logs))
+        names = dict.fromkeys(self.files.logs)
+        names.update(dict.fromkeys(self.pictures.logs))
         if self.clean is not None:
-            found.update(dict.fromkeys(self.clean))
-        return tuple(sorted(found))
+            names.update(dict.fromkeys(self.clean))
+        return tuple(sorted(names))
 
     def foreign(self) -> tuple[FileName, ...]:
         """Files that belong to no log, journal or marker.  They are left unchanged."""
@@ -200,14 +199,14 @@ def _put_back(
         if size < run.at:
             directory.lost[name] = f"{file} ends at byte {size}, durable bytes before {run.at} are missing"
             return
-        there = min(size - run.at, len(run.data))
-        found: Any = b""
-        if there > 0:
-            [found] = yield [Read(file, run.at, there, None)]
+        overlap = min(size - run.at, len(run.data))
+        on_disk: Any = b""
+        if overlap > 0:
+            [on_disk] = yield [Read(file, run.at, overlap, None)]
         rest: Any = b""
-        if found == run.data[:there]:
+        if on_disk == run.data[:overlap]:
             effects: list[Effect] = []
-            missing = run.data[there:]
+            missing = run.data[overlap:]
         else:
             if size > run.at + len(run.data):
                 end = run.at + len(run.data)
@@ -229,15 +228,15 @@ def _put_back(
 
 def _finish_removals(directory: Directory) -> Generator[list[Effect], Values, None]:
     """Remove the files that the journal records as removed, but that are still there after a crash."""
-    doomed: list[FileName] = []
+    to_remove: list[FileName] = []
     for name in directory.pictures.dropped:
-        doomed += directory.files.of(name)
+        to_remove += directory.files.of(name)
     for name, picture in directory.pictures.logs.items():
         # Only files removed by retention.  After a removal by a truncation the name may have been used again.
         for base in [base for base in picture.gone if base < picture.start]:
-            doomed += [log_file(name, base), index_file(name, base)]
+            to_remove += [log_file(name, base), index_file(name, base)]
     effects: list[Effect] = []
-    for file in doomed:
+    for file in to_remove:
         if directory.files.drop(file):
             effects.append(Remove(file, None))
     if effects:
@@ -355,7 +354,7 @@ def _restored(name: str, config: LogConfig, ledger: LogDirectory, now: Now, know
 
 
 class Scanner:
-    """Reads the part of one log that no usable state describes, batch by batch, and checks each CRC."""
+    """A scanner reads the part of one log that no usable state describes, and checks the CRC of each batch."""
 
     __slots__ = ("config", "directory", "durable_end", "ledger", "log", "name", "now", "out", "picture")
 

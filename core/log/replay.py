@@ -1,8 +1,10 @@
-"""What the journals record about each file of a data directory, folded into one state.
+"""This module folds the entries of the commit journals into a description of each log and each of its files.
 
-Knows: the meaning of journal entries, in order.  Does not know: what is on the disk (`recovery` compares).
-Invariant: folding a journal twice gives the same result as folding it once; a truncation or removal undoes what came
-before.
+Such a description is called a picture. It holds only what the journals record; `recovery` compares it with the files on
+the disk.
+
+Invariant: folding a journal twice gives the same result as folding it once. A truncation or removal undoes the entries
+before it.
 """
 
 from __future__ import annotations
@@ -25,14 +27,17 @@ class FileRange(NamedTuple):
 
 
 class Picture:
-    """One file.  `synced` is the mark up to which the file itself was durable; `proven` also counts journaled bytes."""
+    """A picture is what the journals record about one segment file."""
 
     __slots__ = ("proven", "runs", "synced")
 
     def __init__(self) -> None:
         self.synced = Mark(0, -1, 0, 0)
+        """The mark up to which the file itself was durable."""
         self.proven = 0
+        """The number of bytes that were durable, either in the file or in the journal."""
         self.runs: list[FileRange] = []
+        """The bytes of this file that the journal holds, in the order of their entries."""
 
     def certify(self, mark: Mark) -> None:
         if mark.position > self.synced.position:
@@ -59,16 +64,16 @@ class Picture:
 
     def unsynced_runs(self) -> list[FileRange]:
         """The journaled bytes that no sync of the file covers."""
-        found = []
+        unsynced = []
         for run in self.runs:
             skip = max(0, self.synced.position - run.at)
             if skip < len(run.data):
-                found.append(FileRange(run.at + skip, run.data[skip:]))
-        return found
+                unsynced.append(FileRange(run.at + skip, run.data[skip:]))
+        return unsynced
 
 
 class LogPicture:
-    """One log: its files by base offset, its recorded states (oldest first), and its start."""
+    """This class holds what the journals record about one log: its files, its states and its start offset."""
 
     __slots__ = ("end", "files", "gone", "quarantined", "revisions", "start", "states")
 
@@ -76,19 +81,22 @@ class LogPicture:
         self.end: Offset = 0
         """Where the log ended when it was quarantined."""
         self.files: dict[Offset, Picture] = {}
+        """The picture of each segment file, by base offset."""
         self.gone: dict[Offset, None] = {}
+        """The base offsets of the segments that were removed."""
         self.quarantined = ""
         self.revisions: dict[Offset, int] = {}
-        """Of the segments that compaction wrote."""
+        """The revision of each segment that compaction wrote, by base offset."""
         self.start: Offset = 0
         self.states: list[LogState] = []
+        """The recorded states of the log that no later truncation has invalidated, the oldest first."""
 
     def file(self, base: Offset) -> Picture:
         self.gone.pop(base, None)
-        found = self.files.get(base)
-        if found is None:
-            found = self.files[base] = Picture()
-        return found
+        picture = self.files.get(base)
+        if picture is None:
+            picture = self.files[base] = Picture()
+        return picture
 
     def begin(self, found: LogState) -> None:
         """Take a recorded state: the log had exactly these segments."""
@@ -166,27 +174,29 @@ def _reaches(known: LogState, base: Offset, position: int) -> bool:
 
 
 class Pictures:
-    """All logs of a data directory, as the journals describe them."""
+    """This class holds the pictures of all logs of a data directory."""
 
     __slots__ = ("dropped", "logs", "outdated")
 
     def __init__(self) -> None:
         self.logs: dict[str, LogPicture] = {}
         self.dropped: dict[str, None] = {}
+        """The names of the logs whose last entry records their deletion."""
         self.outdated: set[str] = set()
-        """Logs whose pictures the next entry about them replaces."""
+        """The names of the logs whose picture is discarded at the next entry about them (see `next_journal`)."""
 
     def next_journal(self, after_gap: bool) -> None:
-        """`after_gap`: the journal before it is removed, with its truncations.  This one then describes the logs that
-        were open anew, and the older ones count only for the others."""
+        """Prepare to fold the next journal. `after_gap` means that its predecessor was removed, together with the
+        truncations recorded there. This journal then describes anew the logs that were open, and older journals count
+        only for the other logs."""
         self.outdated = set(self.logs) if after_gap else set()
 
     def log(self, name: str) -> LogPicture:
         self.dropped.pop(name, None)
-        found = self.logs.get(name)
-        if found is None:
-            found = self.logs[name] = LogPicture()
-        return found
+        picture = self.logs.get(name)
+        if picture is None:
+            picture = self.logs[name] = LogPicture()
+        return picture
 
     def fold(self, entries: list[JournalEntry]) -> None:
         """Apply the entries of one journal.  Begin with the oldest journal."""

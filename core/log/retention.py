@@ -1,8 +1,10 @@
-"""Moves a log's start: DeleteRecords, and segments that are too old or too many.
+"""This module advances the start of a log, for DeleteRecords and for retention by time and size.
 
-Knows: ages and sizes of segments.  Does not know: replicas; the high watermark is an argument.
-Invariant: the start never passes the high watermark (KAFKA-5634).  A file is removed only when the journal records it,
-and after a delay for its readers.  A tiered log deletes only what this broker has read from its own bucket.
+Invariants:
+
+* The start never passes the high watermark (KAFKA-5634), which the caller supplies.
+* A file is removed only when the journal records the removal, and after a delay for its readers.
+* A tiered log deletes only what this broker has read back from its own bucket.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
-"""Which files belong to a log, when a crash left both the inputs and the outputs of compaction.
+"""This module decides which files belong to a log when a crash has left both the inputs and the outputs of compaction.
 
-Knows: the names on the disk, and the revisions that the journal or the marker records.  Does not know: contents.
+It compares the file names on the disk with the revisions that the journal or the clean-shutdown marker records. It
+never reads the contents of a file.
+
 Invariant: a file that was appended to is given up only if the compacted file that replaces it is on the disk.
 """
 
@@ -19,24 +21,24 @@ def leftovers(files: Inventory, name: str, picture: LogPicture, remembers: bool)
     segment that it does not know: a compacted file is visible only when it is complete.  A file that begins inside a
     known segment is the input or the output of a pass, and does not count.
     """
-    found = [(file, base_of(file), revision_of(file)) for file in files.of(name)]
+    log_files = [(file, base_of(file), revision_of(file)) for file in files.of(name)]
     revisions = picture.revisions
     if not remembers:
         bases = sorted(picture.files)
-        for file, base, revision in found:
+        for file, base, revision in log_files:
             unknown = base not in picture.gone and not _inside(base, bases, picture)
             if revision and file.endswith(".log") and unknown:
                 revisions[base] = max(revision, revisions.get(base, 0))
     compacted = sorted(base for base, revision in revisions.items() if log_file(name, base, revision) in files)
-    spare = []
-    for file, base, revision in found:
+    obsolete = []
+    for file, base, revision in log_files:
         if revision:
             replaced = revision != revisions.get(base)
         else:
             replaced = _inside(base, compacted, picture)
         if replaced:
-            spare.append(file)
-    return spare
+            obsolete.append(file)
+    return obsolete
 
 
 def _inside(offset: Offset, bases: list[Offset], picture: LogPicture) -> bool:

@@ -1,6 +1,6 @@
-"""The parts of a group commit: the tokens of its effects, and what a round still waits for.
+"""This module defines the data of a group commit: the tokens of its effects, and the state of a round in flight.
 
-Knows: nothing but its fields.  Does not know: when a round begins, or what its end means (`commit`).
+`commit` decides when a round begins, and what happens when it ends.
 """
 
 from __future__ import annotations
@@ -69,7 +69,8 @@ class Covered(NamedTuple):
 
 
 class Share(NamedTuple):
-    """The part of one log in a round."""
+    """A share is the part of a round that belongs to one log. When the round ends, the log is durable up to `end`,
+    unless its `generation` has changed."""
 
     log: Log
     generation: int
@@ -78,7 +79,7 @@ class Share(NamedTuple):
 
 
 class Round:
-    """One group commit in flight."""
+    """A round is one group commit in flight."""
 
     __slots__ = ("entries", "number", "shares", "waiting")
 
@@ -86,4 +87,6 @@ class Round:
         self.number = number
         self.shares = shares
         self.waiting = 0
+        """The number of writes and syncs that must still complete."""
         self.entries: list[JournalEntry] = []
+        """The byte ranges that this round writes to the journal."""

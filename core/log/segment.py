@@ -1,8 +1,9 @@
-"""One file of a log, and what is known of it in memory.
+"""This module describes one segment file of a log: its offsets, sizes, timestamps and batch boundaries.
 
-Knows: its offsets, sizes, times and boundaries.  Does not know: when it is synced, rolled or removed.
-Invariant: durable <= covered <= written <= size, all batch boundaries; `covered` also counts bytes that only the
-journal makes durable.
+`log` and `commit` decide when a segment is rolled, synced or removed.
+
+Invariant: durable <= covered <= written <= size, and all four are batch boundaries. `covered` also counts bytes that
+only the journal makes durable.
 """
 
 from typing import NamedTuple
@@ -13,11 +14,14 @@ from odradek.core.types import NO_OFFSET, NO_TIMESTAMP, Buffer, FileName, Offset
 
 
 class Mark(NamedTuple):
-    """A batch boundary of a file, with its proof: the position and CRC of the batch before it."""
+    """A mark is a batch boundary in a file. It names the batch before it, so that recovery can verify the file."""
 
     position: int
+    """The file position of the boundary."""
     end: Offset
+    """The offset after the last record before the boundary."""
     last_at: int
+    """The file position of the batch before the boundary; `last_crc` is the CRC of that batch."""
     last_crc: int
 
 
@@ -35,7 +39,8 @@ def _beside(file: FileName) -> FileName:
 
 
 class Segment:
-    """In memory only: size, next, held, recent.  Below `written`: in the page cache.  Below `durable`: synced."""
+    """A segment is the in-memory state of one file of a log. `size`, `next`, `held` and `recent` include appends that
+    exist only in memory. Bytes below `written` are in the page cache, and bytes below `durable` are synced."""
 
     __slots__ = (
         "base",
@@ -95,6 +100,7 @@ class Segment:
         self.index_used = False
         """A reader used the index since the index cache last looked."""
         self.recent = Window(base, 0)
+        """The exact boundaries of the last batches."""
 
     @property
     def index_file(self) -> FileName:
@@ -107,7 +113,8 @@ class Segment:
         )
 
     def is_older(self, ms: int, now: WallMs) -> bool:
-        """By its largest timestamp, or by its creation if it has none.  Never for -1."""
+        """Whether the segment is older than `ms`, by its largest timestamp, or by its creation time if it has none.
+        Always False if `ms` is -1."""
         return 0 <= ms < now - (self.max_time if self.max_time >= 0 else self.created)
 
     def restore(self, known: Summary) -> None:

@@ -1,7 +1,9 @@
-"""The state of a log at one moment, as bytes, for the journal and the clean-shutdown marker.
+"""This module encodes the state of a log at one moment, for the journal and the clean-shutdown marker.
 
-Knows: the layout.  Does not know: whether the state still holds after a crash (`recovery` decides).
-Invariant: `decode(encode(state))` equals `state`.  Whatever stores the bytes protects them by a CRC.
+`recovery` decides whether a stored state still holds after a crash.
+
+Invariant: `decode(encode(state))` equals `state`. The encoding as a whole has no checksum: the journal and the marker
+protect it with their own CRC.
 """
 
 import struct
@@ -23,7 +25,7 @@ _REVISION: Final = struct.Struct(">qq")
 
 
 class Cleaned(NamedTuple):
-    """How far a log is compacted."""
+    """This value records how far a log is compacted."""
 
     end: Offset = 0
     """This replica has compacted everything before this offset."""
@@ -33,7 +35,7 @@ class Cleaned(NamedTuple):
     """When the tombstones and markers before `end` have expired; -1 if there are none."""
 
     def cut(self, to: Offset) -> "Cleaned":
-        """The same for the part of the log before `to`."""
+        """Return the progress of compaction for the part of the log before `to`."""
         return self if to >= self.thinned_end else Cleaned(min(self.end, to), to, self.horizon)
 
 
@@ -41,21 +43,24 @@ UNCLEANED: Final = Cleaned()
 
 
 class LogState(NamedTuple):
-    """`end` is how far the log was written, which may be more than a power cut leaves."""
+    """A log state describes a log well enough to open it without reading its segments."""
 
     start: Offset
     end: Offset
+    """The offset up to which the log was written, which may be more than a power cut leaves."""
     segments: tuple[tuple[Summary, Mark], ...]
-    """Each with the mark up to which its file was durable."""
+    """The summary of each segment, with the mark up to which its file was durable."""
     epochs: tuple[tuple[int, Offset], ...]
+    """The pairs of leader epoch and first offset."""
     producers: bytes
+    """The snapshot of the producer state; empty if there is none."""
     revisions: tuple[tuple[Offset, int], ...] = ()
     """(Base, revision) of the segments that compaction wrote."""
     cleaned: Cleaned = UNCLEANED
 
 
 def of(log: "Log") -> LogState:
-    """The log as far as it is written.  Incomplete appends are left out, because they may fail."""
+    """Return the state of the log as far as it is written. Incomplete appends are left out, because they may fail."""
     end = log.written
     segments = []
     for segment in log.segments:
@@ -85,13 +90,13 @@ def encode(state: LogState) -> bytes:
 
 
 def decode(data: Buffer) -> LogState:
-    """The bytes are not checked here: a CRC protected them."""
+    """Decode the result of `encode`. The caller has checked the CRC that protected the bytes."""
     start, end, segments, epochs, producers = _HEAD.unpack_from(data)
     at = _HEAD.size
-    found = []
+    decoded_segments = []
     for _ in range(segments):
         numbers = _SEGMENT.unpack_from(data, at)
-        found.append((Summary._make(numbers[:7]), Mark._make(numbers[7:])))
+        decoded_segments.append((Summary._make(numbers[:7]), Mark._make(numbers[7:])))
         at += _SEGMENT.size
     pairs = []
     for _ in range(epochs):
@@ -99,7 +104,7 @@ def decode(data: Buffer) -> LogState:
         at += _EPOCH.size
     snapshot = bytes(memoryview(data)[at : at + producers])
     assert not snapshot or is_whole(snapshot)
-    state = LogState(start, end, tuple(found), tuple(pairs), snapshot)
+    state = LogState(start, end, tuple(decoded_segments), tuple(pairs), snapshot)
     rest = data[at + producers :]
     if not rest:
         return state

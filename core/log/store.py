@@ -1,6 +1,8 @@
-"""One data directory: its logs by name, from boot to clean shutdown.
+"""This module is the entry point to one data directory: it holds the logs by name, from boot to clean shutdown.
 
-Knows: which log or task each completion belongs to.  Does not know: topics, replicas, what a log's name stands for.
+It runs the boot scripts of `recovery`, and routes the completion of each disk effect to its log or to the committer.
+Topics and replicas belong to the layers above.
+
 Invariant: no append is accepted before `serve`, and nothing is written after a failed write or sync (KAFKA-10778).
 """
 
@@ -39,7 +41,8 @@ from odradek.core.types import FileName, Instant, Now, TopicPartition
 
 
 class BootStep(NamedTuple):
-    """Token of effect `place` of step `step` of the boot script."""
+    """Token of an effect of the boot script. `place` is the index of the effect in the list that step `step`
+    yielded."""
 
     step: int
     place: int
@@ -82,9 +85,10 @@ def partition_of(name: str) -> TopicPartition | None:
 
 
 class Store:
-    """The storage of one data directory.  To boot, call `begin`, `open` for each wanted log, then `serve`.
+    """A store is the storage of one data directory. To boot it, call `begin`, then `open` for each wanted log, then
+    `serve`.
 
-    `others` tells whether a file of the directory belongs to another part of the node.
+    `others` returns whether a file of the directory belongs to another part of the node.
     """
 
     __slots__ = (
@@ -114,27 +118,29 @@ class Store:
         """What recovery found; None before and after the boot."""
         self.boot_id = ""
         self._vouches = False
-        """Whether `vouch` waits."""
+        """Whether a call of `vouch` waits for the first journal frame of this run."""
         self._jobs: deque[tuple[Callable[[Now, Out], Script], Callable[[Any, Now, Out], None]]] = deque()
         self._script: Script | None = None
         self._ending: Callable[[Any, Now, Out], None] | None = None
         self._step = 0
         self._values: Values = []
         self._missing = 0
+        """The number of effects of the current boot step that are not complete yet."""
         self._said = Out()
-        """What the boot script notes and tells.  The script runs over many steps, so it has an `Out` of its own, which
-        is passed on in each step."""
+        """The notes and facts of the boot script. The script runs over many steps, so it has an `Out` of its own, whose
+        contents are passed on in each step."""
 
     # Boot ----------------------------------------------------------------------------------------------------------
 
     def begin(self, now: Now, out: Out, boot_id: str = "") -> None:
-        """List the directory and replay its journals; tells `DirectoryOpened`, or `DirectoryFailed`.  For `boot_id` see
+        """List the directory and replay its journals. Emits `DirectoryOpened` or `DirectoryFailed`. For `boot_id` see
         `events.Started`."""
         self.boot_id = boot_id
         self._enqueue(lambda now, out: open_directory(boot_id, self.limits, out), self._opened, now, out)
 
     def open(self, name: str, config: LogConfig, now: Now, out: Out) -> None:
-        """Recover one log, after those asked for before; tells `LogOpened`.  A log without files is opened empty."""
+        """Recover one log, after the logs requested earlier, and emit `LogOpened`. A log without files is opened
+        empty."""
         assert name not in self.logs, name
         assert self.committer.refusal, "open every log before serving"
 
@@ -145,7 +151,7 @@ class Store:
         self._enqueue(script, self._log_opened, now, out)
 
     def serve(self, now: Now, out: Out) -> None:
-        """Begin a new journal and accept appends, after all logs asked for are open; tells `DirectoryReady`."""
+        """When all requested logs are open, begin a new journal, accept appends, and emit `DirectoryReady`."""
 
         def nothing(now: Now, out: Out) -> Script:
             return
@@ -321,11 +327,11 @@ class Store:
             out.do(Replace(MARKER, open_marker(self.boot_id), Vouched()))
 
     def close(self, now: Now, out: Out, whole: bool = True) -> None:
-        """Refuse appends, make everything durable, write the marker, tell `DirectoryClosed`.  Keep calling `settle`
-        until then.
+        """Reject further appends, make everything durable, write the marker, and emit `DirectoryClosed`. Keep calling
+        `settle` until then.
 
-        `whole` is False if the logs may lack records and the cluster was not told: then the next run recovers as after
-        a crash.
+        `whole` is False if the logs may lack records and this was not reported to the cluster. The next run then
+        recovers as after a crash.
         """
         self.committer.close(now, out, whole)
 

@@ -1,8 +1,7 @@
-"""Replaces closed segments by their compacted copies.
+"""This module replaces closed segments of a log by their compacted copies.
 
-Knows: what refers to a segment in memory.  Does not know: what the copies hold.
-Invariant: one entry of the journal names all new segments, and the old files are removed only when it is durable.  So a
-crash leaves the old log or the new one.
+Invariant: one entry of the journal names all new segments, and the old files are removed only when that entry is
+durable. So a crash leaves either the old log or the new one.
 """
 
 from __future__ import annotations
@@ -22,7 +21,8 @@ if TYPE_CHECKING:
 def replace(
     log: Log, revision: int, copies: tuple[tuple[Summary, Mark], ...], clean_end: Offset, horizon: WallMs, now: Now
 ) -> None:
-    """`copies` are durable, and cover the same offsets as some consecutive closed segments."""
+    """Swap the compacted `copies` into the log. They must be durable, and cover the same offsets as some consecutive
+    closed segments. `clean_end` and `horizon` become the `end` and `horizon` of `log.cleaned`."""
     first, end = copies[0][0].base, copies[-1][0].next
     span = slice(bisect_left(log.bases, first), bisect_left(log.bases, end))
     old = log.segments[span]

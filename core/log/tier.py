@@ -1,7 +1,9 @@
-"""The part of a log that lies in an object store, as the quorum has decided it (see `core/tiering`).
+"""This module describes the part of a log that lies in an object store, as the quorum has decided it.
 
-Knows: offsets and sizes, and whether a local log continues them.  Does not know: objects.
-Invariant: start <= end.  Neither moves back within a generation, and the records between them never change.
+It deals only in offsets and sizes, and in whether the local log continues the uploaded records. `core/tiering` reads
+and writes the objects. The tiered end is the offset after the last uploaded record.
+
+Invariant: start <= end. Neither offset moves back within a generation, and the records between them never change.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ class Tier(NamedTuple):
     """The records from `start` to `end` of one partition are in the store."""
 
     generation: int
-    """The offset in the metadata log at which this tier began.  There is another one after tiering was off."""
+    """The offset in the metadata log at which this tier began. Turning tiering off and on begins a new generation."""
     number: int
     """Counts the manifests of this generation."""
     start: Offset
@@ -49,14 +51,14 @@ class Tier(NamedTuple):
 
 
 class ObjectWaiter(Protocol):
-    """Waits for an object of the store."""
+    """An object waiter is notified when a download from the object store ends."""
 
     def arrived(self, now: Now, out: Out) -> None:
-        """The attempt is over, or after a failure another one may begin: ask again."""
+        """The download has ended, or may be tried again after a failure. The waiter should repeat its read."""
 
 
 class AwaitedRange(Protocol):
-    """See `tiering.downloads.Download`."""
+    """The part of `tiering.downloads.Download` that the log layer needs in order to wait for a download."""
 
     failure: str
     broken: str
@@ -64,7 +66,7 @@ class AwaitedRange(Protocol):
 
 
 class Awaited(Exception):
-    """The answer needs an object that is not here yet."""
+    """This exception is raised when a read needs an object that has not been downloaded yet."""
 
     def __init__(self, download: AwaitedRange) -> None:
         super().__init__()
@@ -76,14 +78,14 @@ class Awaited(Exception):
 
 
 class RemoteRecords(Protocol):
-    """Serves the records of tiered logs that lie before their local starts."""
+    """This is the interface through which a tiered log reads the records before its local start."""
 
     def read(self, log: Log, offset: Offset, most: int, upto: Offset, must: bool, since: Instant) -> Slice | Unchecked:
-        """As `checked.read`.  The slice is empty while the records are on their way; the listeners of the replica are
-        poked when they have arrived."""
+        """Read as `checked.read` does; `most` is its `max_bytes`, and `must` its `at_least_one`. The slice is empty
+        while the records are being downloaded. The listeners of the replica are notified when they have arrived."""
 
     def is_awaited(self, log: Log, offset: Offset) -> bool:
-        """Whether the records at this offset are on their way."""
+        """Whether the records at this offset are being downloaded."""
 
     def covering(self, log: Log, first: Offset, after: Offset, most: int, must: bool) -> Slice:
         """The batches that hold these offsets, as far as they fit and are in one chunk.  Raises `Awaited`."""
@@ -100,7 +102,7 @@ class RemoteRecords(Protocol):
         background; the log's retention then runs again."""
 
     def want_producers(self, log: Log) -> None:
-        """Complete the log's producers, which are `partial`."""
+        """Request the missing producer state of a log whose producers are `partial`."""
 
     def aborted(self, file: FileName, first: Offset, upto: Offset) -> list[Aborted]:
         """The aborted transactions among these offsets of a file that it `holds`."""
@@ -158,8 +160,8 @@ def is_locally_older(log: Log, position: int, ms: int, now: WallMs) -> bool:
 
 
 def hold_back(log: Log, producer_id: int) -> None:
-    """A log whose producers are `partial` cannot tell whether this producer's batch is a retry.  If the producer may be
-    one of the tier's, raise an error that it retries."""
+    """Raise a retriable error if this producer may have batches in the object store, and request its state. A log whose
+    producers are `partial` cannot determine whether the batch of such a producer is a retry."""
     if log.remote is not None and log.tier is not None and producer_id <= log.tier.producer_max:
         log.remote.want_producers(log)
         raise Refused(ErrorCode.KAFKA_STORAGE_ERROR, "the producers of uploaded records are being read from the bucket")
@@ -177,7 +179,8 @@ def is_out_of_reach(log: Log, offset: Offset, last_epoch: int) -> bool:
 
 
 def untiered_bytes(log: Log) -> int:
-    """Bytes of the log after the tiered end.  Inside a segment that place is known only as exactly as its index."""
+    """Return the bytes of the log after the tiered end. Inside a segment, the position of the tiered end is only as
+    exact as the segment's index."""
     end = log.start if log.tier is None else log.tier.end
     size = 0
     for segment in reversed(log.segments):

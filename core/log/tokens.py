@@ -1,6 +1,7 @@
-"""The tokens of one log's effects, which come back when a segment was appended to, synced, truncated or removed.
+"""This module defines the tokens of a log's disk effects. The driver returns a token when its effect is complete.
 
-Knows: nothing but its fields.  Does not know: what the completion of an effect means (`log`, `commit`, `rebuild`).
+The modules `log`, `commit` and `rebuild` handle the completions.
+
 Invariant: a token carries the log's generation wherever a truncation in between makes the completion stale.
 """
 
@@ -11,7 +12,7 @@ from odradek.core.types import FileName, Offset, WallMs
 
 
 class AppendInfo(NamedTuple):
-    """The offsets that an append got.  `log_append_time` is -1 under CreateTime."""
+    """The first and last offset that an append was assigned. `log_append_time` is -1 under CreateTime."""
 
     first: Offset
     last: Offset
@@ -66,6 +67,6 @@ class ProducersRead(NamedTuple):
 
 
 class Copied(NamedTuple):
-    """Token of a `Clean`."""
+    """Token of a `Clean` effect, which writes the compacted copies of segments."""
 
     name: str

@@ -1,8 +1,11 @@
-"""Exact batch boundaries of one range of a file: the tail of a segment, or what a reader has just probed.
+"""This module records the exact batch boundaries in one range of a segment file.
 
-Knows: where each batch of the range begins, and where the last one ends.  Does not know: files or bytes.
-Invariant: the batches are consecutive in the file.  Batch i lies in [positions[i], positions[i + 1]), the last one ends
-at `close`.  It is the one to read for the offsets [ends[i - 1], ends[i]), the first one for [base, ends[0]).
+The range is the tail of the segment, or what a reader has just probed. Within it, an offset is found without a disk
+read.
+
+Invariant: the batches are consecutive in the file. Batch i lies in [positions[i], positions[i + 1]), and the last one
+ends at `close`. Batch i is the one to read for the offsets [ends[i - 1], ends[i]), and the first one for [base,
+ends[0]).
 """
 
 from array import array
@@ -12,15 +15,18 @@ from odradek.core.types import Offset
 
 
 class Window:
-    """`ends[i]` is the offset after the last record of batch i; `close` the file position after the last batch."""
+    """A window lists the offsets and file positions of consecutive batches."""
 
     __slots__ = ("base", "close", "ends", "positions")
 
     def __init__(self, base: Offset, at: int) -> None:
         self.base = base
         self.ends = array("q")
+        """For each batch, the offset after its last record."""
         self.positions = array("q")
+        """For each batch, the file position at which it begins."""
         self.close = at
+        """The file position after the last batch."""
 
     def add(self, end: Offset, size: int, most: int) -> None:
         """Add a batch of `size` bytes at `close`.  At most twice `most` batches are remembered, the newest."""
