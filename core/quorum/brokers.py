@@ -1,12 +1,12 @@
-"""The life cycle of brokers: registration, heartbeats, fencing, controlled shutdown.
+"""This module decides the life cycle of brokers: registration, heartbeats, fencing and controlled shutdown.
 
-Knows: what each of these does to the partitions of a broker.  Does not know: time (see `liveness`), or how a broker
-stopped, except for what its registration says.
+Each decision includes the changes to the broker's partitions. `liveness` tracks the timeouts of the sessions.
+
+The `previous_broker_epoch` of a registration shows whether the broker's logs are complete (KIP-966). It is the last
+epoch of the broker if the logs have everything that they ever acknowledged: after a clean stop, or after a kill if the
+system was not restarted. Otherwise it is -1, or `EMPTY_DIRECTORY`.
+
 Invariant: a broker that is fenced or shutting down leads no partition and is in no ISR.
-
-The `previous_broker_epoch` of a registration says whether the broker's logs are complete (KIP-966).  It is the last
-epoch of the broker if the logs have everything that they ever promised: after a clean stop, or after a kill if the
-system was not restarted.  Otherwise it is -1, or `EMPTY_DIRECTORY`.
 """
 
 from collections.abc import Container, Iterator
@@ -79,7 +79,7 @@ def register(
         assert old is None or broker_epoch > old.epoch, (broker_epoch, old)
         fenced, leaving = not caught_up, False
         _restart(view, changes, request, old, broker_epoch, caught_up)
-    made = r.RegisterBrokerRecord(
+    registration = r.RegisterBrokerRecord(
         broker_id=node_id,
         incarnation_id=request.incarnation_id,
         broker_epoch=broker_epoch,
@@ -91,13 +91,13 @@ def register(
         log_dirs=request.log_dirs,
     )
     return Decision(
-        (*agree(view, node_id), *changes.records(), made), BrokerRegistrationResponse(broker_epoch=broker_epoch)
+        (*agree(view, node_id), *changes.records(), registration), BrokerRegistrationResponse(broker_epoch=broker_epoch)
     )
 
 
 def _check(view: View, request: BrokerRegistrationRequest, old: RegisteredBroker | None, rival: bool) -> None:
-    """Reject a broker that cannot be in this cluster.  `rival`: the registered process with this id is alive, and
-    another one."""
+    """Reject a broker that cannot be in this cluster. `rival` means that a different process is registered with this
+    id, and is alive."""
     image = view.image
     if request.cluster_id != image.cluster_id:
         raise Refused(
@@ -122,16 +122,16 @@ def _check(view: View, request: BrokerRegistrationRequest, old: RegisteredBroker
 def _check_directories(image: Image, request: BrokerRegistrationRequest) -> None:
     if not request.log_dirs:
         raise Refused(ErrorCode.INVALID_REGISTRATION, "No directories specified in request")
-    for number, one in enumerate(request.log_dirs):
-        if int.from_bytes(one, "big") < RESERVED_DIRECTORIES:
+    for number, directory in enumerate(request.log_dirs):
+        if int.from_bytes(directory, "big") < RESERVED_DIRECTORIES:
             raise Refused(ErrorCode.INVALID_REGISTRATION, "Reserved directory ID in request")
-        if one in request.log_dirs[:number]:
+        if directory in request.log_dirs[:number]:
             raise Refused(ErrorCode.INVALID_REGISTRATION, "Duplicate directory ID in request")
         for other in image.brokers.values():
-            if one in other.log_dirs and other.node_id != request.broker_id:
+            if directory in other.log_dirs and other.node_id != request.broker_id:
                 raise Refused(
                     ErrorCode.INVALID_REGISTRATION,
-                    f"Broker {other.node_id} is already registered with directory {one.hex()}",
+                    f"Broker {other.node_id} is already registered with directory {directory.hex()}",
                 )
 
 
@@ -172,16 +172,16 @@ def _restart(
 
 
 def _others(image: Image, node_id: NodeId) -> frozenset[NodeId]:
-    """The live brokers that could lead in its place."""
-    return frozenset(one for one in image.live_brokers() if one != node_id)
+    """Return the live brokers other than `node_id`."""
+    return frozenset(broker for broker in image.live_brokers() if broker != node_id)
 
 
 def _having(image: Image, node_id: NodeId, every: bool = False) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
     """The partitions that the broker leads or could lead; with `every`, all of which it has a replica."""
-    for found in image.partitions():
-        partition = found[2]
+    for entry in image.partitions():
+        partition = entry[2]
         if node_id in partition.isr or node_id in partition.elr or (every and node_id in partition.replicas):
-            yield found
+            yield entry
 
 
 def _fill(image: Image, changes: Changes, live: Container[NodeId]) -> None:

@@ -1,9 +1,8 @@
-"""What the controller decides about replicas with damaged logs: AssignReplicasToDirs (KIP-858).
+"""This module decides AssignReplicasToDirs (KIP-858), by which a broker reports replicas with damaged logs.
 
-Knows: which other replicas are eligible.  Does not know: how a log was damaged.
-Invariant: the last eligible replica stays eligible: a damaged log is better than none.
+A broker has one data directory here, so the only assignment that has an effect is the one to the directory `LOST`.
 
-A broker has one data directory here, so the only assignment is to "lost".
+Invariant: the last eligible replica stays eligible, because a damaged log is better than none.
 """
 
 from typing import Final
@@ -29,7 +28,7 @@ LOST: Final = (1).to_bytes(16, "big")
 def can_do_without(partition: PartitionImage, node: NodeId) -> bool:
     """Whether this replica is eligible, and another one is too."""
     eligible = (*partition.isr, *partition.elr)
-    return node in eligible and any(one != node for one in eligible)
+    return node in eligible and any(replica != node for replica in eligible)
 
 
 def _give_up(changes: Changes, topic: TopicImage, number: int, node: NodeId, live: frozenset[NodeId]) -> ErrorCode:
@@ -56,20 +55,20 @@ def assign(view: View, request: AssignReplicasToDirsRequest) -> Decision[AssignR
     image = view.image
     node = known(image, request.broker_id, request.broker_epoch).node_id
     changes = Changes(view)
-    live = frozenset(one for one in image.live_brokers() if one != node)
+    live = frozenset(broker for broker in image.live_brokers() if broker != node)
     directories = []
     for directory in request.directories:
         topics = []
         for wanted in directory.topics:
             topic = image.topics_by_id.get(bytes(wanted.topic_id))
-            answers = []
-            for one in wanted.partitions:
-                number, code = one.partition_index, ErrorCode.NONE
+            results = []
+            for partition in wanted.partitions:
+                number, code = partition.partition_index, ErrorCode.NONE
                 if topic is None or image.partition(TopicPartition(topic.topic_id, number)) is None:
                     code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
                 elif bytes(directory.id) == LOST:
                     code = _give_up(changes, topic, number, node, live)
-                answers.append(AssignReplicasToDirsResponsePartitionData(partition_index=number, error_code=code))
-            topics.append(AssignReplicasToDirsResponseTopicData(topic_id=wanted.topic_id, partitions=tuple(answers)))
+                results.append(AssignReplicasToDirsResponsePartitionData(partition_index=number, error_code=code))
+            topics.append(AssignReplicasToDirsResponseTopicData(topic_id=wanted.topic_id, partitions=tuple(results)))
         directories.append(AssignReplicasToDirsResponseDirectoryData(id=directory.id, topics=tuple(topics)))
     return Decision(tuple(changes.records()), AssignReplicasToDirsResponse(directories=tuple(directories)))

@@ -1,9 +1,8 @@
-"""Feature levels: which this release supports, and which the cluster uses (KIP-584).
+"""This module defines the feature levels that this release supports, and decides which the cluster uses (KIP-584).
 
-Knows: the levels of this release and of every registered node.  Does not know: what a level means to other code.
+A level is raised only when every node supports it. It is never lowered, because data that was written with it stays.
+
 Invariant: the cluster has no level that one of its nodes does not support.
-
-A level is raised only when every node supports it, and is never lowered: data that was written with it stays.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -145,13 +144,13 @@ def enrol(view: View, request: ControllerRegistrationRequest) -> Decision[Contro
     if NodeId(request.controller_id) not in known and len(known) >= view.limits.brokers_max:
         raise Refused(ErrorCode.INVALID_REGISTRATION, f"There are {len(known)} controllers, which is the most.")
     check(view.image, "controller", feature_ranges(request.features))
-    made = r.RegisterControllerRecord(
+    record = r.RegisterControllerRecord(
         controller_id=request.controller_id,
         incarnation_id=request.incarnation_id,
         end_points=r.endpoints(request.listeners),
         features=r.features(request.features),
     )
-    return Decision((made,), ControllerRegistrationResponse())
+    return Decision((record,), ControllerRegistrationResponse())
 
 
 def unregister(view: View, node_id: NodeId, is_voter: bool) -> Decision[None]:
@@ -183,23 +182,25 @@ def update(
     is accepted, and so is level 0, which means "not used", of an unknown feature.  `fixed` has levels that are not
     decided here.  `other_voters` are the voters of the quorum without this node.
     """
-    asked: dict[str, int] = {}
-    for one in request.feature_updates:
-        if one.feature in asked:
-            raise Refused(ErrorCode.INVALID_REQUEST, f"Feature {shown(one.feature)} is in the request more than once.")
-        why = _why_not(view, one, fixed) or _why_too_early(view.image, one, request)
-        if why is None and one.feature not in fixed:
-            why = _why_voter_unknown(view.image, one, other_voters)
+    requested: dict[str, int] = {}
+    for entry in request.feature_updates:
+        if entry.feature in requested:
+            raise Refused(
+                ErrorCode.INVALID_REQUEST, f"Feature {shown(entry.feature)} is in the request more than once."
+            )
+        why = _why_not(view, entry, fixed) or _why_too_early(view.image, entry, request)
+        if why is None and entry.feature not in fixed:
+            why = _why_voter_unknown(view.image, entry, other_voters)
         if why is not None:
             raise Refused(
                 ErrorCode.INVALID_UPDATE_VERSION,
-                f"Invalid update version {one.max_version_level} for feature {shown(one.feature)}. {why}",
+                f"Invalid update version {entry.max_version_level} for feature {shown(entry.feature)}. {why}",
             )
-        asked[one.feature] = one.max_version_level
-    results = tuple(UpdatableFeatureResult(feature=name, error_message=None) for name in asked)
+        requested[entry.feature] = entry.max_version_level
+    results = tuple(UpdatableFeatureResult(feature=name, error_message=None) for name in requested)
     records = tuple(
         r.FeatureLevelRecord(name=name, feature_level=wanted)
-        for name, wanted in asked.items()
+        for name, wanted in requested.items()
         if name not in fixed and levels(view.image).get(name, UNNAMED.get(name, 0)) != wanted
     )
     return Decision(

@@ -1,7 +1,7 @@
-"""The metadata image: the state of the cluster after the last metadata record that was applied.
+"""This module defines the metadata image: the state of the cluster after the last metadata record that was applied.
 
-Knows: topics, partitions, settings, nodes, features and the next producer id.  Does not know: how a record was decided.
-Records were checked before they were written, so one that does not fit is a bug (`assert`).
+The controller checked every record before it wrote it, so a record that does not fit the image is a bug (`assert`).
+
 Invariant: only `apply` changes the image, and `records()` applied to an empty image gives an equal image.
 """
 
@@ -33,25 +33,25 @@ _NOTHING: Mapping[str, str] = {}
 
 
 class PartitionImage(NamedTuple):
-    """One partition.  `leader` is -1 when it has none; `partition_epoch` counts every change, `leader_epoch` every
-    election.
-
-    `elr` has the eligible leader replicas (KIP-966): they are not in the ISR but have all committed records, because
-    the high watermark has not moved since they left it.  `last_known_elr` has the last leader, while there is none; if
-    its log is lost, the replicas that come next.  `recovering`: the leader was elected although it may lack committed
-    records (KIP-704).
-    """
+    """This value is the metadata of one partition."""
 
     replicas: tuple[NodeId, ...]
     isr: tuple[NodeId, ...]
     leader: NodeId
+    """The leader's node id; -1 if the partition has no leader."""
     leader_epoch: int
+    """This epoch grows with every election."""
     partition_epoch: int
+    """This epoch grows with every change of the partition."""
     removing: tuple[NodeId, ...] = ()
     adding: tuple[NodeId, ...] = ()
     elr: tuple[NodeId, ...] = ()
+    """The eligible leader replicas (KIP-966). They are not in the ISR but have all committed records, because the high
+    watermark has not moved since they left it."""
     last_known_elr: tuple[NodeId, ...] = ()
+    """While there is no leader: the last leader or, if its log is lost, the replicas that come next."""
     recovering: bool = False
+    """Whether the leader was elected although it may lack committed records (KIP-704)."""
     catching_up: tuple[NodeId, ...] = ()
     """The replicas that lost their log or were added, and have not been in the ISR since."""
     empty: tuple[NodeId, ...] = ()
@@ -63,7 +63,8 @@ class PartitionImage(NamedTuple):
 
 
 class TopicImage:
-    """One topic.  A partition's number is its index in `partitions`.  Only the image changes it."""
+    """This class is the metadata of one topic. A partition's number is its index in `partitions`. Only the image
+    changes a topic."""
 
     __slots__ = ("name", "partitions", "topic_id")
 
@@ -117,7 +118,8 @@ class RegisteredController(NamedTuple):
 
 
 class AssignedProducerIds(NamedTuple):
-    """The last block that was handed out: the broker that got it, and the first id of the next block."""
+    """The last block of producer ids that was handed out: the broker that got it, and the first id of the next
+    block."""
 
     node_id: NodeId
     broker_epoch: int
@@ -125,14 +127,7 @@ class AssignedProducerIds(NamedTuple):
 
 
 class Image:
-    """All metadata.  Other code may read the attributes; only `apply` writes them.
-
-    `topics` has the topics by name, `topics_by_id` the same objects by id.  `configs` has only settings that are set.
-    `holds` and `leads` count, for each broker, its replicas and the partitions for which it is the preferred leader;
-    placement uses them.
-    `colliding` has the names with '.' or '_', by their name in metrics.  The cluster id is not a record: it is written
-    into the data directory when that is formatted, as in Kafka.
-    """
+    """The image holds all metadata of the cluster. Other code may read its attributes; only `apply` writes them."""
 
     __slots__ = (
         "access",
@@ -159,13 +154,19 @@ class Image:
     def __init__(self, cluster_id: str, access: AccessRules | None = None) -> None:
         self.access = access or AccessRules()
         self.cluster_id = cluster_id
+        """The cluster id is not a record. As in Kafka, it is written into the data directory when that is formatted."""
         self.topics: dict[str, TopicImage] = {}
+        """The topics by name. `topics_by_id` has the same objects by id."""
         self.topics_by_id: dict[TopicId, TopicImage] = {}
         self.colliding: dict[str, str] = {}
+        """The topic names that contain '.' or '_', by their name in metrics."""
         self.partition_count = 0
         self.holds: dict[NodeId, int] = {}
+        """The number of replicas on each broker, for the placement of new partitions."""
         self.leads: dict[NodeId, int] = {}
+        """The number of partitions for which each broker is the preferred leader, also for placement."""
         self.configs: dict[Resource, dict[str, str]] = {}
+        """The settings of each resource. Only settings that are set explicitly are included."""
         self.subscriptions: dict[str, None] = {}
         """The names of the resources for client metrics that are in `configs`."""
         self.brokers: dict[NodeId, RegisteredBroker] = {}
@@ -175,7 +176,7 @@ class Image:
         self.features: dict[str, int] = {}
         self.producer_ids: AssignedProducerIds | None = None
         self.incarnation = b""
-        """See `IncarnationRecord`; empty until a broker with a store asks for it."""
+        """See `IncarnationRecord`; empty until a broker with an object store requests it."""
         self.tiers: dict[TopicPartition, Tier] = {}
         self.reshapes = 0
         """Counts the changes of topics, replicas and registrations.  Not a part of the content."""
@@ -183,24 +184,24 @@ class Image:
     def copy(self) -> "Image":
         """An independent copy.  It shares all immutable parts: with 10,000 partitions in 1,000 topics a copy takes
         about a millisecond."""
-        made = Image(self.cluster_id, self.access.copy())
+        image = Image(self.cluster_id, self.access.copy())
         for topic in self.topics.values():
             twin = TopicImage(topic.name, topic.topic_id)
             twin.partitions = topic.partitions.copy()
-            made.topics[twin.name] = made.topics_by_id[twin.topic_id] = twin
-        made.colliding = self.colliding.copy()
-        made.partition_count = self.partition_count
-        made.holds, made.leads = self.holds.copy(), self.leads.copy()
-        made.configs = {resource: values.copy() for resource, values in self.configs.items()}
-        made.subscriptions = self.subscriptions.copy()
-        made.brokers = self.brokers.copy()
-        made.controllers = self.controllers.copy()
-        made.credentials = self.credentials.copy()
-        made.mirrors = self.mirrors.copy()
-        made.features = self.features.copy()
-        made.producer_ids = self.producer_ids
-        made.incarnation, made.tiers = self.incarnation, self.tiers.copy()
-        return made
+            image.topics[twin.name] = image.topics_by_id[twin.topic_id] = twin
+        image.colliding = self.colliding.copy()
+        image.partition_count = self.partition_count
+        image.holds, image.leads = self.holds.copy(), self.leads.copy()
+        image.configs = {resource: values.copy() for resource, values in self.configs.items()}
+        image.subscriptions = self.subscriptions.copy()
+        image.brokers = self.brokers.copy()
+        image.controllers = self.controllers.copy()
+        image.credentials = self.credentials.copy()
+        image.mirrors = self.mirrors.copy()
+        image.features = self.features.copy()
+        image.producer_ids = self.producer_ids
+        image.incarnation, image.tiers = self.incarnation, self.tiers.copy()
+        return image
 
     def clear(self) -> None:
         """Remove everything but the cluster id, before the image is built again."""
@@ -250,7 +251,11 @@ class Image:
 
     def live_brokers(self) -> list[NodeId]:
         """Brokers that can lead partitions, in ascending order."""
-        return sorted(one.node_id for one in self.brokers.values() if not one.fenced and not one.in_controlled_shutdown)
+        return sorted(
+            broker.node_id
+            for broker in self.brokers.values()
+            if not broker.fenced and not broker.in_controlled_shutdown
+        )
 
     def apply(self, record: r.Metadata) -> TopicImage | None:
         """Apply one record.  Returns the topic that it is about, also when it removes the topic; None for every other
@@ -449,7 +454,7 @@ class Image:
             rack=record.rack,
             fenced=record.fenced,
             in_controlled_shutdown=record.in_controlled_shutdown,
-            log_dirs=tuple(bytes(one) for one in record.log_dirs),
+            log_dirs=tuple(bytes(directory) for directory in record.log_dirs),
         )
 
     def _change_registration(self, record: r.BrokerRegistrationChangeRecord) -> None:
@@ -458,7 +463,7 @@ class Image:
         self.brokers[old.node_id] = old._replace(
             fenced=old.fenced if record.fenced == 0 else record.fenced == 1,
             in_controlled_shutdown=old.in_controlled_shutdown or record.in_controlled_shutdown == 1,
-            log_dirs=tuple(bytes(one) for one in record.log_dirs) or old.log_dirs,
+            log_dirs=tuple(bytes(directory) for directory in record.log_dirs) or old.log_dirs,
         )
 
 
@@ -538,13 +543,13 @@ def _registration(broker: RegisteredBroker) -> r.RegisterBrokerRecord:
 
 
 def _endpoints(ends: Iterable[r.BrokerEndpoint]) -> tuple[ListenerAddress, ...]:
-    return tuple(ListenerAddress(one.name, one.host, one.port, one.security_protocol) for one in ends)
+    return tuple(ListenerAddress(end.name, end.host, end.port, end.security_protocol) for end in ends)
 
 
 def feature_ranges(features: Iterable[Any]) -> tuple[tuple[str, int, int], ...]:
     """The feature levels that a node supports, from its registration: name, lowest and highest level of each
     feature."""
-    return tuple((one.name, one.min_supported_version, one.max_supported_version) for one in features)
+    return tuple((feature.name, feature.min_supported_version, feature.max_supported_version) for feature in features)
 
 
 def _feature_records(features: Iterable[tuple[str, int, int]]) -> tuple[r.BrokerFeature, ...]:

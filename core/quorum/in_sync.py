@@ -1,6 +1,8 @@
-"""What the controller decides about the ISR that a leader requests: AlterPartition (KIP-497).
+"""This module decides AlterPartition, the request by which a leader changes the ISR of its partition (KIP-497).
 
-Knows: which requests are current, and which brokers may be in an ISR.  Does not know: the progress of the replicas.
+The leader judges the progress of the replicas. The controller checks only that the request is current and valid, and
+that the brokers may be in an ISR.
+
 Invariant: only the leader of the current epoch changes an ISR, only if it knows the current state of the partition, and
 only to live brokers.
 """
@@ -34,17 +36,19 @@ def alter(view: View, request: AlterPartitionRequest) -> Decision[AlterPartition
     topics = []
     for wanted in request.topics:
         topic = view.image.topics_by_id.get(wanted.topic_id)
-        answers = []
-        for one in wanted.partitions:
+        results = []
+        for partition in wanted.partitions:
             try:
                 if topic is None:
                     raise Refused(ErrorCode.UNKNOWN_TOPIC_ID)
-                answers.append(_alter_one(view.image, changes, topic, leader, one, live))
+                results.append(_alter_one(view.image, changes, topic, leader, partition, live))
             except Refused as refused:
-                answers.append(
-                    AlterPartitionResponsePartitionData(partition_index=one.partition_index, error_code=refused.code)
+                results.append(
+                    AlterPartitionResponsePartitionData(
+                        partition_index=partition.partition_index, error_code=refused.code
+                    )
                 )
-        topics.append(AlterPartitionResponseTopicData(topic_id=wanted.topic_id, partitions=tuple(answers)))
+        topics.append(AlterPartitionResponseTopicData(topic_id=wanted.topic_id, partitions=tuple(results)))
     return Decision(tuple(changes.records()), AlterPartitionResponse(topics=tuple(topics)))
 
 
@@ -61,9 +65,9 @@ def _alter_one(
         raise Refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     old = changes.partition(topic, number)
     states = wanted.new_isr_with_epochs or tuple(
-        BrokerState(broker_id=one, broker_epoch=ANY_EPOCH) for one in wanted.new_isr
+        BrokerState(broker_id=node, broker_epoch=ANY_EPOCH) for node in wanted.new_isr
     )
-    isr = tuple(NodeId(one.broker_id) for one in states)
+    isr = tuple(NodeId(state.broker_id) for state in states)
     recovering = bool(wanted.leader_recovery_state)
     _check_epochs(old, leader, wanted)
     _check_isr(old, isr, recovering)
@@ -103,7 +107,7 @@ def _check_epochs(old: PartitionImage, leader: NodeId, wanted: AlterPartitionReq
 
 def _check_isr(old: PartitionImage, isr: Sequence[NodeId], recovering: bool) -> None:
     """Reject an ISR that no correct leader requests."""
-    if len(dict.fromkeys(isr)) != len(isr) or any(one not in old.replicas for one in isr):
+    if len(dict.fromkeys(isr)) != len(isr) or any(node not in old.replicas for node in isr):
         raise Refused(ErrorCode.INVALID_REQUEST)
     if recovering and (len(isr) > 1 or not old.recovering):
         raise Refused(ErrorCode.INVALID_REQUEST)
@@ -112,9 +116,9 @@ def _check_isr(old: PartitionImage, isr: Sequence[NodeId], recovering: bool) -> 
 def _check_eligible(image: Image, states: Sequence[BrokerState]) -> None:
     """Reject replicas that may have fewer records than the leader knows: on a broker that is fenced or shuts down
     (KIP-841), or that was restarted since the leader's last information (KIP-903)."""
-    for one in states:
-        broker = image.brokers.get(NodeId(one.broker_id))
+    for state in states:
+        broker = image.brokers.get(NodeId(state.broker_id))
         if broker is None or broker.fenced or broker.in_controlled_shutdown:
             raise Refused(ErrorCode.INELIGIBLE_REPLICA)
-        if one.broker_epoch not in (ANY_EPOCH, broker.epoch):
+        if state.broker_epoch not in (ANY_EPOCH, broker.epoch):
             raise Refused(ErrorCode.INELIGIBLE_REPLICA)

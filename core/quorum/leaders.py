@@ -1,9 +1,9 @@
-"""What the controller decides about leaders on request: ElectLeaders, and the balance between brokers.
+"""This module decides the elections that no failure forces: ElectLeaders, and the balancing of leaders between brokers.
 
-Knows: which partitions could have a better leader.  Does not know: the rules of elections (`partitions`), when to check
-again.
-Invariant: a replica is elected here only if it could have been elected when the last leader failed, except for unclean
-elections that the request asks for (KIP-460).
+It selects the partitions; `partitions` has the rules of an election.
+
+Invariant: a replica is elected here only if it could have been elected when the last leader failed, except in unclean
+elections that were requested (KIP-460).
 """
 
 from collections.abc import Sequence
@@ -32,7 +32,7 @@ def elect(view: View, request: ElectLeadersRequest) -> Decision[ElectLeadersResp
     if request.topic_partitions is None:
         wanted = [(name, range(len(image.topics[name].partitions))) for name in sorted(image.topics)]
     else:
-        wanted = [(one.topic, one.partitions) for one in request.topic_partitions]
+        wanted = [(topic.topic, topic.partitions) for topic in request.topic_partitions]
 
     changes = Changes(view)
     live = frozenset(image.live_brokers())

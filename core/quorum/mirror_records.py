@@ -1,7 +1,9 @@
-"""The metadata of mirrored topics: its records, and its part of the image.
+"""This module defines the metadata records of mirrored topics, and the part of the metadata image that holds them.
 
-Knows: the last record of each topic and partition.  Does not know: how they are decided (`mirrors`).
-Invariant: a record is never changed, and stays as long as its topic: a replica may return long after a promotion.
+`mirrors` decides which records are written.
+
+Invariant: a record is never modified, and the last one stays as long as its topic, because a replica may return long
+after a promotion.
 """
 
 from collections.abc import Iterable, Iterator
@@ -18,12 +20,14 @@ ID_RANGE_BITS: Final = 40
 
 @record(versions=(0, 0), flexible=0)
 class MirroringRecord:
-    """The cluster has had a mirrored topic.  It issued the producer ids below `low_ids` before, and issues those of
-    `id_range` since.  `generation` is the highest that any topic has had, a deleted one too."""
+    """This record exists once the cluster has had a mirrored topic."""
 
     generation: int = int64()
+    """The highest generation that any topic has had, including deleted topics."""
     low_ids: int = int64()
+    """The cluster issued the producer ids below this number before its first mirrored topic."""
     id_range: int = int64()
+    """The number of the range from which the cluster has issued producer ids since then."""
 
 
 @record(versions=(0, 0), flexible=0)
@@ -40,7 +44,7 @@ class MirrorRecord:
 
 @struct
 class StoredEpoch:
-    """As `wire.mirrors.SourceEpoch`."""
+    """This is the form in which a metadata record stores a `wire.mirrors.SourceEpoch`."""
 
     leader_epoch: int = int32()
     first_offset: int = int64()
@@ -49,21 +53,22 @@ class StoredEpoch:
 
 @record(versions=(0, 0), flexible=0)
 class MirrorPartitionRecord:
-    """The last reset of a partition, and the last checkpoint of its leader.  A log whose leader epochs are all below
-    `reset_epoch` is void, and begins again at `start_offset`.  `sealed_epoch`: the leader epoch in which it was sealed.
-    `version` counts these records."""
+    """This record holds the last reset of a partition, and the last checkpoint of its leader."""
 
     topic_id: bytes = uuid()
     partition_index: int = int32()
     version: int = int64()
+    """The number of such records that were written for the partition."""
     resets: int = int32()
     reset_epoch: int = int32()
+    """A log whose leader epochs are all below this epoch is void, and begins again at `start_offset`."""
     start_offset: int = int64()
     source_epochs: tuple[StoredEpoch, ...] = array(StoredEpoch)
     shares_ids: bool = boolean()
     source_end: int = int64(default=-1)
     current_ms: int = int64(default=-1)
     sealed_epoch: int = int32(default=-1)
+    """The leader epoch in which the partition was sealed; -1 if it is not sealed."""
 
 
 AnyMirrorRecord = MirroringRecord | MirrorRecord | MirrorPartitionRecord
@@ -78,16 +83,16 @@ _UNTOUCHED: Final = MirrorPartitionRecord()
 
 
 def epochs_as(kind: Any, epochs: Iterable[Any]) -> tuple[Any, ...]:
-    """Source epochs as those of a record, or of a request."""
+    """Convert source epochs to the type `kind`, which is that of a metadata record or that of a request."""
     return tuple(
-        kind(leader_epoch=one.leader_epoch, first_offset=one.first_offset, source_epoch=one.source_epoch)
-        for one in epochs
+        kind(leader_epoch=epoch.leader_epoch, first_offset=epoch.first_offset, source_epoch=epoch.source_epoch)
+        for epoch in epochs
     )
 
 
 @attrs.define
 class Mirrors:
-    """A part of the metadata image."""
+    """This part of the metadata image holds the last record of each mirrored topic and partition."""
 
     cluster: MirroringRecord | None = None
     topics: dict[TopicId, MirrorRecord] = attrs.Factory(dict)
@@ -118,12 +123,12 @@ class Mirrors:
         self.partitions.pop(topic_id, None)
 
     def records(self) -> Iterator[AnyMirrorRecord]:
-        """All of it as records, in an order that depends on the content only."""
+        """Yield the whole content as records, in an order that depends on the content only."""
         if self.cluster is not None:
             yield self.cluster
         for topic_id in sorted(self.topics):
             yield self.topics[topic_id]
-            yield from (one for _, one in sorted(self.partitions[topic_id].items()))
+            yield from (stored for _, stored in sorted(self.partitions[topic_id].items()))
 
     def copy(self) -> "Mirrors":
         """An independent copy."""

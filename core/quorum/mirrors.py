@@ -1,8 +1,11 @@
-"""What the controller decides about mirrored topics: generations, resets, checkpoints and promotion.
+"""This module makes the controller's decisions about mirrored topics: generations, resets, checkpoints and promotion.
 
-Knows: the image.  Does not know: logs, sources.
-Invariant: a topic is PROMOTED only when the leader of each partition has sealed it, and never goes back.  From the
-first mirrored topic on, producer ids come from a random range (`specs/Mirror.tla`).
+A mirrored topic is a copy of a topic in another cluster, with the same offsets. The client that fills it is its mirror.
+A new generation fences the previous mirror, and promotion opens the topic to ordinary producers. `wire.mirrors`
+describes the states and operations.
+
+Invariant: a topic is PROMOTED only when the leader of each partition has sealed it, and never goes back. From the first
+mirrored topic on, producer ids come from a random range (`specs/Mirror.tla`).
 """
 
 from copy import copy
@@ -37,32 +40,34 @@ def alter(view: View, request: w.AlterMirrorsRequest) -> Decision[w.AlterMirrors
     """Decide AlterMirrors.  Raises UNSUPPORTED_VERSION, INVALID_REQUEST."""
     level.require(view.image, level.MIRRORS, "a mirrored topic")
     changes = request.topics
-    if len(changes) > TOPICS_MAX or len({one.name for one in changes}) < len(changes):
+    if len(changes) > TOPICS_MAX or len({change.name for change in changes}) < len(changes):
         raise Refused(ErrorCode.INVALID_REQUEST, f"A request names at most {TOPICS_MAX} topics, and each once.")
 
     decision = MirrorDecision(view)
-    errors = {one.name: refused for one in changes if (refused := decision.attempt(one)) is not None}
+    errors = {change.name: refused for change in changes if (refused := decision.attempt(change)) is not None}
     errors |= decision.create()
-    results = tuple(decision.result(one.name, errors.get(one.name)) for one in changes)
+    results = tuple(decision.result(change.name, errors.get(change.name)) for change in changes)
     return Decision(decision.all_records(), w.AlterMirrorsResponse(topics=results))
 
 
 class MirrorDecision:
-    """One AlterMirrors request in progress.  `changed` has the new records of topics, by name; `missing` the topics to
-    be created; `elections` counts the partitions whose leader epoch is raised."""
+    """This class collects the records and results of one AlterMirrors request while it is being decided."""
 
     def __init__(self, view: View) -> None:
         self.view = view
         self.image = view.image
         self.records: list[r.Metadata] = []
         self.changed: dict[str, MirrorRecord] = {}
+        """The new record of each topic that this request changes, by topic name."""
         self.missing: list[w.MirrorChange] = []
+        """The changes whose topics must be created."""
         self.elections = 0
+        """The number of partitions whose leader epoch this request raises."""
         cluster = view.image.mirrors.cluster
         self.generation = self.first_generation = 0 if cluster is None else cluster.generation
 
     def attempt(self, change: w.MirrorChange) -> Refused | None:
-        """Decide one change, unless it creates a topic.  Returns why it is refused."""
+        """Decide one change, unless it creates a topic. Returns the error if the change is rejected."""
         topic = self.image.topics.get(change.name)
         try:
             if change.operation == w.ATTACH:
@@ -126,20 +131,20 @@ class MirrorDecision:
         """Create the missing topics, in the same batch of records that closes them.  Returns the refusals."""
         if not self.missing:
             return {}
-        made = topics.create(self.view, [_creatable(change) for change in self.missing], validate_only=False)
-        self.records += made.records
+        creation = topics.create(self.view, [_creatable(change) for change in self.missing], validate_only=False)
+        self.records += creation.records
         errors = {}
-        for change, result in zip(self.missing, made.reply, strict=True):
+        for change, result in zip(self.missing, creation.reply, strict=True):
             if result.error_code:
                 errors[change.name] = Refused(ErrorCode(result.error_code), result.error_message)
                 continue
             self._hand_over(result.topic_id, change)
             self.records += [
                 MirrorPartitionRecord(
-                    topic_id=result.topic_id, partition_index=one.partition_index, start_offset=one.start_offset
+                    topic_id=result.topic_id, partition_index=start.partition_index, start_offset=start.start_offset
                 )
-                for one in change.partitions
-                if one.start_offset
+                for start in change.partitions
+                if start.start_offset
             ]
         return errors
 
@@ -177,8 +182,8 @@ class MirrorDecision:
             return
         _check_generation(known, change, optional=True)
         _check_starts(change, len(topic.partitions))
-        for one in change.partitions:
-            _check_resets(self.image.mirrors.partition(TopicPartition(topic.topic_id, one.partition_index)), one)
+        for start in change.partitions:
+            _check_resets(self.image.mirrors.partition(TopicPartition(topic.topic_id, start.partition_index)), start)
 
         self._elect_again(topic, list(range(len(topic.partitions))))
         self._change(topic.name, _in_state(known, w.PROMOTING))
@@ -226,14 +231,14 @@ def _creatable(change: w.MirrorChange) -> CreatableTopic:
         name=change.name,
         num_partitions=change.num_partitions,
         replication_factor=change.replication_factor,
-        configs=tuple(CreatableTopicConfig(name=one.name, value=one.value) for one in change.configs),
+        configs=tuple(CreatableTopicConfig(name=config.name, value=config.value) for config in change.configs),
     )
 
 
 def _in_state(known: MirrorRecord, state: int) -> MirrorRecord:
-    made = copy(known)
-    made.state = state
-    return made
+    record = copy(known)
+    record.state = state
+    return record
 
 
 def _check_generation(known: MirrorRecord, change: w.MirrorChange, optional: bool) -> None:
@@ -243,11 +248,11 @@ def _check_generation(known: MirrorRecord, change: w.MirrorChange, optional: boo
 
 def _check_starts(change: w.MirrorChange, count: int) -> None:
     starts = change.partitions
-    if len(starts) > count or any(not 0 <= one.partition_index < count for one in starts):
+    if len(starts) > count or any(not 0 <= start.partition_index < count for start in starts):
         raise Refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic has {max(0, count)} partitions.")
-    if len({one.partition_index for one in starts}) < len(starts):
+    if len({start.partition_index for start in starts}) < len(starts):
         raise Refused(ErrorCode.INVALID_REQUEST, "A partition is named twice.")
-    if change.operation != w.PROMOTE and any(not 0 <= one.start_offset <= w.OFFSET_MAX for one in starts):
+    if change.operation != w.PROMOTE and any(not 0 <= start.start_offset <= w.OFFSET_MAX for start in starts):
         raise Refused(ErrorCode.INVALID_REQUEST, f"A log begins at an offset from 0 to {w.OFFSET_MAX}.")
 
 
@@ -262,16 +267,16 @@ def checkpoint(view: View, request: w.CheckpointMirrorsRequest) -> Decision[w.Ch
     image = view.image
     if len(request.partitions) > w.PARTITIONS_MAX:
         raise Refused(ErrorCode.INVALID_REQUEST)
-    made: dict[TopicPartition, MirrorPartitionRecord] = {}
-    for one in request.partitions:
-        partition = TopicPartition(bytes(one.topic_id), one.partition_index)
-        if _is_current(image, partition, one):
-            made[partition] = _stored(image.mirrors.partition(partition), partition, one)
+    updated: dict[TopicPartition, MirrorPartitionRecord] = {}
+    for entry in request.partitions:
+        partition = TopicPartition(bytes(entry.topic_id), entry.partition_index)
+        if _is_current(image, partition, entry):
+            updated[partition] = _stored(image.mirrors.partition(partition), partition, entry)
 
-    records: list[r.Metadata] = list(made.values())
-    for topic_id in {partition.topic_id: None for partition, one in made.items() if one.sealed_epoch >= 0}:
+    records: list[r.Metadata] = list(updated.values())
+    for topic_id in {partition.topic_id: None for partition, record in updated.items() if record.sealed_epoch >= 0}:
         partitions = [TopicPartition(topic_id, n) for n in range(len(image.topics_by_id[topic_id].partitions))]
-        if all((made.get(one) or image.mirrors.partition(one)).sealed_epoch >= 0 for one in partitions):
+        if all((updated.get(member) or image.mirrors.partition(member)).sealed_epoch >= 0 for member in partitions):
             records.append(_in_state(image.mirrors.topics[topic_id], w.PROMOTED))
     return Decision(tuple(records), w.CheckpointMirrorsResponse())
 
@@ -285,9 +290,13 @@ def _is_current(image: Image, partition: TopicPartition, one: w.MirrorCheckpoint
 
 
 def _stored(before: MirrorPartitionRecord, partition: TopicPartition, one: w.MirrorCheckpoint) -> MirrorPartitionRecord:
-    made = copy(before)
-    made.topic_id, made.partition_index, made.version = partition.topic_id, partition.partition, before.version + 1
-    made.source_epochs = epochs_as(StoredEpoch, one.source_epochs)
-    made.shares_ids, made.source_end, made.current_ms = one.shares_ids, one.source_end, one.current_ms
-    made.sealed_epoch = one.leader_epoch if one.sealed else -1
-    return made
+    record = copy(before)
+    record.topic_id, record.partition_index, record.version = (
+        partition.topic_id,
+        partition.partition,
+        before.version + 1,
+    )
+    record.source_epochs = epochs_as(StoredEpoch, one.source_epochs)
+    record.shares_ids, record.source_end, record.current_ms = one.shares_ids, one.source_end, one.current_ms
+    record.sealed_epoch = one.leader_epoch if one.sealed else -1
+    return record

@@ -1,10 +1,17 @@
-"""How one partition changes: who is in sync, who may lead, who leads.
+"""This module has the rules by which the controller changes the ISR, the eligible replicas and the leader of a
+partition.
 
-Knows: the rules of elections, of eligible leaders (KIP-966) and of a reassignment's end (KIP-455).  Does not know: why
-something changes, or who asked.
-Invariant: the leader is in the ISR.  ISR and ELR are replicas, and have none in common.  While the ISR has
-min.insync.replicas the high watermark may move, so the ELR is empty.  A replica that lost its log, or was added, and
-has not caught up leads only if no other replica can have a record, or in an unclean election that was requested.
+A caller states the ISR and the replicas that it wants. `settled` derives the rest: the end of a reassignment (KIP-455),
+the eligible leader replicas (ELR, KIP-966), and the leader. `Changes` collects the results of one decision as metadata
+records. A replica is called whole if it has all committed records.
+
+Invariants:
+
+* The leader is in the ISR.
+* The ISR and the ELR are subsets of the replicas, and have no member in common.
+* While the ISR has min.insync.replicas members the high watermark may move, so the ELR is empty.
+* A replica that lost its log, or was added, and has not caught up leads only if no other replica can have a record, or
+  in an unclean election that was requested.
 """
 
 from collections.abc import Container, Mapping, Sequence
@@ -19,7 +26,8 @@ from odradek.core.types import NodeId, TopicId, TopicPartition
 
 
 class Electable(Enum):
-    """Which replicas may be elected.  The last leader may always come back if no other is left (KIP-966)."""
+    """The kind of an election determines which replicas may be elected. The last leader may always come back if no
+    other replica is left (KIP-966)."""
 
     ONLINE = "the leader there is, else any replica that is whole"
     PREFERRED = "the first replica if it is whole, else as ONLINE"
@@ -27,19 +35,18 @@ class Electable(Enum):
 
 
 class Terms(NamedTuple):
-    """What a topic's settings mean to its partitions.
-
-    `synced`: what its replicas promise is on their disks, so that one that died without warning is whole nevertheless.
-    """
+    """The terms are the settings of a topic that matter for its elections."""
 
     min_insync: int
     unclean: bool
+    """The value of `unclean.leader.election.enable`."""
     synced: bool
+    """Whether replicas sync what they acknowledge, so that a replica is whole even after an unclean stop."""
 
 
 class Changes:
-    """Partitions as a decision will leave them, and the records that say so: one for each partition, however often it
-    was changed on the way."""
+    """This class collects the changes that one decision makes to partitions. It produces one record for each partition,
+    however often the decision changed that partition."""
 
     __slots__ = ("_after", "_plain", "_terms", "_view")
 
@@ -50,19 +57,19 @@ class Changes:
         self._plain = terms_of({}, view.config)
 
     def terms(self, topic: TopicImage) -> Terms:
-        """What the topic's settings say."""
-        found = self._terms.get(topic.topic_id)
-        if found is None:
+        """Return the settings of the topic that matter for elections."""
+        terms = self._terms.get(topic.topic_id)
+        if terms is None:
             own = self._view.image.settings(TOPIC_RESOURCE, topic.name)
-            found = self._terms[topic.topic_id] = terms_of(own, self._view.config) if own else self._plain
-        return found
+            terms = self._terms[topic.topic_id] = terms_of(own, self._view.config) if own else self._plain
+        return terms
 
     def label(self, topic: TopicImage, number: int, action: str, *witnesses: Any) -> None:
-        """Say why a partition is about to change (see `view.Label`)."""
+        """Record why a partition is about to change (see `view.Label`)."""
         self._view.label(TopicPartition(topic.topic_id, number), action, *witnesses)
 
     def partition(self, topic: TopicImage, number: int) -> PartitionImage:
-        """A partition as it is by now."""
+        """Return the partition with the changes made so far."""
         return self._after.get((topic.topic_id, number)) or topic.partitions[number]
 
     def change(
@@ -74,8 +81,8 @@ class Changes:
         election: Electable | None = None,
         lost: NodeId | None = None,
     ) -> PartitionImage:
-        """Let a partition become what is `wanted`, as far as the rules have it (see `settled`).  The result has the
-        epochs that it will have in the image.  Without an `election`, the topic's settings say which it is."""
+        """Change a partition to the state `wanted`, as far as the rules allow (see `settled`). The result has the
+        epochs that it will have in the image. Without an `election`, the topic's settings determine its kind."""
         terms = self.terms(topic)
         old = self.partition(topic, number)
         if election is None:
@@ -99,13 +106,15 @@ class Changes:
     def leave(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId], whole: bool) -> None:
         """Take a broker out of the ISR.  With `whole` its log lacks nothing, so that it may stay eligible."""
         old = self.partition(topic, number)
-        wanted = old._replace(isr=tuple([one for one in old.isr if one != node_id]))
+        wanted = old._replace(isr=tuple([node for node in old.isr if node != node_id]))
         self.change(topic, number, wanted, live, lost=None if whole else node_id)
 
     def emptied(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
-        """Take out a replica whose broker has an empty disk now.  It is marked until it is in the ISR again, so that
-        it does not lead while another replica may have records.  (Kafka elects the last leader all the same, and the
-        others cut their logs to its empty one.)"""
+        """Remove from the ISR and the ELR a replica whose broker has an empty disk now.
+
+        The replica is marked until it is in the ISR again, so that it does not lead while another replica may have
+        records. (Kafka elects the last leader all the same, and the others truncate their logs to its empty one.)
+        """
         wanted = _without_log(self.partition(topic, number), node_id)
         self.change(topic, number, wanted._replace(empty=(*wanted.empty, node_id)), live, lost=node_id)
 
@@ -115,7 +124,7 @@ class Changes:
         self.change(topic, number, _without_log(self.partition(topic, number), node_id), live, lost=node_id)
 
     def records(self) -> list[r.Metadata]:
-        """What makes it so."""
+        """Return the metadata records that apply the collected changes."""
         topics = self._view.image.topics_by_id
         return [
             _difference(topic_id, number, topics[topic_id].partitions[number], new)
@@ -124,19 +133,21 @@ class Changes:
 
 
 def terms_of(overrides: Mapping[str, str], config: BrokerConfig) -> Terms:
-    """What a topic with these settings of its own asks of its partitions."""
-    found = topic_config(overrides, config)
-    return Terms(found.min_insync_replicas, found.unclean_leader_election_enable, found.durability == "sync")
+    """Return the terms of a topic that has the settings `overrides`."""
+    settings = topic_config(overrides, config)
+    return Terms(settings.min_insync_replicas, settings.unclean_leader_election_enable, settings.durability == "sync")
 
 
 def released(view: View, records: Sequence[r.Metadata]) -> list[r.Metadata]:
-    """What must be written with changed settings: where the ISR is large enough for a lower min.insync.replicas, the
-    high watermark moves again, and no other replica is eligible any more (KAFKA-16540).
+    """Return the partition changes that must be written together with the changed settings in `records`.
 
-    A higher value begins a new partition epoch, so a leader cannot change its ISR before it knows the value.  Otherwise
-    it would commit records under the old one, while a replica that lacks them stays eligible under the new one.
+    Where the ISR is large enough for a lower min.insync.replicas, the high watermark moves again, and no other replica
+    is eligible any more (KAFKA-16540).
+
+    A higher value begins a new partition epoch, so a leader cannot change its ISR before it knows the value. Otherwise
+    it would commit records under the old value, while a replica that lacks them stays eligible under the new one.
     """
-    if not any(isinstance(one, r.ConfigRecord) and one.name == "min.insync.replicas" for one in records):
+    if not any(isinstance(record, r.ConfigRecord) and record.name == "min.insync.replicas" for record in records):
         return []
     image = view.image.copy()
     for record in records:
@@ -174,7 +185,7 @@ def settled(
     elr: tuple[NodeId, ...] = ()
     if len(isr) < enough:
         whole = (*old.isr, *wanted.elr)
-        elr = tuple([one for one in replicas if one in whole and one not in isr and one != lost])
+        elr = tuple([node for node in replicas if node in whole and node not in isr and node != lost])
     added = [node for node in replicas if node not in old.replicas]
     catching_up = tuple([node for node in replicas if node in (*wanted.catching_up, *added) and node not in isr])
     empty = tuple([node for node in catching_up if node in (*wanted.empty, *added)])
@@ -187,14 +198,14 @@ def settled(
     recovering = wanted.recovering
     if leader != NO_LEADER and leader not in isr:
         isr = (leader,)
-        elr = tuple([one for one in elr if one != leader]) if clean and enough > 1 else ()
+        elr = tuple([node for node in elr if node != leader]) if clean and enough > 1 else ()
         recovering = recovering or not clean
-    again = leader != old.leader or any(one not in replicas for one in old.replicas)
+    new_epoch = leader != old.leader or any(node not in replicas for node in old.replicas)
     return PartitionImage(
         replicas=replicas,
         isr=isr,
         leader=leader,
-        leader_epoch=old.leader_epoch + again,
+        leader_epoch=old.leader_epoch + new_epoch,
         partition_epoch=old.partition_epoch,
         removing=removing,
         adding=adding,
@@ -203,18 +214,19 @@ def settled(
         recovering=recovering,
         catching_up=tuple([node for node in catching_up if node != leader]),
         empty=empty if leader == NO_LEADER else (),
-        unclean_epoch=old.unclean_epoch if clean else old.leader_epoch + again,
+        unclean_epoch=old.unclean_epoch if clean else old.leader_epoch + new_epoch,
         last_leader_returned=old.last_leader_returned if clean else returned,
     )
 
 
 def _reassigned(wanted: PartitionImage) -> tuple[tuple[NodeId, ...], ...]:
-    """ISR, replicas, and those being added and removed.  When all that shall stay are in sync, the others go."""
+    """Return the ISR, the replicas, and the replicas being added and removed. When all replicas that stay are in sync,
+    the reassignment is complete, and the others are dropped."""
     isr, replicas, adding, removing = wanted.isr, wanted.replicas, wanted.adding, wanted.removing
     if adding or removing:
-        stay = tuple([one for one in replicas if one not in removing])
-        if stay and all(one in isr for one in stay):
-            return tuple([one for one in isr if one in stay]), stay, (), ()
+        stay = tuple([node for node in replicas if node not in removing])
+        if stay and all(node in isr for node in stay):
+            return tuple([node for node in isr if node in stay]), stay, (), ()
     return isr, replicas, adding, removing
 
 
@@ -248,7 +260,8 @@ def is_undecidable(partition: PartitionImage) -> bool:
 
 
 def _elected(before: NodeId, new: PartitionImage, live: Container[NodeId], election: Electable) -> tuple[NodeId, bool]:
-    """The leader of `new`, and whether it has all that was ever committed.  `before` leads now."""
+    """Return the leader of `new`, and whether it has every record that was ever committed. `before` is the current
+    leader."""
     replicas, whole = new.replicas, new.isr or new.elr
     able = [node for node in replicas if node in whole and node in live]
     if able:
@@ -264,7 +277,7 @@ def _elected(before: NodeId, new: PartitionImage, live: Container[NodeId], elect
 
 
 def _difference(topic_id: TopicId, number: int, old: PartitionImage, new: PartitionImage) -> r.PartitionChangeRecord:
-    """The record that makes `new` of `old`."""
+    """Return the record that changes `old` into `new`."""
     return r.PartitionChangeRecord(
         partition_id=number,
         topic_id=topic_id,

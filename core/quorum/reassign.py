@@ -1,9 +1,9 @@
-"""What the controller decides about reassignments: their beginning and their cancellation (KIP-455).
+"""This module decides the beginning and the cancellation of partition reassignments (KIP-455).
 
-Knows: the current replicas of a partition, and those being added and removed.  Does not know: the progress of the new
-replicas.  The ISR shows that a reassignment is complete, and `partitions` handles it.
-Invariant: during a reassignment, `replicas` has the new replicas in their order, then those to be removed; without
-those in `adding`, it has the replicas from before.
+A reassignment is complete when its new replicas are in the ISR; `partitions` handles that step.
+
+Invariant: during a reassignment, `replicas` has the new replicas in their order, followed by those to be removed.
+Without the replicas in `adding`, it has the replicas from before.
 """
 
 from collections.abc import Sequence
@@ -41,22 +41,22 @@ def alter(view: View, request: AlterPartitionReassignmentsRequest) -> Decision[A
     topics = []
     for wanted in request.topics:
         results = []
-        for one in wanted.partitions:
+        for target in wanted.partitions:
             code: ErrorCode = ErrorCode.NONE
             message: str | None = None
             try:
                 topic = view.image.topics.get(wanted.name)
-                if topic is None or not 0 <= one.partition_index < len(topic.partitions):
+                if topic is None or not 0 <= target.partition_index < len(topic.partitions):
                     raise Refused(
                         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-                        f"Unable to find partition {shown(wanted.name)}:{one.partition_index}.",
+                        f"Unable to find partition {shown(wanted.name)}:{target.partition_index}.",
                     )
-                _alter_one(view, changes, topic, one, request.allow_replication_factor_change, live)
+                _alter_one(view, changes, topic, target, request.allow_replication_factor_change, live)
             except Refused as refused:
                 code, message = refused.code, refused.message
             results.append(
                 ReassignablePartitionResponse(
-                    partition_index=one.partition_index, error_code=code, error_message=message
+                    partition_index=target.partition_index, error_code=code, error_message=message
                 )
             )
         topics.append(ReassignableTopicResponse(name=wanted.name, partitions=tuple(results)))
@@ -82,14 +82,14 @@ def _alter_one(
         changes.change(topic, target.partition_index, _cancelled(old, changes.terms(topic).unclean), live)
         return
     check_assignment(view.image.brokers, target.replicas, None)
-    size = len([one for one in old.replicas if one not in old.removing])
+    size = len([node for node in old.replicas if node not in old.removing])
     if not resizable and len(target.replicas) != size:
         raise Refused(
             ErrorCode.INVALID_REPLICATION_FACTOR,
             f"The replication factor is changed from {size} to {len(target.replicas)}",
         )
     changes.label(topic, target.partition_index, "Reassign", frozenset(target.replicas))
-    new = _towards(old, [NodeId(one) for one in target.replicas])
+    new = _towards(old, [NodeId(node) for node in target.replicas])
     changes.change(topic, target.partition_index, new, live, Electable.ONLINE)
 
 
@@ -99,12 +99,12 @@ def _towards(old: PartitionImage, target: Sequence[NodeId]) -> PartitionImage:
     Replicas that an earlier reassignment was adding and this one does not include stay in `adding`, and are also in
     `removing`.  So cancelling restores the replicas from before the first reassignment.
     """
-    before = [one for one in old.replicas if one not in old.adding]
-    removing = [one for one in old.replicas if one not in target]
+    before = [node for node in old.replicas if node not in old.adding]
+    removing = [node for node in old.replicas if node not in target]
     replicas = (*target, *removing)
     return old._replace(
         replicas=replicas,
-        adding=tuple([one for one in replicas if one not in before]),
+        adding=tuple([node for node in replicas if node not in before]),
         removing=tuple(removing),
     )
 
@@ -114,13 +114,13 @@ def _cancelled(old: PartitionImage, unclean: bool) -> PartitionImage:
     records."""
     if not old.adding and not old.removing:
         raise Refused(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, "No partition reassignment is in progress.")
-    isr = tuple([one for one in old.isr if one not in old.adding])
+    isr = tuple([node for node in old.isr if node not in old.adding])
     if not isr and not unclean:
         raise Refused(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT,
             "Unable to revert the partition assignment because it would require an unclean leader election.",
         )
-    replicas = tuple([one for one in old.replicas if one not in old.adding])
+    replicas = tuple([node for node in old.replicas if node not in old.adding])
     return old._replace(replicas=replicas, isr=isr, adding=(), removing=())
 
 
@@ -131,11 +131,11 @@ def under_way(view: View, request: ListPartitionReassignmentsRequest) -> ListPar
     if request.topics is None:
         wanted = [(name, range(len(image.topics[name].partitions))) for name in sorted(image.topics)]
     else:
-        wanted = [(one.name, one.partition_indexes) for one in request.topics if one.name in image.topics]
+        wanted = [(topic.name, topic.partition_indexes) for topic in request.topics if topic.name in image.topics]
     topics = []
     for name, numbers in wanted:
         partitions = image.topics[name].partitions
-        found = tuple(
+        ongoing = tuple(
             OngoingPartitionReassignment(
                 partition_index=number,
                 replicas=partitions[number].replicas,
@@ -145,6 +145,6 @@ def under_way(view: View, request: ListPartitionReassignmentsRequest) -> ListPar
             for number in numbers
             if 0 <= number < len(partitions) and (partitions[number].adding or partitions[number].removing)
         )
-        if found:
-            topics.append(OngoingTopicReassignment(name=name, partitions=found))
+        if ongoing:
+            topics.append(OngoingTopicReassignment(name=name, partitions=ongoing))
     return ListPartitionReassignmentsResponse(error_message=None, topics=tuple(topics))

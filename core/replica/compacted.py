@@ -1,7 +1,9 @@
-"""What a follower makes of batches that its leader has compacted.
+"""This module inspects fetched batches that the leader has compacted, before a follower appends them.
 
-Knows: fillers and purged batches (`records.thin`).  Does not know: logs, fetches.
-Invariant: only a batch with the right CRC is believed; the log refuses the others.
+Compaction leaves two special kinds of batches (`records.thin`): fillers, which stand for offsets without records, and
+purged batches, in which a tombstone or a marker has expired.
+
+Invariant: only a batch with the right CRC is trusted; the log rejects the others.
 """
 
 from typing import Final
@@ -16,7 +18,7 @@ UNPACKED_BYTES_MAX: Final = 16 << 20
 """A larger batch is not searched for tombstones: it counts as one whose tombstones have expired."""
 
 ANSWER_WORK_MAX: Final = 5_000
-"""Work (see `work`) for the batches of one answer, after which the others are left to the next fetch."""
+"""The budget of work (see `work`) for the batches of one response. Further batches are left to the next fetch."""
 
 
 def continuing(batches: memoryview, end: Offset) -> memoryview:

@@ -1,7 +1,4 @@
-"""The settings of replication.
-
-Knows: Kafka's names, units and defaults.  Does not know: where a setting comes from.
-"""
+"""This module defines the settings of replication, with Kafka's units and defaults."""
 
 from typing import Final
 
@@ -11,6 +8,7 @@ from odradek.core.limits import MIB, Limits
 from odradek.core.types import MS, Instant
 
 FIRST_REST_MS: Final = 20
+"""The backoff after a first error. It doubles with each further error, up to `ReplicaConfig.backoff_ms`."""
 
 
 @attrs.frozen(kw_only=True)

@@ -1,9 +1,10 @@
-"""All partitions that this node follows on one leader: one fetch after the other, in one session.
+"""This module fetches all partitions that this node follows on one leader, in one fetch session.
 
-Knows: when to send the next fetch, and which follower each answer is for.  Does not know: connections, logs.
-Invariant: a partition is in a fetch only while its follower can keep the promise that the fetch makes.  One fetch is in
-flight.  There may be two when the leader may hold the first for lack of records while another partition has news: the
-leader then answers the first at once.
+Normally one fetch is in flight. But the leader may hold that fetch for lack of records, while another partition has a
+change to report. Then a second fetch is sent, and the leader responds to the first at once.
+
+Invariant: a fetch offset guarantees that everything below it is safe on the follower, so a partition is in a fetch only
+while that is true.
 """
 
 from collections import deque
@@ -40,12 +41,13 @@ class NodeLink(Protocol):
 
 
 def asked_by(follower: Follower, told: PartitionRequest) -> bool:
-    """Whether an answer is for this follower, and not for its predecessor in an older epoch."""
+    """Whether the position `told` was sent by this follower, and not by its predecessor in an older epoch."""
     return told.follower is follower
 
 
 class Fetcher:
-    """The partitions followed on one leader."""
+    """A fetcher decides when to send the next fetch to one leader, and passes each part of a response to its
+    follower."""
 
     __slots__ = (
         "_asking",
@@ -76,13 +78,14 @@ class Fetcher:
         """Partitions whose new records are not safe yet.  The next fetch waits for them, for a short time: it could not
         include their positions before."""
         self._held_until: Instant = 0
-        """The end of that wait."""
+        """The time at which the next fetch stops waiting for the partitions in `_settling`."""
         self._rests_until: Instant = 0
+        """The end of the backoff after a fetch that failed as a whole."""
         self._errors = 0
         self._pauses = Timers()
-        """The partitions that pause after an error ..."""
+        """The partitions that back off after an error."""
         self._pause_ends: Instant | None = None
-        """... and when the first of them goes on."""
+        """The earliest time at which the backoff of a partition ends."""
         self._wakes_at: Instant | None = None
         """When the next fetch no longer waits."""
         self.deadline: Instant | None = None
@@ -90,7 +93,7 @@ class Fetcher:
         self._untaken: deque[tuple[TopicPartition, PartitionData]] = deque()
         """The partitions of the last response that wait for the next step."""
         self._heard = 0
-        """How many fetches have ended, answered or not, in the order in which they were sent."""
+        """The number of fetches that have ended, with or without a response. They end in the order of their sending."""
 
     # What is followed --------------------------------------------------------------------------------------------
 
@@ -100,7 +103,7 @@ class Fetcher:
         self.followers[follower.partition] = follower
 
     def leave(self, partition: TopicPartition) -> None:
-        """Stop following a partition: answers for it are ignored from now on."""
+        """Stop following a partition. Responses for it are ignored from now on."""
         self.followers.pop(partition, None)
         self._settling.pop(partition, None)
         self._pauses.cancel(partition)
@@ -143,21 +146,24 @@ class Fetcher:
         self._asking.ask(subscription.request(self._member), config.fetch_wait_ms + config.timeout_ms, self, now, out)
 
     def _may_hurry(self, now: Instant) -> bool:
-        """Whether to send a second fetch while one is in flight.  The leader may hold the first for
-        `replica.fetch.wait.max.ms` when nothing is produced, so news that others wait for does not wait for it: a
-        partition that was not in a fetch yet, and a log start that moved because records were deleted."""
+        """Whether to send a second fetch while one is in flight.
+
+        The leader may hold the first for `replica.fetch.wait.max.ms` when nothing is produced. Two changes must not
+        wait that long, because others wait for them: a partition that was not in a fetch yet, and a log start that
+        moved because records were deleted.
+        """
         subscription = self._subscription
         if subscription.epoch == BEGIN or subscription.sent - self._heard > 1:
             return False
         for partition in self._changed:
-            follower, told = self.followers.get(partition), subscription.told.get(partition)
+            follower, sent = self.followers.get(partition), subscription.told.get(partition)
             if follower is None:
                 continue
             position = follower.position(now)
             if position is not None and (
-                told is None
-                or told.follower is not follower
-                or told.position.log_start_offset < position.log_start_offset
+                sent is None
+                or sent.follower is not follower
+                or sent.position.log_start_offset < position.log_start_offset
             ):
                 return True
         return False
@@ -197,15 +203,15 @@ class Fetcher:
         self.go_on(now, out)
 
     def _take(self, partition: TopicPartition, data: PartitionData, now: Now, out: Out) -> None:
-        """Handle the answer for one partition.  It is ignored when the follower of an older epoch had asked, or for
-        another position."""
-        told = self._subscription.told.get(partition)
+        """Handle the response for one partition. It is ignored if the fetch was sent for the follower of an older
+        epoch, or with another position."""
+        sent = self._subscription.told.get(partition)
         follower = self.followers.get(partition)
-        if told is None or follower is None or told.since > self._heard or not asked_by(follower, told):
+        if sent is None or follower is None or sent.since > self._heard or not asked_by(follower, sent):
             return
-        follower.answered(told.position, data, now, out)
+        follower.answered(sent.position, data, now, out)
         position = follower.position(now.mono)
-        if position == told.position:
+        if position == sent.position:
             return
         self._changed[partition] = None
         if follower.rests_until > now.mono:

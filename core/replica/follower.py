@@ -1,9 +1,10 @@
-"""One partition that this node follows.
+"""This module implements the follower's side of one partition.
 
-Knows: its log, the epoch it follows in, and up to where the leader's high watermark is valid here.  Does not know:
-which node leads, which other replicas follow, how an answer arrived.
-Invariant: an answer changes something only if the log is still as it was when the fetch was sent.  Where the logs
-diverge, this one is cut before anything else from the leader is applied (KAFKA-14704).
+A follower chooses its next fetch position, and applies the leader's response: it appends records, truncates a diverging
+tail, or empties its log and replicates it again. `fetcher` sends the requests and routes the responses.
+
+Invariant: a response changes something only if the log is still as it was when the fetch was sent. Where the logs
+diverge, this log is truncated before anything else from the leader is applied (KAFKA-14704).
 """
 
 from collections.abc import Callable
@@ -29,17 +30,14 @@ _position = maker(FetchPartition)
 
 
 class Reads(Protocol):
-    """Gives the result of a `Read` to its reader."""
+    """This protocol routes the result of a `Read` to its reader."""
 
     def expect_read(self, reader: FileReader) -> Any:
         """The token for a `Read` whose result is for `reader`."""
 
 
 class Follower:
-    """One partition followed in one leader epoch; after an election there is a new object.
-
-    `high` is the high watermark as far as it is known and written here.  Consumers may read up to it (KIP-392).
-    """
+    """A follower replicates one partition in one leader epoch. After an election there is a new object."""
 
     __slots__ = (
         "_copying",
@@ -81,8 +79,9 @@ class Follower:
         self.epoch = epoch
         self.member = member
         self.high: Offset = log.start
+        """The high watermark as far as it is known and written here. Consumers may read up to it (KIP-392)."""
         self.leader_high: Offset = log.start
-        """The high watermark of the leader's last answer while the logs agreed."""
+        """The high watermark in the leader's last response while the logs agreed."""
         self.failure: ErrorCode | None = None
         self.throttle: Throttle | None = None
         """Set when the topic's settings name this replica: it waits for the throttle while it is not in sync."""
@@ -94,7 +93,7 @@ class Follower:
         """The controller knows that this log is about to be deleted and copied again, so the replica will not win an
         election against one that has kept its log."""
         self.missed_tombstones = False
-        """The log must be copied again for that reason, and waits for `emptying_announced`."""
+        """The log lacks tombstones that expired at the leader. It is emptied after `emptying_announced`."""
         self.unanswered = True
         """The leader has not answered a report of damage in this epoch.  It may have asked for an ISR with this
         replica, or may never serve: a broker that has lost its disk stays eligible until it registers."""
@@ -102,7 +101,7 @@ class Follower:
         self._leader_start: Offset = log.start
         """Where a damaged log would begin when it is replicated again."""
         self._start_to_follow: Offset = 0
-        """The log start in the leader's last answer while the logs agreed."""
+        """The log start in the leader's last response while the logs agreed."""
         self.listeners: dict[ReadListener, None] = {}
         self._reads = reads
         self._errors = 0
@@ -121,7 +120,7 @@ class Follower:
         self.keep_records: Callable[[Follower, Now, Out], None] | None = None
         """Sets aside the records from `cut_to` on, and then calls `records_kept`."""
         self._kept = False
-        """That was done for the present `cut_to`."""
+        """Whether `keep_records` has finished for the present `cut_to`."""
 
     def start(self, now: Now, out: Out, high: Offset = 0) -> None:
         """Begin to follow.  `high` is the high watermark that this node knew before, as leader or follower."""
@@ -146,8 +145,9 @@ class Follower:
         return self._wish(log.end, log.kept_earliest, log.latest_epoch, size)
 
     def _wish(self, offset: Offset, start: Offset, last_epoch: int, max_bytes: int) -> FetchPartition:
-        """While readers wait here for committed records, the fetch names the known high watermark, so that the leader
-        answers at once when there is a higher one (KIP-1166).  Otherwise the leader sends it with the next records."""
+        """Build a fetch position. While readers wait here for committed records, it names the known high watermark, so
+        that the leader responds at once when there is a higher one (KIP-1166). Otherwise the leader sends the high
+        watermark with the next records."""
         return _position(
             partition=self.partition.partition,
             current_leader_epoch=self.epoch,
@@ -159,14 +159,14 @@ class Follower:
         )
 
     def stands_at(self, asked: FetchPartition) -> bool:
-        """Whether the log is still as it was when this was requested (KAFKA-13207)."""
+        """Whether the log is still as it was when the position `asked` was sent (KAFKA-13207)."""
         log = self.log
         return (asked.fetch_offset, asked.last_fetched_epoch) == (log.end, log.latest_epoch) and self.cut_to is None
 
     # Answers -----------------------------------------------------------------------------------------------------
 
     def answered(self, asked: FetchPartition, data: PartitionData, now: Now, out: Out) -> None:
-        """Handle the leader's answer to a fetch of this position.  An outdated answer changes nothing."""
+        """Handle the leader's response to a fetch of the position `asked`. An outdated response changes nothing."""
         if self.log.quarantined:
             if data.log_start_offset >= 0:
                 self._leader_start = data.log_start_offset
@@ -219,9 +219,9 @@ class Follower:
         """More of the log is written, or a higher high watermark of the leader is known: readers may continue."""
         if self.leader_high <= self.high and self.log.start <= self.high:
             return
-        high = max(self.log.start, min(self.leader_high, self.log.written))
-        if high > self.high:
-            self.high = self.log.committed = high
+        high_watermark = max(self.log.start, min(self.leader_high, self.log.written))
+        if high_watermark > self.high:
+            self.high = self.log.committed = high_watermark
             self.poke(out)
 
     def _pay(self, throttle: Throttle, size: int, high: Offset, now: Now) -> None:
@@ -364,8 +364,8 @@ class Follower:
         self._cut(now, out)
 
     def _may_be_committed(self, first: Offset) -> bool:
-        """Whether the records from `first` on may have been committed.  The high watermark does not tell it all: it
-        lags, and a restart forgets it.  But a leader that was elected cleanly has every committed record."""
+        """Whether the records from `first` on may have been committed. The high watermark alone does not decide this:
+        it lags, and a restart forgets it. But a leader that was elected cleanly has every committed record."""
         log = self.log
         return first < log.end and (first < self.high or 0 <= log.epochs.at(first) < self.unclean_epoch)
 
@@ -408,7 +408,7 @@ class Follower:
             self._cut(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """The file cannot be read: the log decides what follows."""
+        """Pass a failed read to the log, which rebuilds its index or quarantines itself."""
         if self._probe is not None and self.failure is None:
             self.log.unreadable(self._probe, why, now, out)
 
@@ -430,10 +430,10 @@ class Follower:
         self.listeners[listener] = None
 
     def unlisten(self, listener: ReadListener) -> None:
-        """Notify it no longer; an unknown listener is ignored."""
+        """Stop notifying this listener; an unknown listener is ignored."""
         self.listeners.pop(listener, None)
 
 
 def reports_loss(asked: FetchPartition) -> bool:
-    """Whether this is the fetch of a follower with a damaged log: it has no records, and takes none."""
+    """Whether this is the fetch of a follower with a damaged log: it names no last epoch, and requests no bytes."""
     return not asked.partition_max_bytes and asked.last_fetched_epoch == NO_EPOCH

@@ -1,10 +1,9 @@
-"""The followers of one leader: which are in sync, which ISR was requested, and which followers bound the high
-watermark.
+"""This module tracks the followers of one leader: which are in sync, and which bound the high watermark.
 
-Knows: the progress of each follower, the ISR that the controller committed and the one that the leader requested.
-Does not know: the leader's log, except for its end; who waits for records.
-Invariant: the high watermark waits for every replica that the controller may elect: the committed ISR and the requested
-one, until the controller has answered (the maximal ISR, KIP-497).
+A leader cannot change its ISR itself. It requests the change from the controller, and until the response arrives,
+either the old or the new ISR may be in force. Their union is the maximal ISR (KIP-497).
+
+Invariant: the high watermark waits for every replica that the controller may elect, that is, for the maximal ISR.
 """
 
 from typing import Protocol
@@ -19,7 +18,7 @@ from odradek.core.types import MS, Instant, NodeId, Offset, TopicPartition
 
 
 class PartitionState(Protocol):
-    """What the metadata says about a partition."""
+    """This protocol has the fields of a partition's metadata that its leader needs."""
 
     @property
     def replicas(self) -> tuple[NodeId, ...]: ...
@@ -32,10 +31,7 @@ class PartitionState(Protocol):
 
 
 class Followers:
-    """Created for one leader in one epoch; `begun` is where its log ended then, with the appends in flight.
-
-    Fetches of replicas listen here, since replicas read records that are not committed yet.
-    """
+    """This class holds the progress of the followers of one leader, in one leader epoch."""
 
     __slots__ = ("asked", "begun", "by_node", "end", "isr", "listeners", "member", "partition", "waited")
 
@@ -43,6 +39,7 @@ class Followers:
         self.partition = partition
         self.member = member
         self.begun = begun
+        """The leader's log end when this object was created, including the appends in flight."""
         self.end = written
         """The end of the written part of the leader's log when the listeners were last notified."""
         self.by_node: dict[NodeId, Progress] = {}
@@ -53,6 +50,8 @@ class Followers:
         self.waited: tuple[Progress, ...] = ()
         """The followers whose ends bound the high watermark."""
         self.listeners: dict[ReadListener, None] = {}
+        """The waiting fetches of replicas. They listen here and not at the leader, because replicas also read records
+        that are not committed yet."""
 
     # The metadata ------------------------------------------------------------------------------------------------
 
@@ -78,7 +77,13 @@ class Followers:
         is not allowed to join is left out: otherwise nothing would be committed until it counts as lagging
         (KAFKA-15021)."""
         since = now - self.member.config.lag_ms * MS
-        self.waited = tuple([one for one in self.by_node.values() if self.counts(one.node) or self._near(one, since)])
+        self.waited = tuple(
+            [
+                follower
+                for follower in self.by_node.values()
+                if self.counts(follower.node) or self._near(follower, since)
+            ]
+        )
 
     def _near(self, one: Progress, since: Instant) -> bool:
         return one.takes and one.caught_up >= since and self.member.may_join(one.node, one.broker_epoch)
@@ -86,9 +91,9 @@ class Followers:
     # Progress ----------------------------------------------------------------------------------------------------
 
     def bound(self, high: Offset) -> Offset:
-        """`high`, or the smallest end of the followers that it waits for."""
-        for one in self.waited:
-            high = one.end if one.end < high else high
+        """Return the smallest of `high` and the log ends of the followers that the high watermark waits for."""
+        for follower in self.waited:
+            high = follower.end if follower.end < high else high
         return high
 
     def low(self, low: Offset, short: bool) -> Offset:
@@ -98,35 +103,37 @@ class Followers:
         `short`: the ISR is smaller than `min.insync.replicas`.  Then the followers of all brokers count: a replica that
         has left the ISR may be elected when it returns (KIP-966), with records that were deleted meanwhile.
         """
-        for one in self.by_node.values():
-            if one.start < low and (short or self.member.is_live(one.node)):
-                low = one.start
+        for follower in self.by_node.values():
+            if follower.start < low and (short or self.member.is_live(follower.node)):
+                low = follower.start
         return low
 
     def grown(self, end: Offset, out: Out) -> None:
         """The written part of the leader's log has grown to `end`."""
-        for one in self.by_node.values():
-            one.left_behind(self.end)
+        for follower in self.by_node.values():
+            follower.left_behind(self.end)
         self.end = end
         self.poke(out)
 
     def committed(self, high: Offset, out: Out) -> None:
         """The high watermark moved: notify the listeners if a follower has readers that wait for it."""
-        for one in self.by_node.values():
-            if one.high < high:
+        for follower in self.by_node.values():
+            if follower.high < high:
                 self.poke(out)
                 return
 
     def admit(self, node: NodeId, broker_epoch: int) -> Progress:
-        """The follower that fetches.  Raises `Refused`: UNKNOWN_LEADER_EPOCH for a broker that has no replica as far
-        as is known here, so that it retries; NOT_LEADER_OR_FOLLOWER for a broker process that has been replaced
-        (KIP-903)."""
-        one = self.by_node.get(node)
-        if one is None:
+        """Return the progress of the follower that sent a fetch.
+
+        Raises `Refused` with UNKNOWN_LEADER_EPOCH for a broker that has no replica as far as is known here, so that it
+        retries; and with NOT_LEADER_OR_FOLLOWER for a broker process that has been replaced (KIP-903).
+        """
+        follower = self.by_node.get(node)
+        if follower is None:
             raise Refused(ErrorCode.UNKNOWN_LEADER_EPOCH, f"broker {node} has no replica")
-        if broker_epoch < one.broker_epoch or self.member.replaced(node, broker_epoch):
+        if broker_epoch < follower.broker_epoch or self.member.replaced(node, broker_epoch):
             raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"broker {node} has registered again")
-        return one
+        return follower
 
     # The ISR -----------------------------------------------------------------------------------------------------
 
@@ -134,10 +141,12 @@ class Followers:
         """The ISR as it should be: its members that keep up, and the followers that have caught up.  These must also
         have deleted everything before `start`: otherwise their election would restore deleted records."""
         since = now - self.member.config.lag_ms * MS
-        prompt = [one for one in self.by_node.values() if one.takes and not one.lags(self.end, since)]
-        staying = [one.node for one in prompt if self._is_whole(one, high)]
-        outside = [one for one in prompt if one.node not in self.isr and one.start >= start]
-        joining = [one.node for one in outside if self._belongs(one, high)]
+        keeping_up = [
+            follower for follower in self.by_node.values() if follower.takes and not follower.lags(self.end, since)
+        ]
+        staying = [follower.node for follower in keeping_up if self._is_whole(follower, high)]
+        outside = [follower for follower in keeping_up if follower.node not in self.isr and follower.start >= start]
+        joining = [follower.node for follower in outside if self._belongs(follower, high)]
         return (*[node for node in self.isr if node == self.member.id or node in staying], *joining)
 
     def _is_whole(self, one: Progress, high: Offset) -> bool:
@@ -167,7 +176,7 @@ class Followers:
         self.listeners[listener] = None
 
     def unlisten(self, listener: ReadListener) -> None:
-        """Notify it no longer; an unknown listener is ignored."""
+        """Stop notifying this listener; an unknown listener is ignored."""
         self.listeners.pop(listener, None)
 
     def poke(self, out: Out) -> None:

@@ -1,6 +1,5 @@
-"""Everything that this node follows: a fetcher for each leader.
+"""This module assigns each partition that this node follows to the fetcher for its leader.
 
-Knows: on which leader each partition is followed.  Does not know: how a node is reached, what is fetched.
 Invariant: a partition is followed on one leader at a time.
 """
 
@@ -14,9 +13,12 @@ from odradek.core.types import Instant, NodeId, Now, TopicPartition
 
 
 class Following:
-    """`way_to` gives the link to a node; it is called once, when the first partition is followed on that node.  The
-    fetcher of a node is kept: a new one would have to wait until the leader has answered the last fetch of the old
-    one."""
+    """This class holds one fetcher for each node that this node has followed a partition on.
+
+    `way_to` returns the link to a node; it is called once, when the first partition is followed on that node. A fetcher
+    is kept when it has no partitions left: a new one would have to wait for the response to the last fetch of the old
+    one.
+    """
 
     __slots__ = ("_fetchers", "_member", "_restless", "_way_to", "by_partition")
 
@@ -26,6 +28,7 @@ class Following:
         self._way_to = way_to
         self._fetchers: dict[NodeId, Fetcher] = {}
         self._restless: dict[NodeId, None] = {}
+        """The leaders whose fetchers got a new partition in this step; `settle` sends their fetches."""
 
     def follow(self, follower: Follower, leader: NodeId) -> None:
         """Follow this partition on `leader`, and on no other node.  Call `settle` at the end of the step."""

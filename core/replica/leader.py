@@ -1,8 +1,10 @@
-"""The leader's side of one partition.
+"""This module implements the leader's side of one partition: the high watermark, and the requests that wait for it.
 
-Knows: its log, its epoch, which durability a record needs before it counts, and which requests wait for that.
-Does not know: sockets, files, requests, how it was elected.
-Invariant: the high watermark never moves back.  Every replica that may be elected has all records below it; with `sync`
+The fetch offset of a follower reports how much of the log is safe on that follower. The leader advances the high
+watermark to the smallest such offset among the replicas that may be elected, its own log included, and releases the
+waits below it. When a follower lags or catches up, the leader requests a new ISR from the controller.
+
+Invariant: the high watermark never moves back. Every replica that may be elected has all records below it; with `sync`
 durability, a power failure loses none of them.
 """
 
@@ -26,7 +28,7 @@ from odradek.core.types import NO_EPOCH, NO_PRODUCER, Instant, NodeId, Now, Offs
 from odradek.core.wire.fetch import FetchPartition
 
 UNDONE = (ErrorCode.INELIGIBLE_REPLICA, ErrorCode.OPERATION_NOT_ATTEMPTED)
-"""Answers of the controller that mean: the partition is unchanged, and the requested ISR will never be committed."""
+"""The controller's errors that mean that the partition is unchanged, and the requested ISR will never be committed."""
 
 OUTDATED = (
     ErrorCode.FENCED_LEADER_EPOCH,
@@ -36,17 +38,17 @@ OUTDATED = (
     ErrorCode.UNKNOWN_TOPIC_ID,
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
 )
-"""Answers of the controller that mean: this node has old metadata; newer metadata is on its way."""
+"""The controller's errors that mean that this node has old metadata, and that newer metadata will arrive."""
 
 
 class Waiter(Protocol):
-    """Waits for records to be written or committed."""
+    """A waiter is notified when the records that it waits for are written or committed."""
 
     def reached(self, index: int, out: Out) -> None:
         """The records of the wait with the number `index` are written or committed, as requested."""
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """This will not happen, or not soon."""
+        """The wait with the number `index` has failed with `code`: it will not be satisfied, or not soon."""
 
 
 class Wait(NamedTuple):
@@ -58,13 +60,7 @@ class Wait(NamedTuple):
 
 
 class Leader:
-    """One partition that this node leads, in one epoch; after an election there is a new object.
-
-    `high` is the high watermark: the smallest end among the replicas that may be elected.  With a single replica it is
-    the end of what is written, or durable under `sync`.  `short`: the ISR is smaller than `min.insync.replicas`, or
-    than the number of replicas if that is smaller.  Then nothing is committed (KIP-966), and `acks=all` must be
-    rejected.
-    """
+    """A leader serves one partition in one leader epoch. After an election there is a new object."""
 
     __slots__ = (
         "begun_at",
@@ -111,9 +107,13 @@ class Leader:
         """The ISR that the controller committed."""
         self.min_isr = min_isr
         self.short = False
+        """Whether the ISR is smaller than `min.insync.replicas`, or than the number of replicas if that is smaller.
+        Then nothing is committed (KIP-966), and `acks=all` must be rejected."""
         self.followers: Followers | None = None
         """None as long as this node has had the only replica."""
         self.high: Offset = log.start
+        """The high watermark: the smallest log end among the replicas that may be elected. With a single replica it is
+        the end of what is written, or of what is durable under `sync`."""
         self.begun_at: Offset = log.start
         """Where the log ended when this epoch began."""
         self.since: Instant = 0
@@ -126,7 +126,7 @@ class Leader:
         self.for_high: list[Wait] = []
         self.for_written: list[Wait] = []
         self.for_durable: list[Wait] = []
-        """Waits for a sync of committed records, which the waiter has asked for; ascending."""
+        """Waits for a sync of committed records, which the waiter has requested, in ascending order of offsets."""
         self.for_low: list[Wait] = []
         """Waits for a higher low watermark (DeleteRecords), in no order."""
         self.listeners: dict[ReadListener, None] = {}
@@ -182,7 +182,7 @@ class Leader:
         self.moved(out)
 
     def require(self, min_isr: int, out: Out) -> None:
-        """As `configure`, but only if this is another value."""
+        """Call `configure`, but only if `min_isr` differs from the current value."""
         if min_isr != self.min_isr:
             self.configure(min_isr, out)
 
@@ -220,7 +220,7 @@ class Leader:
         """More of the log is written or durable, or a follower has progressed: move the high watermark and release the
         waits."""
         log = self.log
-        high = log.acked_end
+        high_watermark = log.acked_end
         while self.for_written and self.for_written[0].upto <= log.written:
             wait = self.for_written.pop(0)
             wait.waiter.reached(wait.number, out)
@@ -229,22 +229,22 @@ class Leader:
             wait.waiter.reached(wait.number, out)
         followers = self.followers
         if followers is not None:
-            high = self.high if self.short else followers.bound(high)
-        if high > self.high:
-            self.high = log.committed = high
+            high_watermark = self.high if self.short else followers.bound(high_watermark)
+        if high_watermark > self.high:
+            self.high = log.committed = high_watermark
             promised = self.member.promised
-            if promised and self in promised and promised[self] <= high:
+            if promised and self in promised and promised[self] <= high_watermark:
                 del promised[self]
-            while self.for_high and self.for_high[0].upto <= high:
+            while self.for_high and self.for_high[0].upto <= high_watermark:
                 wait = self.for_high.pop(0)
                 wait.waiter.reached(wait.number, out)
             if self.tells:
-                out.facts.append(HighMoved(self.partition, high))
+                out.facts.append(HighMoved(self.partition, high_watermark))
             if self.listeners:
                 for listener in list(self.listeners):
                     listener.poke(self.partition, out)
             if followers is not None:
-                followers.committed(high, out)
+                followers.committed(high_watermark, out)
         if followers is not None and log.written > followers.end:
             followers.grown(log.written, out)
 
@@ -260,7 +260,7 @@ class Leader:
         self.listeners[listener] = None
 
     def unlisten(self, listener: ReadListener) -> None:
-        """Notify it no longer; an unknown listener is ignored."""
+        """Stop notifying this listener; an unknown listener is ignored."""
         self.listeners.pop(listener, None)
 
     def wait(self, acks: int, wait: Wait, out: Out) -> None:
@@ -285,7 +285,8 @@ class Leader:
             _insert(self.for_high, wait)
 
     def promise(self, upto: Offset) -> None:
-        """A client is told of the records below `upto` before they are committed: its next fetch waits for them."""
+        """Record that a client gets an acknowledgement for the records below `upto` before they are committed. Its next
+        fetch waits for them."""
         promised = self.member.promised
         if upto > promised.get(self, self.high):
             promised[self] = upto
@@ -386,32 +387,32 @@ class Leader:
     ) -> Progress:
         """A replica fetches, which reports its progress.  The progress counts if its log agrees with this one up to
         there.  Returns the state of the follower.  Raises `Refused` like `admit`, with nothing changed."""
-        one = self.admit(node, broker_epoch, asked.current_leader_epoch)
+        follower = self.admit(node, broker_epoch, asked.current_leader_epoch)
         end = asked.fetch_offset
         if not self.log.start <= end <= self.log.end or divergence(self.log, end, asked.last_fetched_epoch) is not None:
-            return one
+            return follower
         if self.log.tier is not None and is_out_of_reach(self.log, end, asked.last_fetched_epoch):
-            return one
+            return follower
 
         followers = self.followers
         assert followers is not None, "only followers are admitted"
-        if one.session is not None and one.session is not session:
+        if follower.session is not None and follower.session is not session:
             # One of the two sessions is outdated, and it may be this one: the other one has to name its position again.
             followers.poke(out)
-        one.broker_epoch = broker_epoch
-        one.session = session
-        one.high = asked.high_watermark
-        one.takes = asked.partition_max_bytes > 0
-        last = asked.last_fetched_epoch
-        one.copying = end < self.high or last == NO_EPOCH or (one.copying and last != self.epoch)
-        one.fetched(end, asked.log_start_offset, followers.end, now.mono)
+        follower.broker_epoch = broker_epoch
+        follower.session = session
+        follower.high = asked.high_watermark
+        follower.takes = asked.partition_max_bytes > 0
+        last_epoch = asked.last_fetched_epoch
+        follower.copying = end < self.high or last_epoch == NO_EPOCH or (follower.copying and last_epoch != self.epoch)
+        follower.fetched(end, asked.log_start_offset, followers.end, now.mono)
         self.deleted(out)
         has_log = end >= self.high or asked.last_fetched_epoch != NO_EPOCH
-        if followers.counts(node) and has_log and one.takes:
+        if followers.counts(node) and has_log and follower.takes:
             self.moved(out)
         else:
             self.review(now, out)
-        return one
+        return follower
 
     def review(self, now: Now, out: Out) -> None:
         """Request another ISR if it should change, and determine for which followers the high watermark waits (see
@@ -426,13 +427,13 @@ class Leader:
             if self.failure is ErrorCode.KAFKA_STORAGE_ERROR and others and not followers.asked:
                 self._want(others, followers, now, out)
             return
-        proper = followers.proper(self.high, self.log.kept_earliest, now.mono)
-        if self.member.full and len(self._others(proper)) >= max(1, self._least):
-            proper = self._others(proper)
-        if followers.asked or proper == self.isr:
+        target_isr = followers.proper(self.high, self.log.kept_earliest, now.mono)
+        if self.member.full and len(self._others(target_isr)) >= max(1, self._least):
+            target_isr = self._others(target_isr)
+        if followers.asked or target_isr == self.isr:
             followers.weigh(now.mono)
         else:
-            self._want(proper, followers, now, out)
+            self._want(target_isr, followers, now, out)
         self.moved(out)
 
     def _others(self, isr: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
@@ -465,7 +466,7 @@ class Leader:
             out.tell(wanted)
 
     def _awaits(self, wanted: IsrWanted) -> bool:
-        """Whether an answer is about the current state of this leader; newer metadata may have arrived first."""
+        """Whether a response is about the current state of this leader; newer metadata may have arrived first."""
         return (
             self.followers is not None
             and bool(self.followers.asked)

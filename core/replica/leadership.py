@@ -1,17 +1,16 @@
-"""Confirms that a leader of this node still leads, by asking the other replicas.
+"""This module confirms that a leader on this node has not been replaced, by a request to the other replicas.
 
-Knows: which replicas may have been elected in the leader's place, and the leader epoch of each.  Does not know: the
-requests that need the confirmation.
-Invariant: only answers to requests that were sent after the question confirm a leader.  So no replica that may succeed
-it led in a later epoch when the question was asked, and the leader has every record that was acknowledged.
+Records need no such confirmation, because the same replicas commit them. A response made from the leader's own state
+needs it when a client relies on that response. A confirmation costs one round trip to the other replicas; a leader
+without followers is confirmed at once.
 
-Records need no such confirmation: the same replicas commit them.  An answer from the leader's own state needs it when a
-client relies on the answer.  It costs one round trip to the other replicas; a leader without followers is confirmed at
-once.
+With fewer than `min.insync.replicas` in sync, the replicas that are out of sync must respond too, and they may be down
+for long. This broker's session with the controller then stands in for them: they can be elected only after the
+controller has fenced this broker. That may happen at any time when a connection is lost, so the controller too must
+have responded after the confirmation began.
 
-Without enough in-sync replicas, those that are out of sync count too, and may be down for long.  The session of this
-broker then stands in for them: they are elected only after the controller has fenced it.  That may happen at any time,
-when a connection is lost, so the controller too must have answered after the question.
+Invariant: only responses to requests that were sent after a confirmation began count for it. So no possible successor
+led in a later epoch at that moment, and the leader has every record that was acknowledged.
 """
 
 from collections.abc import Callable, Iterable
@@ -25,19 +24,19 @@ from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, TopicPartiti
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 
 RETRY_MS: Final = 100
-"""A replica that has not answered is asked again after this time."""
+"""The request to a replica that has not responded is repeated after this time."""
 
 ANSWER_MS: Final = 2_000
-"""A replica that takes longer to answer is asked again, on another connection."""
+"""The timeout of a request to a replica. After it, the request is repeated on another connection."""
 
 PATIENCE_MS: Final = 10_000
-"""Longer than a broker's session (`broker.session.timeout.ms`): after this time a silent replica has left the ISR, or
-another node leads."""
+"""The timeout of a confirmation. It is longer than a broker's session (`broker.session.timeout.ms`): after this time a
+silent replica has left the ISR, or another node leads."""
 
 QUESTIONS_PER_REQUEST: Final = 1_000
 
 NOT_LATER: Final = (ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.UNKNOWN_LEADER_EPOCH)
-"""Errors from a replica that is in the leader epoch of the question, or in an earlier one."""
+"""The errors of a replica that is in the leader epoch of the request, or in an earlier one."""
 
 
 class ControllerSession(Protocol):
@@ -51,22 +50,24 @@ class ControllerSession(Protocol):
 
 
 class LeadershipQuestion:
-    """`waiter` asks whether `leader` still leads; `heard` are the replicas that know of no later leader."""
+    """This class is one pending confirmation that `leader` still leads. `waiter` gets the result."""
 
     __slots__ = ("heard", "leader", "number", "open", "reads", "since", "waiter")
 
     def __init__(self, leader: Leader, waiter: Waiter, number: int, since: Instant, reads: bool) -> None:
         self.leader = leader
         self.reads = reads
+        """Whether the request that needs the confirmation changes nothing."""
         self.waiter = waiter
         self.number = number
         self.since = since
         self.heard: dict[NodeId, None] = {}
+        """The replicas that have responded, and know of no later leader."""
         self.open = True
 
     @property
     def due(self) -> Instant:
-        """When it is given up."""
+        """The time at which the confirmation fails."""
         return self.since + PATIENCE_MS * MS
 
     @property
@@ -94,7 +95,8 @@ class LeadershipQuestion:
 
 
 class Witness:
-    """Another node.  One request to it is in flight; questions that arrive meanwhile go into the next."""
+    """A witness sends the confirmation requests to one other node. One request is in flight at a time; confirmations
+    that begin meanwhile go into the next request."""
 
     __slots__ = ("_asked", "_asking", "_leadership", "_node", "_waiting")
 
@@ -106,7 +108,7 @@ class Witness:
         self._asked: tuple[LeadershipQuestion, ...] = ()
 
     def ask(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
-        """Ask the node about this leader too, unless the current request does."""
+        """Include this confirmation in the next request, unless the request in flight includes it."""
         if question not in self._asked:
             self._waiting[question] = None
             self._go_on(now, out)
@@ -121,19 +123,19 @@ class Witness:
             self._asking.ask(_request(question.leader for question in self._asked), ANSWER_MS, self, now, out)
 
     def answered(self, body: FetchResponse, now: Now, out: Out) -> None:
-        """The node answered for each partition (see `links.Asker`)."""
+        """Handle the node's response, which has an error code for each partition (see `links.Asker`)."""
         codes = {
             TopicPartition(bytes(topic.topic_id), data.partition_index): ErrorCode(data.error_code)
             for topic in body.responses
             for data in topic.partitions
         }
-        asked, self._asked = self._asked, ()
-        for question in asked:
+        questions, self._asked = self._asked, ()
+        for question in questions:
             self._leadership.told(question, self._node, codes.get(question.leader.partition), now, out)
         self._go_on(now, out)
 
     def unanswered(self, why: object, now: Now, out: Out) -> None:
-        """The node did not answer (see `links.Asker`): `Leadership.wake` asks again."""
+        """The request got no response (see `links.Asker`). `Leadership.wake` repeats it."""
         self._asked = ()
 
 
@@ -157,8 +159,11 @@ def _request(leaders: Iterable[Leader]) -> FetchRequest:
 
 
 class Leadership:
-    """The questions about all leaders of this node.  Each belongs to a request that waits, so the bounds on waiting
-    requests also bound the questions.  `way_to` gives the link to another node."""
+    """This class tracks the pending confirmations of all leaders on this node.
+
+    Each confirmation belongs to a waiting request, so the bounds on waiting requests also bound their number. `way_to`
+    returns the link to another node.
+    """
 
     __slots__ = ("_open", "_way_to", "_witnesses", "deadline", "session")
 
@@ -184,7 +189,7 @@ class Leadership:
             self.deadline = now.mono + RETRY_MS * MS
 
     def told(self, question: LeadershipQuestion, node: NodeId, code: ErrorCode | None, now: Now, out: Out) -> None:
-        """A replica answered."""
+        """Handle the error code that a replica returned for one confirmation."""
         if not question.open:
             return
         if code is ErrorCode.FENCED_LEADER_EPOCH:
@@ -195,7 +200,7 @@ class Leadership:
             self._renew(question, now, out)
 
     def session_renewed(self, now: Now, out: Out) -> None:
-        """The controller has answered a heartbeat."""
+        """Check the pending confirmations again, because the controller has responded to a heartbeat."""
         for question in list(self._open):
             if question.open and question.leader.short:
                 self._judge(question, now, out)
@@ -213,7 +218,7 @@ class Leadership:
             witness.ask(question, now, out)
 
     def _judge(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
-        """End a question that is decided."""
+        """End the confirmation if it has succeeded, failed or timed out."""
         session = self.session
         if question.leader.failure is not None:
             self._end(question, question.leader.failure, out)
@@ -235,7 +240,8 @@ class Leadership:
             question.waiter.lost(question.number, refused, out)
 
     def wake(self, now: Now, out: Out) -> None:
-        """Ask the replicas that have not answered again.  The leader or the ISR may have changed meanwhile."""
+        """Repeat the requests to the replicas that have not responded. The leader or the ISR may have changed
+        meanwhile."""
         self.deadline = None
         for question in list(self._open):
             self._judge(question, now, out)

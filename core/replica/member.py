@@ -1,6 +1,7 @@
-"""The registrations of this broker and the others.
+"""This module holds the context that all replicas of a node share: its identity, and the registrations of all brokers.
 
-Knows: which brokers are registered, and their state, from the committed metadata.  Does not know: partitions.
+The registrations come from the committed metadata.
+
 Invariant: a replica may join an ISR only with the broker epoch that the metadata has, and only while its broker is
 neither fenced nor shutting down.
 """
@@ -20,7 +21,7 @@ NO_BROKER_EPOCH = -1
 
 
 class Registration(Protocol):
-    """The fields of a broker's registration that matter here."""
+    """This protocol has the fields of a broker's registration that replication needs."""
 
     @property
     def epoch(self) -> int: ...
@@ -33,12 +34,7 @@ class Registration(Protocol):
 
 
 class ReplicaContext:
-    """One object for all replicas of this node.
-
-    `full`: the disk of this node is full, so its replicas accept no records and should lead no partition.
-    `epoch` is the broker epoch of this process.  `brokers` is the table of the metadata image itself: read, never
-    copied.
-    """
+    """This class holds the state that all replicas of this node share. Other classes call it `member`."""
 
     __slots__ = (
         "announces_emptying",
@@ -55,10 +51,13 @@ class ReplicaContext:
     def __init__(self, node: NodeId, brokers: Mapping[NodeId, Registration], config: ReplicaConfig) -> None:
         self.id = node
         self.epoch = NO_BROKER_EPOCH
+        """The broker epoch of this process."""
         self.full = False
+        """Whether the disk of this node is full. Its replicas then accept no records, and should lead no partition."""
         self.announces_emptying = False
         """The node passes `ReplicaDamaged` on to a controller, and followers wait for that before they empty a log."""
         self.brokers = brokers
+        """The registrations by node id. This is the table of the metadata image itself, never a copy."""
         self.config = config
         self.isr_shrinks = 0
         self.isr_expands = 0
@@ -72,15 +71,20 @@ class ReplicaContext:
 
     def may_join(self, node: NodeId, epoch: int) -> bool:
         """Whether a replica whose fetches name this broker epoch may be added to an ISR (KIP-841, KIP-903)."""
-        known = self.brokers.get(node)
-        return known is not None and not known.fenced and not known.in_controlled_shutdown and known.epoch == epoch
+        registration = self.brokers.get(node)
+        return (
+            registration is not None
+            and not registration.fenced
+            and not registration.in_controlled_shutdown
+            and registration.epoch == epoch
+        )
 
     def is_live(self, node: NodeId) -> bool:
         """Whether clients may use this broker."""
-        known = self.brokers.get(node)
-        return known is not None and not known.fenced
+        registration = self.brokers.get(node)
+        return registration is not None and not registration.fenced
 
     def replaced(self, node: NodeId, epoch: int) -> bool:
         """Whether the broker has registered again after the process with this epoch (KIP-903)."""
-        known = self.brokers.get(node)
-        return known is not None and known.epoch > epoch
+        registration = self.brokers.get(node)
+        return registration is not None and registration.epoch > epoch

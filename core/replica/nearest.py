@@ -1,8 +1,7 @@
-"""Chooses the replica that a consumer should read from: one in its own rack (KIP-392).
+"""This module chooses the replica that a consumer should read from: one in the consumer's own rack (KIP-392).
 
-Knows: the racks of brokers, and the progress of followers.  Does not know: settings, fetches.
-Invariant: only a replica in the ISR that has the offset is chosen.  A lagging replica would be chosen again and again,
-and its readers would lag with it.
+Invariant: only a replica that is in the ISR and has the offset is chosen. A lagging replica would be chosen again and
+again, and its readers would lag with it.
 """
 
 from odradek.core.replica.leader import Leader
@@ -15,9 +14,9 @@ def nearest(leader: Leader, rack: str, offset: Offset) -> NodeId | None:
     own = brokers.get(leader.member.id)
     if followers is None or not rack or own is None or own.rack == rack:
         return None
-    found = []
+    candidates = []
     for one in followers.by_node.values():
-        known = brokers.get(one.node)
-        if known is not None and known.rack == rack and one.node in leader.isr and one.start <= offset <= one.end:
-            found.append(one)
-    return max(found, key=lambda one: (one.end, one.caught_up)).node if found else None
+        broker = brokers.get(one.node)
+        if broker is not None and broker.rack == rack and one.node in leader.isr and one.start <= offset <= one.end:
+            candidates.append(one)
+    return max(candidates, key=lambda one: (one.end, one.caught_up)).node if candidates else None

@@ -1,8 +1,9 @@
-"""The progress of one follower, as its fetches report it to the leader.
+"""This module records the progress of one follower, as its fetches report it to the leader.
 
-Knows: the last fetch position, and when the follower was last at the end of the leader's log.
-Does not know: the ISR.
-Invariant: `end` is a promise of the follower: everything below it is as safe there as the topic's durability requires.
+`followers` derives the ISR and the high watermark from it.
+
+Invariant: `end` is a guarantee of the follower. Everything below it is as safe there as the topic's durability
+requires.
 """
 
 from typing import Protocol
@@ -15,14 +16,16 @@ NEVER: Instant = -(2**63)
 
 
 class Clock(Protocol):
-    """A fetch session: each fetch in it repeats the position of every partition that it does not name (KIP-227)."""
+    """A clock gives the time at which a fetch session was last used. Each fetch in a session implicitly repeats the
+    position of every partition that it does not name (KIP-227)."""
 
     @property
     def used(self) -> Instant: ...
 
 
 class Progress:
-    """One follower.  `end` and `broker_epoch` are -1 until it has fetched from this leader in this epoch."""
+    """This class is the leader's view of one follower. `end` and `broker_epoch` are -1 until the follower has fetched
+    from this leader in this epoch."""
 
     __slots__ = (
         "broker_epoch",
@@ -42,21 +45,22 @@ class Progress:
         self.node = node
         self.end: Offset = -1
         self.start: Offset = -1
-        """Where its log begins, also after a power failure."""
+        """The follower's log start offset, which holds even after a power failure."""
         self.high: Offset = INT64_MAX
-        """The follower wants an answer at once when the high watermark is beyond this."""
+        """The follower's fetch must get its response at once when the high watermark is beyond this offset."""
         self.broker_epoch = NO_BROKER_EPOCH
         self.caught_up = caught_up
-        """The last time at which it had everything that the leader had."""
+        """The last time at which the follower had everything that the leader had."""
         self.heard: Instant = NEVER
         """The time of its last fetch that named this partition."""
         self.leader_end: Offset = -1
-        """Where the leader's log ended at that time."""
+        """The leader's log end at the time `heard`."""
         self.session: Clock | None = None
         self.copying = False
-        """Its log was empty or lacked committed records, and it has not caught up to a record of this epoch since."""
+        """The follower's log was empty or lacked committed records, and has not reached a record of this epoch
+        since."""
         self.takes = True
-        """Whether it has disk space for records; if not, it requests no bytes."""
+        """Whether the follower has disk space for records; if not, it requests no bytes."""
 
     def fetched(self, end: Offset, start: Offset, leader_end: Offset, now: Instant) -> None:
         """The follower fetches from `end`.  If it now has everything that the leader had at the previous fetch, it was
@@ -78,5 +82,5 @@ class Progress:
             self.caught_up = max(self.caught_up, self.session.used)
 
     def lags(self, leader_end: Offset, since: Instant) -> bool:
-        """Whether it is behind, and has been since `since`."""
+        """Whether the follower is behind `leader_end`, and has not been caught up since the time `since`."""
         return self.end < leader_end and self.caught_up < since

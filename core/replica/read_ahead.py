@@ -1,8 +1,10 @@
-"""Checks the records that a reader will ask for next, while it is busy with its last response.
+"""This module checks the CRCs of the records that a reader will fetch next, while it is busy with its last response.
 
-Knows: where readers of large slices have got to.  Does not know: the readers, or what their fetches may see.
-Invariant: it only saves a fetch the wait for a check, and never decides what is sent.  One read is in flight, and other
-requests are served between two reads.
+Stored bytes must be checked before they are sent (`log.checked`). For readers of large slices, doing that in advance
+saves the next fetch the wait.
+
+Invariant: reading ahead never decides what is sent. One read is in flight, and other requests are served between two
+reads.
 """
 
 from __future__ import annotations
@@ -19,11 +21,12 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 LOGS_MAX: Final = 256
-"""Logs that wait.  With the defaults of clients, a response has large slices of no more than these."""
+"""The largest number of logs that wait for a check. With the defaults of clients, a response has large slices of no
+more logs than that."""
 
 
 class NextFetch(NamedTuple):
-    """A reader is expected to ask for `size` bytes from `offset`; its last fetch came at `since`."""
+    """A reader is expected to fetch `size` bytes from `offset`. Its last fetch arrived at `since`."""
 
     offset: Offset
     size: int
@@ -31,7 +34,7 @@ class NextFetch(NamedTuple):
 
 
 class ReadAhead:
-    """One for each node.  It is its own timer and its own `FileReader`."""
+    """This class runs the advance checks of one node. It is its own timer and its own `FileReader`."""
 
     __slots__ = ("broker", "expected", "reading")
 
@@ -41,8 +44,8 @@ class ReadAhead:
         self.reading: tuple[Log, Unchecked] | None = None
 
     def expect(self, slices: list[tuple[Log, Offset, int]], budget: int, since: Instant) -> None:
-        """A large response is being sent.  Its reader will next ask for these logs, offsets and sizes, as far as its
-        `budget` of bytes reaches.  The check begins at the next wake-up."""
+        """Expect the next fetch of a reader to which a large response is being sent. It will request these logs,
+        offsets and sizes, as far as its `budget` of bytes reaches. The check begins at the next wake-up."""
         for log, offset, size in slices:
             if budget > 0 and (len(self.expected) < LOGS_MAX or log.name in self.expected):
                 self.expected[log.name] = NextFetch(offset, size, since)
@@ -55,11 +58,11 @@ class ReadAhead:
         for name, (offset, size, since) in tuple(self.expected.items()):
             log = self.broker.store.logs.get(name)
             if log is not None and not log.quarantined and log.start <= offset < log.end and since >= trusted:
-                found = checked.read(log, offset, size, log.end, True, trusted)
-                if isinstance(found, Unchecked):
-                    self.reading = log, found
-                    out.do(Read(found.file, found.at, found.size, self.broker.expect_read(self)))
-                    if found.size == found.wanted:
+                result = checked.read(log, offset, size, log.end, True, trusted)
+                if isinstance(result, Unchecked):
+                    self.reading = log, result
+                    out.do(Read(result.file, result.at, result.size, self.broker.expect_read(self)))
+                    if result.size == result.wanted:
                         del self.expected[name]
                     return
             del self.expected[name]
@@ -67,9 +70,9 @@ class ReadAhead:
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """The log remembers that the bytes are intact, or is quarantined."""
         assert self.reading is not None
-        (log, asked), self.reading = self.reading, None
+        (log, unchecked), self.reading = self.reading, None
         if self.broker.store.logs.get(log.name) is log:
-            log.learn(asked, data, now, out)
+            log.learn(unchecked, data, now, out)
         self._go_on(now.mono)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:

@@ -1,8 +1,8 @@
-"""Every replica of this node, in the role that the metadata assigns to it.
+"""This module gives every replica of this node the role, leader or follower, that the metadata assigns to it.
 
-Knows: which partitions this node leads and which it follows, and in which epoch.  Does not know: topics, how logs are
-opened, how other nodes are reached.
-Invariant: a partition has one role at a time.  Another leader epoch is another object, and the waits of the old one
+It also routes the facts of each log to its replica, and schedules the periodic check of every ISR.
+
+Invariant: a partition has one role at a time. Each leader epoch gets a new object, and the waits of the old object
 fail.
 """
 
@@ -32,7 +32,7 @@ REVIEWS_PER_STEP: Final = 1_000
 
 
 class Assigned(PartitionState, Protocol):
-    """What the metadata says about a partition; `leader` is -1 when it has none."""
+    """This protocol has the fields of a partition's metadata that decide the role. `leader` is -1 if there is none."""
 
     @property
     def leader(self) -> NodeId: ...
@@ -42,8 +42,11 @@ class Assigned(PartitionState, Protocol):
 
 
 class Replicas:
-    """One object for each node.  `way_to` gives the link to another node for fetches, `way_to_ask` the link for
-    requests that are answered at once; `reads` distributes the results of file reads."""
+    """This class holds all replicas of one node.
+
+    `way_to` returns the link to another node for fetches, and `way_to_ask` the link for requests that get their
+    response at once. `reads` routes the results of file reads.
+    """
 
     __slots__ = (
         "_continue_at",
@@ -80,7 +83,7 @@ class Replicas:
         self._review_at: Instant | None = None
         """When to check next whether followers keep up; None while no leader here has followers."""
         self._unreviewed: dict[TopicPartition, None] = {}
-        """The replicas that a check has not reached yet, and when it continues."""
+        """The replicas that the current check has not reached yet. The check continues at `_continue_at`."""
         self._continue_at: Instant | None = None
 
     def assign(
@@ -99,19 +102,19 @@ class Replicas:
 
         `tells`: see `Leader.tells`.  Call `Following.settle` at the end of the step.
         """
-        known = self.by_partition.get(partition)
-        if known is not None and known.epoch == state.leader_epoch:
-            if isinstance(known, Leader):
+        current = self.by_partition.get(partition)
+        if current is not None and current.epoch == state.leader_epoch:
+            if isinstance(current, Leader):
                 # Nothing may be committed by an old ISR under a lower minimum, or by a new ISR under an old one.
-                known.require(max(min_isr, known.min_isr), out)
-                known.metadata(state, now, out)
-                known.require(min_isr, out)
-                self._look_after(known, now)
+                current.require(max(min_isr, current.min_isr), out)
+                current.metadata(state, now, out)
+                current.require(min_isr, out)
+                self._look_after(current, now)
             else:
-                self._mend(known, state, now, out)
-            return known
+                self._mend(current, state, now, out)
+            return current
 
-        high = 0 if known is None else known.high
+        high_watermark = 0 if current is None else current.high
         self.drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         replica: Leader | Follower
         if state.leader == self.member.id:
@@ -125,7 +128,7 @@ class Replicas:
             log.quarantine(f"a batch has leader epoch {log.latest_epoch}, the partition {state.leader_epoch}", out)
         if log.quarantined:
             replica.failure = ErrorCode.KAFKA_STORAGE_ERROR
-        replica.start(now, out, high)
+        replica.start(now, out, high_watermark)
         if isinstance(replica, Leader):
             self._look_after(replica, now)
         elif state.leader >= 0:
@@ -181,11 +184,11 @@ class Replicas:
     def drop(self, partition: TopicPartition, code: ErrorCode, out: Out) -> None:
         """This node no longer has a replica of the partition, or is about to get it in another role.  Its waits fail
         with `code`.  A partition without a replica here is ignored."""
-        known = self.by_partition.pop(partition, None)
-        if known is not None:
-            del self.by_log[known.log.name]
+        replica = self.by_partition.pop(partition, None)
+        if replica is not None:
+            del self.by_log[replica.log.name]
             self.following.leave(partition)
-            known.fail(code, out)
+            replica.fail(code, out)
 
     def moved(self, log: str, now: Now, out: Out) -> None:
         """Handle `LogMoved`."""
@@ -242,7 +245,7 @@ class Replicas:
         self._review_some(now, out)
 
     def _review_some(self, now: Now, out: Out) -> None:
-        """With many replicas, requests are served in between."""
+        """Check the next `REVIEWS_PER_STEP` replicas, so that requests are served in between when there are many."""
         unreviewed = self._unreviewed
         for partition in list(islice(unreviewed, REVIEWS_PER_STEP)):
             del unreviewed[partition]

@@ -1,12 +1,10 @@
-"""The follower's side of an incremental fetch session with one leader (KIP-227).
+"""This module implements the follower's side of an incremental fetch session with one leader (KIP-227).
 
-Knows: the last position that was sent for each partition, and which changes are still to be sent.  Does not know: logs,
-answers.
-Invariant: the session at the leader has the same positions as `told`; otherwise a new session begins with a fetch that
-names every partition.
-
-Only the first partition of a response may exceed its limit of bytes (KIP-74).  A leader without a session keeps the
+Only the first partition of a response may exceed its limit of bytes (KIP-74). A leader without a session keeps the
 order of the request, so the follower then names last the partitions that got records.
+
+Invariant: the session at the leader has the same positions as `Subscription.told`. Otherwise a new session begins, with
+a fetch that names every partition.
 """
 
 from collections.abc import Iterable
@@ -31,16 +29,16 @@ _replica = maker(ReplicaState)
 
 
 class PartitionRequest(NamedTuple):
-    """The follower, the position that it fetches, and the number of the first fetch with this position.  Answers to
-    earlier fetches are not for this position."""
+    """The position that one follower fetches in the session."""
 
     follower: Follower
     position: FetchPartition
     since: int
+    """The number of the first fetch with this position. Responses to earlier fetches are not for this position."""
 
 
 class Subscription:
-    """The session with one leader."""
+    """A subscription holds the state of the fetch session with one leader, and builds the requests."""
 
     __slots__ = ("_dropped", "_fresh", "epoch", "id", "sent", "sessionless", "told")
 
@@ -50,11 +48,13 @@ class Subscription:
         self.sent = 0
         """How many fetches were sent."""
         self.told: dict[TopicPartition, PartitionRequest] = {}
+        """The current position of each partition in the session."""
         self._fresh: dict[TopicPartition, None] = {}
         """The partitions in `told` that the next fetch must name."""
         self._dropped: dict[TopicPartition, None] = {}
+        """The partitions that the next fetch must remove from the session."""
         self.sessionless = False
-        """Whether the leader kept no session for the last fetch that it answered."""
+        """Whether the leader's last response had no session."""
 
     def tell(self, follower: Follower, position: FetchPartition) -> None:
         """Send this position for a partition from the next fetch on."""
@@ -105,7 +105,7 @@ class Subscription:
         topics: dict[bytes, list[FetchPartition]] = {}
         for partition in partitions:
             topics.setdefault(partition.topic_id, []).append(self.told[partition].position)
-        return tuple([_topic(topic_id=topic, partitions=tuple(wishes)) for topic, wishes in topics.items()])
+        return tuple([_topic(topic_id=topic, partitions=tuple(positions)) for topic, positions in topics.items()])
 
     def _positions(self, partitions: Iterable[TopicPartition]) -> tuple[FetchPartition, ...]:
         return tuple([self.told[partition].position for partition in partitions])

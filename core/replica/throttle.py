@@ -1,8 +1,7 @@
-"""Limits how fast throttled replicas catch up, on the leader's or the follower's side (KIP-73).
+"""This module limits how fast throttled replicas catch up, on the leader's or the follower's side (KIP-73).
 
-Knows: a rate, and until when it is used up.  Does not know: which replica follows which, and which are in sync.
-Invariant: over a long time, no more bytes pass than the rate allows, plus one answer.  A replica in sync never waits,
-but its bytes count.
+Invariant: over a long time, no more bytes pass than the rate allows, plus one response. A replica that is in sync never
+waits, but its bytes count.
 """
 
 from collections.abc import Iterable
@@ -14,11 +13,11 @@ UNLIMITED: Final = 2**63 - 1
 CREDIT_NS: Final = 1000 * MS
 """How much unused time is credited: one second.  A replica that fetches twice a second can still use its full rate."""
 DEBT_NS: Final = 11_000 * MS
-"""The longest time by which one answer delays the next, however low the rate is (Kafka's window of 11 seconds)."""
+"""The longest time by which one response delays the next, however low the rate is (Kafka's window of 11 seconds)."""
 
 
 class Throttle:
-    """One side of one node.  `free_at`: the time from which more bytes may pass."""
+    """A throttle limits the replication traffic of one node in one role, as leader or as follower."""
 
     __slots__ = ("free_at", "rate")
 
@@ -26,6 +25,7 @@ class Throttle:
         self.rate = UNLIMITED
         """Bytes per second."""
         self.free_at: Instant = 0
+        """The time from which more bytes may pass."""
 
     def limit(self, rate: int) -> None:
         """Set the rate, in bytes per second.  A new rate begins without credit or debt."""
@@ -46,11 +46,11 @@ class Throttle:
 
 def throttled(named: Iterable[str], node: int, count: int) -> frozenset[int]:
     """Which of a topic's `count` partitions a setting names for this node: `*`, or a list of PARTITION:NODE."""
-    found = []
-    for one in named:
-        if one == "*":
+    partitions = []
+    for entry in named:
+        if entry == "*":
             return frozenset(range(count))
-        partition, _, where = one.partition(":")
-        if int(where) == node:
-            found.append(int(partition))
-    return frozenset(found)
+        partition, _, node_text = entry.partition(":")
+        if int(node_text) == node:
+            partitions.append(int(partition))
+    return frozenset(partitions)

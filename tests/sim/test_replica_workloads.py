@@ -13,7 +13,7 @@ from odradek.sim.workloads.table import extended
 NEAREST, THROTTLE, LEADER = (f"odradek.core.replica.{name}" for name in ("nearest", "throttle", "leader"))
 WRONG = {
     "no follower is named": ("racks", racks.NEAREST, Edit(NEAREST, "or own.rack == rack", "or own.rack != rack")),
-    "any follower is named": ("racks", racks.NEAREST, Edit(NEAREST, " and known.rack == rack", "")),
+    "any follower is named": ("racks", racks.NEAREST, Edit(NEAREST, " and broker.rack == rack", "")),
     "a rate is ignored": ("throttles", throttles.HOLDS, Edit(THROTTLE, "rate != self.rate", "False")),
     "each answer costs a window": ("throttles", throttles.YIELDS, Edit(THROTTLE, "= min(max(", "= max(max(")),
     "a new value is ignored": (
