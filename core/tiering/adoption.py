@@ -1,9 +1,11 @@
-"""Finds the uploads that a recovered quorum has forgotten, so that it decides them again.
+"""This module finds the uploads that a recovered quorum has forgotten, so that the leader can propose them again.
 
-Knows: the manifests in a tier's folder.  Does not know: which of them the lost voters decided.
-Invariant: a manifest is adopted only if all that its upload made is stored, and the leader's log continues it.
+The leader lists the folder of its tier, and checks the manifests that are newer than the metadata, newest first.
 
-That is enough: every upload holds only committed records, and builds on a manifest that was decided.
+Invariant: a manifest is adopted only if all objects of its upload are stored, and the leader's log continues it.
+
+It is unknown which manifests the lost voters had decided, and that does not matter: every upload holds only committed
+records, and builds on a manifest that was decided.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ STRANDED: Final = "the bucket does not reach the local start: the partition neit
 
 
 class Adoption:
-    """One search.  Each visit of its leader lets it go on, also after a failure of the store."""
+    """One search for a newer manifest. Each visit of its leader continues it, also after a failure of the store."""
 
     def __init__(self, led: LedTier, tier: Tier) -> None:
         self._led = led
@@ -43,12 +45,13 @@ class Adoption:
         self._candidates: list[tuple[ObjectName, int]] = []
         """Newer manifests with their sizes, the newest last."""
         self._first: Offset | None = None
-        """That of the first segment that is still stored."""
+        """The base offset of the first segment that is still stored."""
         self._probes = Downloads(led.tiering.broker, led.tiering.calls, 1)
         self._stored: set[str] = set()
         self.saw = False
         """Whether the folder has a manifest."""
         self.found: Tier | None = None
+        """The tier to propose, once a suitable manifest has been found."""
         self.is_over = False
 
     def go_on(self, now: Now, out: Out) -> None:
@@ -102,12 +105,12 @@ class Adoption:
         if not root:
             return None
         start = max(old.start, root[0].base, self._first)
-        tier = tier._replace(start=start, epoch=root[-1].epoch, max_time=max(one.max_time for one in root))
+        tier = tier._replace(start=start, epoch=root[-1].epoch, max_time=max(top.max_time for top in root))
         if start >= tier.end or not continues(log, tier):
             return None
         size, segments = tiering.live_size(tier)
         offset, producer_max = start, NO_PRODUCER
-        while segment := pages.first(tier, offset, lambda one: one.number == name.number):
+        while segment := pages.first(tier, offset, lambda entry: entry.number == name.number):
             offset = segment.next
             for chunk in pages.index(tier, segment).chunks:
                 self._probe(segment.name(self._folder, names.part_kind(chunk.part)))

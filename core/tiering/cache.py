@@ -1,11 +1,13 @@
-"""Chunks of uploaded batches on the local disk, each in a file, so that responses are sent from files as always.
+"""This module caches chunks of uploaded batches on the local disk.
 
-Knows: which chunks are here, and where their batches begin.  Does not know: who reads them.
-Invariant: a chunk is here only after its checksum was found right.  The files and the memory are bounded; the chunks
-unused for longest go first.  No file is used after a restart, so none is synced.
+Each chunk has its own file, so that a fetch response is sent from files just as for local records. No file is used
+after a restart, so none is synced.
 
-Most chunks are read once.  Only the last few of those that were read to their end stay, so that a long read displaces
-neither other chunks, nor the logs in the page cache.  A chunk that is then downloaded again stays like any other.
+Most chunks are read once. Only the last few of those that were read to their end stay, so that a long read displaces
+neither other chunks, nor the logs in the page cache. A chunk that is then downloaded again stays like any other.
+
+Invariant: a chunk enters the cache only after its checksum was verified. The files and the memory are bounded, and the
+least recently used chunks are evicted first.
 """
 
 from __future__ import annotations
@@ -36,22 +38,24 @@ PASSED_CHUNKS_MAX: Final = 16
 """Chunks that were read to their end take at most the space of so many whole ones.  Readers that are closer together
 share their downloads."""
 DROPPED_MAX: Final = 1024
-"""So many of them are remembered after they were removed."""
+"""How many chunks that were read to their end are remembered after their removal, to notice a second download."""
 
 
 class BatchTable(NamedTuple):
-    """The batches of a chunk.  `positions` has one more element than the others: the size."""
+    """An index of the batches of a chunk, in parallel arrays."""
 
     positions: array[int]
+    """The byte position of each batch, followed by the size of the chunk."""
     ends: array[int]
-    """The offset after each."""
+    """The offset after each batch."""
     times: array[int]
+    """The largest timestamp of each batch; -1 if it has no records."""
     hollow: array[int]
-    """The places of those without records."""
+    """The indexes of the batches without records."""
 
 
 class CachedChunk:
-    """`ahead`: so many chunks are downloaded ahead of a reader of this one; 0 when that was done."""
+    """A chunk in the cache: its file, the index of its batches, and the aborted transactions that overlap it."""
 
     __slots__ = ("aborted", "ahead", "checked", "entry", "file", "key", "memory", "table")
 
@@ -59,16 +63,17 @@ class CachedChunk:
         self.key = key
         self.file = file
         self.entry = entry = place.chunk
-        self.aborted = [one for one in place.segment.aborted if one.first < entry.next and one.marker >= entry.base]
+        self.aborted = [txn for txn in place.segment.aborted if txn.first < entry.next and txn.marker >= entry.base]
         self.table = table
         self.ahead = ahead
+        """How many chunks to download ahead of a reader of this chunk; 0 once that has been done."""
         self.checked: Instant = 0
         """When the bytes of the file were last found intact."""
         self.memory = 1024 + 32 * len(table.ends) + 200 * len(self.aborted)
 
 
 class ChunkCache:
-    """One for each node."""
+    """The cache of downloaded chunks, which all tiered logs of a node share."""
 
     __slots__ = (
         "_broker", "_chunks", "_dropped", "_files", "_memory", "_passed", "_passed_bytes", "_run", "_writing",
@@ -84,8 +89,10 @@ class ChunkCache:
         self.by_file: dict[FileName, CachedChunk] = {}
         self._writing: dict[int, tuple[ChunkDownload, CachedChunk]] = {}
         self._passed: dict[CachedChunk, None] = {}
+        """The cached chunks that were read to their end, oldest first."""
         self._passed_bytes = 0
         self._dropped: dict[Range, None] = {}
+        """The chunks that were evicted early because they had been read to their end."""
         self.bytes = 0
         self._memory = 0
 
@@ -174,7 +181,7 @@ class ChunkCache:
             self.drop(next(iter(self._chunks.values())), out)
 
     def read_done(self, ticket: int, data: bytes | None, now: Now, out: Out) -> None:
-        """A file was written or removed."""
+        """Handle the completion of a write or a removal, which arrives through the interface for reads."""
         if ticket in self._writing:
             download, chunk = self._writing.pop(ticket)
             chunk.checked = now.mono

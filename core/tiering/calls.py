@@ -1,7 +1,8 @@
-"""The requests of this node to the object store.
+"""This module sends this node's requests to the object store, and passes each completion to its callback.
 
-Knows: the handler of each completion.  Does not know: what an object means, when a request is repeated.
-Invariant: every request ends exactly once, and never inside `ask`.  Those who ask bound their number.
+It neither retries requests nor limits their number: the callers do both.
+
+Invariant: every request ends exactly once, and never inside `ask`.
 """
 
 from __future__ import annotations
@@ -35,12 +36,12 @@ class NoStore(NamedTuple):
     token: ObjectTicket
 
     def expire(self, now: Now, out: Out) -> None:
-        """Fail it."""
+        """Fail the request as `UNAVAILABLE`."""
         self.calls.completed(ObjectFailed(self.token, UNAVAILABLE, "remote.storage.url is not set"), now, out)
 
 
 class StoreCalls:
-    """One for each node."""
+    """The requests that a node has in flight to the object store."""
 
     __slots__ = ("_broker", "_tickets", "condition", "waiting")
 
@@ -48,6 +49,7 @@ class StoreCalls:
         self._broker = broker
         self._tickets = 0
         self.waiting: dict[ObjectTicket, tuple[Continuation, str, Instant]] = {}
+        """The callback, the operation and the start time of each request."""
         self.condition = StoreCondition()
 
     def ask(self, effect: ObjectEffect, then: Continuation, now: Now, out: Out) -> None:

@@ -1,7 +1,6 @@
-"""How the bucket serves this broker: whether its requests fail, and whether uploads keep up.
+"""This module monitors the bucket for one broker: whether requests fail, and whether uploads keep up.
 
-Knows: every completion, and what waits for an upload.  Does not know: what to do about it.
-Invariant: single failures are no trouble, because a store has them all the time.  A trouble is logged when it begins,
+Single failures are not reported, because a store has them all the time. A lasting problem is logged when it begins,
 every `REMIND_MS` while it lasts, and when it ends.
 """
 
@@ -42,7 +41,8 @@ CAUGHT_UP: Final = "uploads to the bucket have caught up"
 
 
 class FailureStreak(NamedTuple):
-    """Requests of one operation have failed from `since` until `last`; `why` and `detail` are those of the last."""
+    """A run of failed requests for one operation, from `since` until `last`. `why` and `detail` describe the last
+    failure."""
 
     since: Instant
     last: Instant
@@ -51,25 +51,28 @@ class FailureStreak(NamedTuple):
 
     @property
     def counts(self) -> bool:
-        """Whether this is more than bad luck."""
+        """Whether the operation counts as failing: the store denies it, or it has failed for `FAILING_MS`."""
         return self.why == DENIED or self.last - self.since >= FAILING_MS * MS
 
 
 class StoreCondition:
-    """`requests` counts completions by operation and result, `spent_ns` their time by operation."""
+    """The health of the object store, as the completions of this broker's requests show it."""
 
     __slots__ = ("_told_at", "requests", "spent_ns", "streaks")
 
     def __init__(self) -> None:
         self.requests: dict[tuple[str, str], int] = {}
+        """The number of completed requests, by operation and result."""
         self.spent_ns: dict[str, int] = {}
+        """The total duration of completed requests, by operation."""
         self.streaks: dict[str, FailureStreak] = {}
         self._told_at: Instant | None = None
+        """When the current failure was last logged; None if there is none."""
 
     @property
     def failing(self) -> dict[str, FailureStreak]:
         """The operations that fail."""
-        return {operation: one for operation, one in self.streaks.items() if one.counts}
+        return {operation: streak for operation, streak in self.streaks.items() if streak.counts}
 
     def completed(self, operation: str, began: Instant, event: ObjectDone | ObjectFailed, now: Now, out: Out) -> None:
         """A request has ended."""
@@ -91,9 +94,9 @@ class StoreCondition:
     def _succeeded(self, operation: str, now: Now) -> None:
         """A right may be missing for one operation alone; an outage ends for all."""
         self.streaks = {
-            other: one
-            for other, one in self.streaks.items()
-            if other != operation and now.mono - one.last < (FORGET_MS if one.why == DENIED else FAILING_MS) * MS
+            other: streak
+            for other, streak in self.streaks.items()
+            if other != operation and now.mono - streak.last < (FORGET_MS if streak.why == DENIED else FAILING_MS) * MS
         }
 
     def _tell(self, now: Now, out: Out) -> None:
@@ -109,21 +112,23 @@ class StoreCondition:
 
 
 class UploadBacklog:
-    """What the leaders here have not uploaded, at the last look: `bytes` in all, and `waited_ms`, the longest time for
-    which a partition has been uploading what was due at one moment."""
+    """A periodic measurement of the records that the leaders on this broker have not uploaded yet."""
 
     __slots__ = ("_goals", "_looked_at", "_seen", "_tiering", "_told_at", "_usable", "bytes", "due_bytes", "waited_ms")
 
     def __init__(self, tiering: Tiering) -> None:
         self._tiering = tiering
         self.bytes = 0
+        """The bytes that were not uploaded at the last measurement."""
         self.due_bytes = 0
-        """Of the partitions that were also due at the look before."""
+        """The share of `bytes` in partitions that were also due at the measurement before."""
         self.waited_ms = 0
+        """The longest time for which a partition has been uploading what was due at one moment."""
         self._looked_at: Instant = 0
         self._usable = -1
-        """The free space at that time; -1 if it was not known."""
+        """The free space at the last measurement; -1 if it was not known."""
         self._goals: dict[TopicPartition, tuple[Instant, Offset]] = {}
+        """For each partition with an upload due: since when, and the offset that its tier must reach."""
         self._seen: list[tuple[TopicPartition, int, tuple[Instant, Offset] | None]] = []
         self._told_at: Instant | None = None
 

@@ -1,8 +1,10 @@
-"""Copies the compacted logs that this broker leads into the description: group offsets, schemas, users' tables.
+"""This module copies the compacted logs that this broker leads into the description of the cluster in the bucket.
 
-Knows: which offsets of each log are in the bucket.  Does not know: when old copies are deleted (`describer`).
-Invariant: a list of pieces is stored only after all its pieces, and gives each key the value that it had at some high
-watermark.  Only bytes with checked CRCs are copied.  At most `COPIES_AT_ONCE` logs are read or uploaded at a time.
+Such logs hold group offsets, schemas and users' tables. A copy consists of pieces, which hold batches, and of a list of
+those pieces. `describer` begins the copies in each of its rounds, and deletes the old ones.
+
+Invariant: a list is stored only after all its pieces, and gives each key the value that it had at some high watermark.
+Only bytes with checked CRCs are copied. At most `COPIES_AT_ONCE` logs are read or uploaded at a time.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ if TYPE_CHECKING:
 
 COPIES_AT_ONCE: Final = 4
 SLICES_MAX: Final = 100
-"""Of one piece."""
+"""The largest number of file slices in one piece."""
 
 Namer = Callable[[str, str], DescriptionName]
 """Gives a new name for a subject and a kind."""
@@ -44,7 +46,10 @@ class StoredCopy(NamedTuple):
 
 
 class Copies:
-    """The logs take turns, one object at a time, so a large one does not delay the others."""
+    """The scheduler of this broker's copies.
+
+    The logs take turns, one object at a time, so that a large log does not delay the others.
+    """
 
     __slots__ = ("broker", "busy", "by_partition", "calls", "namer", "waiting")
 
@@ -55,6 +60,7 @@ class Copies:
         self.by_partition: dict[TopicPartition, LogCopy] = {}
         self.waiting: deque[LogCopy] = deque()
         self.busy = 0
+        """The number of logs that are being read or uploaded."""
 
     def visit(self, leader: Leader, now: Now) -> None:
         """Begin to copy what is new in this log, if it is compacted."""
@@ -73,7 +79,7 @@ class Copies:
         return {copy.subject: copy.stored for copy in self.by_partition.values() if copy.stored is not None}
 
     def turn_over(self, copy: LogCopy, now: Now) -> None:
-        """A log has had its turn."""
+        """Free the slot of a log, and queue the log again if its copy is not complete."""
         self.busy -= 1
         if copy.running:
             self.waiting.append(copy)
@@ -102,12 +108,13 @@ class LogCopy:
         self.stored: StoredCopy | None = None
         self._pieces: list[CopiedPiece] = []
         self._cleaned = leader.log.cleaned
-        """How far the log was compacted when the first piece was read ..."""
+        """How far the log was compacted when the first piece was read."""
         self._seen = self._cleaned
-        """... and when `_end` was chosen."""
+        """How far the log was compacted when `_end` was chosen."""
         self._config = leader.log.config
         self._began: Instant = 0
         self._end: Offset = 0
+        """The high watermark up to which the log is being copied."""
         self._start: Offset = 0
         """The log start when `_end` was chosen."""
         self._slices: list[FileSlice] = []
@@ -115,6 +122,7 @@ class LogCopy:
         self._next: Offset = 0
         self._since: Instant = 0
         self._asked: Probe | Unchecked | None = None
+        """The last read of the log's files that was requested."""
 
     @property
     def is_led(self) -> bool:
@@ -192,9 +200,9 @@ class LogCopy:
     def _gather(self, out: Out) -> bool:
         """Add slices to the next piece.  Returns whether something must be read first."""
         broker, log = self._copies.broker, self.leader.log
-        room = broker.limits.tier_part_bytes - sum(one.size for one in self._slices)
-        while self._next < self._end and room > 0 and len(self._slices) < SLICES_MAX:
-            found = checked.read(log, self._next, room, self._end, not self._slices, self._since, whole=False)
+        budget = broker.limits.tier_part_bytes - sum(part.size for part in self._slices)
+        while self._next < self._end and budget > 0 and len(self._slices) < SLICES_MAX:
+            found = checked.read(log, self._next, budget, self._end, not self._slices, self._since, whole=False)
             if not isinstance(found, Slice):
                 self._asked = found
                 out.do(Read(found.file, found.at, found.size, broker.expect_read(self)))
@@ -202,7 +210,7 @@ class LogCopy:
             if not found.size:
                 break
             self._slices += found.slices
-            self._next, room = found.next, room - found.size
+            self._next, budget = found.next, budget - found.size
         return False
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
@@ -219,7 +227,7 @@ class LogCopy:
 
     def _put_piece(self, now: Now, out: Out) -> None:
         name = self._copies.namer(self.subject, PIECE)
-        piece = CopiedPiece(name.stamp, self._reached, self._next, sum(one.size for one in self._slices))
+        piece = CopiedPiece(name.stamp, self._reached, self._next, sum(part.size for part in self._slices))
         self._copies.calls.ask(
             PutObject(name.text, tuple(self._slices), None), partial(self._piece_put, piece), now, out
         )

@@ -1,11 +1,14 @@
-"""Keeps the description of the cluster in the bucket current, in one round per interval.
+"""This module keeps the description of the cluster in the bucket up to date, so that the cluster can be restored from
+it.
 
-Knows: what this broker has written.  Does not know: what other brokers write, how logs are copied (`copies`).
+Each broker runs one round per interval. A step that fails is left to the next round.
+
+1. Delete the objects that have been replaced.
+2. Store the metadata, if this is the live broker with the lowest id.
+3. Begin the copies of compacted logs (`copies`), and store the offsets of the partitions that this broker leads.
+
 Invariant: the newest complete description of each subject that exists is never deleted, nor is a segment that it names.
-A broker deletes only what is older than something that it stored itself, an interval or more ago.
-
-A round: delete what is replaced; store the metadata, on the live broker with the lowest id; store this broker's
-offsets; begin the copies.  A step that fails is left to the next round.
+A broker deletes only what is older than an object that it stored itself, an interval or more ago.
 """
 
 from __future__ import annotations
@@ -40,7 +43,7 @@ DELETES_AT_ONCE: Final = 4
 VISIT_WORK: Final = 5
 
 Release = Callable[[Horizon, Now, Out], None]
-"""Is told the tiers of the oldest description that is kept."""
+"""Receives the tiers of the oldest description that is kept."""
 
 
 class StoredCluster(NamedTuple):
@@ -51,7 +54,7 @@ class StoredCluster(NamedTuple):
 
 
 class Describer:
-    """`described_at`: when a round last found the bucket's description current, apart from the copies; 0 for never."""
+    """The machine that runs the rounds in which one broker writes its share of the description."""
 
     __slots__ = (
         "_broker",
@@ -79,6 +82,7 @@ class Describer:
         self.copies = Copies(broker, calls, self._name)
         self.rivals = Rivals(broker.config.node_id)
         self.described_at: WallMs = 0
+        """When a round last found the description up to date, apart from the copies; 0 for never."""
         self._names = 0
         self._epoch = 0
         self._cluster: StoredCluster | None = None
@@ -86,11 +90,13 @@ class Describer:
         self._replacing: dict[str, StoredCopy] = {}
         """The copies that were stored before the last round ended."""
         self._doomed: deque[str] = deque()
+        """The names of the replaced objects that wait for their deletion."""
         self._deleting = 0
         self._more_after = ""
         """Where the listing goes on; empty after its last page."""
         self._failed = False
         self._rows: list[bytes] = []
+        """The encoded offsets of the partitions that this round has visited."""
         broker.timers.set(self, now.mono + min(FIRST_MS_MAX, self._interval_ms) * MS)
 
     @property

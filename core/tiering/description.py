@@ -1,13 +1,14 @@
-"""The objects with which a bucket describes its cluster: their names and their content.
+"""This module defines the names and the encoding of the objects that describe a cluster in its bucket.
 
-Knows: the bytes.  Does not know: when they are written, how a cluster is restored from them.
-Invariant: the names in one folder sort by age, whichever broker wrote them, and none is used twice.
+`describer` and `copies` write these objects, and `odradek restore --from-bucket` reads them.
 
     INCARNATION/description/cluster/STAMP.cluster          the metadata, without secret settings and tokens
     INCARNATION/description/node-ID/STAMP.ends             the offsets of the partitions that a broker leads
     INCARNATION/description/TOPICID-PARTITION/STAMP.copy   the list of pieces of a compacted log
     INCARNATION/description/TOPICID-PARTITION/STAMP.log    a piece: whole batches
     INCARNATION/description/0-disputed                     the mark of `rivals`
+
+Invariant: the names in one folder sort by age, whichever broker wrote them, and no name is used twice.
 """
 
 import json
@@ -48,18 +49,21 @@ _PIECE: Final = struct.Struct(">qqqqqq")
 
 
 class WriterStamp(NamedTuple):
-    """How far the writer had applied the metadata log, its broker epoch, and a count within its process."""
+    """The part of an object's name that orders it by age, across brokers and restarts."""
 
     applied: Offset
+    """The offset up to which the writer had applied the metadata log."""
     broker_epoch: int
     number: int
+    """A counter of the names that the writer's process has made."""
 
 
 class DescriptionName(NamedTuple):
-    """The parts of a name."""
+    """The parsed name of an object of the description."""
 
     incarnation: bytes
     subject: str
+    """The folder, which says what is described: the cluster, a node or a partition."""
     stamp: WriterStamp
     kind: str
 
@@ -92,21 +96,24 @@ def subject_of_node(node: int) -> str:
 
 def parse_name(text: str) -> DescriptionName | None:
     """The parts of a name; None if this module does not make such names."""
-    found = _NAME.fullmatch(text)
-    if found is None:
+    matched = _NAME.fullmatch(text)
+    if matched is None:
         return None
-    return DescriptionName(bytes.fromhex(found[1]), found[2], WriterStamp(*map(int, found.group(3, 4, 5))), found[6])
+    return DescriptionName(
+        bytes.fromhex(matched[1]), matched[2], WriterStamp(*map(int, matched.group(3, 4, 5))), matched[6]
+    )
 
 
 # The metadata ---------------------------------------------------------------------------------------------------------
 
 
 class DescribedCluster(NamedTuple):
-    """`defaults` are the writer's settings that begin with one of `DEFAULTS`."""
+    """The metadata of the cluster at the time `at`, as the description stores it."""
 
     at: WallMs
     image: Image
     defaults: Mapping[str, str]
+    """The writer's settings whose names begin with one of `DEFAULTS`."""
 
 
 def encoding_cluster(cluster: DescribedCluster) -> Sliced[bytes]:
@@ -130,7 +137,7 @@ def _without_secrets(image: Image) -> Iterator[Metadata]:
 
 
 def decode_cluster(data: Buffer) -> DescribedCluster:
-    """Raises `DamagedObject`, as the other decoders do."""
+    """Decode an object of the kind `CLUSTER`. Raises `DamagedObject`, as the other decoders do."""
     line, _, body = bytes(opened(_CLUSTER_MAGIC, data)).partition(b"\n")
     try:
         head, at = json.loads(line), 0
@@ -150,16 +157,17 @@ def decode_cluster(data: Buffer) -> DescribedCluster:
 
 
 class LeaderEnds(NamedTuple):
-    """The log start and the high watermark of each partition.  `applied`: the metadata had no change from this offset
-    until `at`."""
+    """The offsets of the partitions that one broker led at the time `at`."""
 
     at: WallMs
     applied: Offset
+    """The metadata log had no change from this offset until the time `at`."""
     spans: Mapping[TopicPartition, tuple[Offset, Offset]]
+    """The log start offset and the high watermark of each partition."""
 
 
 def encode_end(partition: TopicPartition, start: Offset, high: Offset) -> bytes:
-    """One row for `encode_ends`."""
+    """Encode the log start offset and the high watermark of one partition, for `encode_ends`."""
     return _END.pack(*partition, start, high)
 
 
@@ -180,7 +188,7 @@ def decode_ends(data: Buffer) -> LeaderEnds:
 
 
 class CopiedPiece(NamedTuple):
-    """`size` bytes of batches with the offsets from `base` to `next`."""
+    """One object of the copy of a compacted log: `size` bytes of batches, with the offsets from `base` to `next`."""
 
     stamp: WriterStamp
     base: Offset
@@ -189,7 +197,7 @@ class CopiedPiece(NamedTuple):
 
 
 class CopiedLog(NamedTuple):
-    """All that a log held from `start` to its high watermark at the time `at`."""
+    """The list of the pieces that hold a compacted log, from `start` to its high watermark at the time `at`."""
 
     at: WallMs
     start: Offset

@@ -1,10 +1,9 @@
-"""Gets ranges of objects, a few at a time, each once however many wait for it.
+"""This module downloads byte ranges of objects, a few at a time, and each only once however many readers wait for it.
 
-Knows: what is on its way, and what has just failed.  Does not know: what the bytes mean.
-Invariant: nothing is tried again unless it is asked for again, and not within `RETRY_MS`.
+Code that needs an object is written as if the object were there. If it is not, `Awaited` is raised, and the caller runs
+the same code again when the object has arrived.
 
-Code that needs an object is written as if it were there.  If it is not, `Awaited` is raised, and the caller runs the
-same code again when it has arrived.
+Invariant: a failed download is retried only if it is requested again, and not within `RETRY_MS`.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ Range = tuple[str, int, int]
 
 
 class ChunkDownload:
-    """One range.  `take` gets its bytes, and calls `finish`, or raises `DamagedObject`."""
+    """The download of one byte range of an object, with the readers that wait for it."""
 
     __slots__ = ("broken", "failure", "key", "owner", "take", "waiters")
 
@@ -41,20 +40,21 @@ class ChunkDownload:
         self.owner = owner
         self.key = key
         self.take = take
+        """Receives the bytes. It must call `finish`, or raise `DamagedObject`."""
         self.failure = ""
         """Why the last attempt has failed; empty while one is in progress."""
         self.broken = ""
-        """`MISSING`, `DAMAGED` or `ARCHIVED` if the store answers, and does not give the bytes that were put."""
+        """`MISSING`, `DAMAGED` or `ARCHIVED` if the store responds, but not with the bytes that were put."""
         self.waiters: dict[ObjectWaiter, None] = {}
 
     def finish(self, now: Now, out: Out, failure: str = "") -> None:
-        """The attempt is over."""
+        """End the attempt and wake the waiters. `failure` is empty if the attempt has succeeded."""
         self.failure = failure
         self.owner.finished(self, now)
         self._wake(now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """It may be tried again."""
+        """End the pause after a failure, and wake the waiters so that they can request the range again."""
         del self.owner.known[self.key]
         self._wake(now, out)
 
@@ -65,8 +65,11 @@ class ChunkDownload:
 
 
 class RejectedWaiters:
-    """Those who wait for a download that was rejected because too many others wait.  Such a download never begins or
-    ends, so this timer wakes them after `RETRY_MS`, and they request their ranges again."""
+    """The waiters of all downloads that were rejected because the queue was full.
+
+    A rejected download never begins or ends, so this timer wakes the waiters after `RETRY_MS`, and they request their
+    ranges again.
+    """
 
     __slots__ = ("_broker", "_retry_at", "_waiters")
 
@@ -96,8 +99,11 @@ class RejectedWaiters:
 
 
 class Downloads:
-    """At most `most` ranges are in flight, or in memory.  A lost object is logged and investigated, unless the
-    downloads are `for_inspection`: an inspection reports its results itself."""
+    """A queue of downloads, of which at most `most` are in flight or in memory at a time.
+
+    A lost object is logged and investigated, unless the downloads are `for_inspection`: an inspection reports its
+    results itself.
+    """
 
     __slots__ = (
         "_broker", "_calls", "_for_inspection", "_most", "_queue", "_quiet_until", "_rejected", "known", "running",
@@ -113,12 +119,13 @@ class Downloads:
         self._quiet_until = 0
         self._rejected = RejectedWaiters(broker)
         self.known: dict[Range, ChunkDownload] = {}
+        """The downloads that are queued, running, or pausing after a failure."""
         self.running = 0
         self.throttle = Throttle()
 
     @property
     def has_room(self) -> bool:
-        """Whether another download would delay none."""
+        """Whether another download could begin without delaying any other."""
         return self.running + len(self._queue) < self._most
 
     def want(self, key: Range, take: Callable[[ChunkDownload, Buffer, Now, Out], None]) -> ChunkDownload:
@@ -170,7 +177,7 @@ class Downloads:
             out.note("an object of the bucket is missing or damaged", level="warning", name=download.key[0], why=why)
 
     def finished(self, download: ChunkDownload, now: Now) -> None:
-        """See `ChunkDownload.finish`."""
+        """Free the slot of a download. A failed download stays in `known` for `RETRY_MS`."""
         self.running -= 1
         if download.failure:
             self._broker.timers.set(download, now.mono + RETRY_MS * MS)

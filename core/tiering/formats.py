@@ -1,10 +1,9 @@
-"""The content of a tier's objects: manifests, their pages, and the indexes of segments.
+"""This module encodes and decodes the objects of a tier: manifests, their pages, and the indexes of segments.
 
-Knows: the bytes.  Does not know: where they are stored, which of them count.
+An uploaded segment consists of an index, a snapshot of the producers at its end (`log.producer_table`), and parts. A
+part holds batches as they are in a log, in chunks of whole batches; the index has a checksum of each chunk.
+
 Invariant: `decode(encode(x)) == x`, and bytes that were changed or cut raise `DamagedObject`.
-
-An uploaded segment is an index, a snapshot of the producers at its end (`log.producer_table`), and parts.  A part holds
-batches as they are in a log, in chunks of whole batches; the index has a checksum of each chunk.
 """
 
 import struct
@@ -52,7 +51,9 @@ class ManifestEntry(NamedTuple):
     epoch: int
     """The leader epoch of its last record."""
     number: int
+    """The number of the decision for which the object was uploaded (see `names`)."""
     salt: int
+    """A random number that makes the name of the object unique."""
     stored: int
     """Bytes of the index, or of the page."""
 
@@ -64,7 +65,10 @@ class ManifestEntry(NamedTuple):
 
 
 class ChunkEntry(NamedTuple):
-    """Whole batches: `size` bytes from byte `at` of a part.  The first batch of a tier may begin before `base`."""
+    """A chunk is a run of whole batches with one checksum: `size` bytes from byte `at` of a part.
+
+    The first batch of a tier may begin before `base`.
+    """
 
     base: Offset
     next: Offset
@@ -142,13 +146,13 @@ def check_chunk(chunk: ChunkEntry, data: Buffer) -> None:
 
 
 def sealed(*parts: bytes) -> bytes:
-    """The parts, of which the first is a magic, with a CRC."""
+    """Join the parts, of which the first is a magic number, and append a CRC."""
     body = b"".join(parts)
     return body + _CRC.pack(crc32c(body))
 
 
 def opened(magic: bytes, data: Buffer) -> memoryview:
-    """The bytes between the magic and the CRC."""
+    """Check the magic number and the CRC, and return the bytes between them. Raises `DamagedObject`."""
     view = memoryview(data)
     end = len(view) - _CRC.size
     if end < len(magic) or crc32c(view[:end]) != _CRC.unpack_from(view, end)[0]:

@@ -1,11 +1,14 @@
-"""Removes the objects that no tier names, and never will: deleted segments, old manifests, failed uploads, whole tiers.
+"""This module removes the objects that no tier names, and never will.
 
-Knows: the tiers as they were at one point of the metadata log.  Does not know: leaders, uploads in progress.
-Invariant: nothing is removed that the metadata names at that point or later, so a janitor with old metadata is safe.
+These are deleted segments, old manifests, the remains of failed uploads, and whole tiers that have ended. The janitor
+works with a horizon: the tiers as they were at one offset of the metadata log.
 
-An object is made for one decision, whose number is in its name, and later manifests only keep or drop it.  So it is
-garbage when its tier has reached that number and does not name it.  In a tier that exists, nothing is removed unless
-its manifest was read with the right checksum, so a janitor with the wrong bucket or a lost manifest keeps its records.
+An object is made for one decision, whose number is in its name, and later manifests only keep or drop it. So it is
+garbage when its tier has reached that number and does not name it. In a tier that exists, nothing is removed unless its
+manifest was read with the right checksum, so a janitor with the wrong bucket or a lost manifest keeps its records.
+
+Invariant: nothing is removed that the metadata names at the horizon or later. A janitor with old metadata is therefore
+safe, and needs no knowledge of leaders or of uploads in progress.
 """
 
 from __future__ import annotations
@@ -50,8 +53,10 @@ class NameRange(NamedTuple):
 
 
 class Janitor:
-    """One for each node; in a cluster one of them is used at a time.  It looks where a tier has changed, and once in
-    `tier_scan_ms` everywhere."""
+    """The garbage collector of the bucket. Each node has a janitor, but a cluster uses only one at a time.
+
+    It lists the names where a tier has changed, and once in `tier_scan_ms` all names.
+    """
 
     __slots__ = (
         "_applied", "_busy", "_listed", "_next", "_ranges", "_removed", "_scan_at", "_tiering", "_tiers", "deleted",
@@ -62,20 +67,21 @@ class Janitor:
         self._tiering = tiering
         self._applied: Offset = 0
         self._tiers: dict[str, Tier] = {}
-        """Those of the horizon, by their folders."""
+        """The tiers of the horizon, by their folders."""
         self._next: Horizon | None = None
+        """The horizon to use when the current ranges have been processed."""
         self._ranges: deque[NameRange] = deque()
         self._listed: deque[str] = deque()
         self._removed: dict[str, list[Offset]] = {}
         """By folder, the base offsets of the segments of the current listing whose removal has begun."""
         self._busy = 0
-        """Requests in flight."""
+        """The number of requests in flight."""
         self._scan_at: Instant | None = None
         self.deleted = 0
         self.errors = 0
 
     def release(self, horizon: Horizon, now: Now, out: Out) -> None:
-        """Nothing needs metadata that is older than this any more."""
+        """Give the janitor a new horizon. The caller guarantees that nothing needs older metadata any more."""
         self._next = horizon
         self.go_on(now, out)
 
@@ -168,12 +174,12 @@ class Janitor:
         if isinstance(event, ObjectFailed):
             self._give_up(now)
             return
-        asked = self._ranges.popleft()
-        self._listed += [name for name, _ in event.value if name < asked.before]
+        scanned = self._ranges.popleft()
+        self._listed += [name for name, _ in event.value if name < scanned.before]
         if len(self._listed) >= LISTED_MAX:
-            self._ranges.appendleft(asked._replace(after=self._listed[-1]))
+            self._ranges.appendleft(scanned._replace(after=self._listed[-1]))
         if self._applied >= OFFSET_JUMP:
-            self._spare_unknown(asked, out)
+            self._spare_unknown(scanned, out)
         self.go_on(now, out)
 
     def _spare_unknown(self, asked: NameRange, out: Out) -> None:
@@ -200,7 +206,7 @@ class Janitor:
         self.go_on(now, out)
 
     def _give_up(self, now: Now) -> None:
-        """The store fails.  With the next horizon everything is looked at."""
+        """Abandon this pass because the store fails. The next horizon begins a full scan."""
         self.errors += 1
         self._scan_at, self._next = now.mono, None
         self._listed.clear()

@@ -1,8 +1,10 @@
-"""The tier of a partition that this node leads: what is due for upload, and what has expired.
+"""This module decides, for a tiered partition that this node leads, what is due for upload and what has expired.
 
-Knows: the topic's settings, and what the leader has proposed.  Does not know: objects, the controller.
-Invariant: uploads begin at the tiered end, and end at or before the last stable offset.  The start of a tiered log
-moves only by a decision of the quorum.
+The leader never changes its tier directly. It proposes the result of an upload, or a new log start offset, to the
+controller, and learns the decision from the metadata.
+
+Invariant: uploads begin at the tiered end, and end at or before the last stable offset. The start of a tiered log moves
+only by a decision of the quorum.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class LedTier:
-    """One for each leader of a tiered partition; after an election there is a new object."""
+    """The state of uploads and retention at the leader of one tiered partition. Each election creates a new object."""
 
     __slots__ = (
         "_adoption", "_first", "_sized", "_waits_since", "leader", "log", "partition", "proposed", "start", "tiering",
@@ -79,7 +81,7 @@ class LedTier:
 
     @property
     def proposal(self) -> Tier | None:
-        """What the quorum has not decided yet."""
+        """The tier that this leader wants and the quorum has not decided yet; None if there is nothing to propose."""
         log, tier = self.log, self.log.tier
         if not self.is_current:
             return None
@@ -96,7 +98,7 @@ class LedTier:
         return tier._replace(start=start) if start > tier.start else None
 
     def visit(self, now: Now, out: Out) -> None:
-        """Propose, or line up for an upload, whatever is due."""
+        """Propose a change of the tier, or queue for an upload, if either is due."""
         tier = self.log.tier
         if not self.is_current:
             return
@@ -138,7 +140,7 @@ class LedTier:
         return adoption.found is None and not self._is_held
 
     def begin_upload(self, now: Now, out: Out) -> bool:
-        """It is this partition's turn.  Returns whether it takes it."""
+        """Begin an upload in a free slot, if that is still possible. Returns whether the slot was taken."""
         if not self.is_current or self.upload is not None or self.log.tier is None or self.proposal is not None:
             return False
         self.upload = TierUpload(self, self.log.tier)
@@ -146,7 +148,7 @@ class LedTier:
         return True
 
     def upload_ended(self, upload: TierUpload, succeeded: bool, now: Now, out: Out) -> None:
-        """After a failure the next check tries again."""
+        """Free the slot of an upload, and propose its result. After a failure the next check tries again."""
         if self.upload is not upload:
             return
         self.upload = None
@@ -188,7 +190,7 @@ class LedTier:
         size = log.config.local_retention_bytes if config.remote_copy_lag_bytes < 0 else config.remote_copy_lag_bytes
         if ms == 0 or size == 0 or (ms < 0 and size < 0) or self._is_older(segment, ms, now):
             return True
-        return 0 < size <= sum(one.size for one in log.segments if one.base > segment.base)
+        return 0 < size <= sum(later.size for later in log.segments if later.base > segment.base)
 
     # Retention ---------------------------------------------------------------------------------------------------
 
@@ -208,9 +210,9 @@ class LedTier:
                 return tier.start
             last = pages.root(tier)[-1]
             position = last.position + last.size - needed
-            by_size = pages.first(tier, tier.start, lambda one: one.position + one.size > position)
+            by_size = pages.first(tier, tier.start, lambda entry: entry.position + entry.size > position)
             assert by_size is not None
-            kept = pages.first(tier, max(tier.start, by_size.base), lambda one: one.aged >= oldest)
+            kept = pages.first(tier, max(tier.start, by_size.base), lambda entry: entry.aged >= oldest)
             if kept is not None:
                 self._first = (tier.generation, kept)
                 return max(tier.start, kept.base)

@@ -1,7 +1,9 @@
-"""Finds the record that a timestamp refers to, in both tiers.
+"""This module finds the record that a timestamp refers to, in the object store and in the local log.
 
-Knows: how to narrow a search by page, segment, chunk and batch.  Does not know: who reads files, or waits for objects.
-Invariant: as for `log.lookup`.  The store is asked only for records that the local log does not have.
+The search narrows by page, segment, chunk and batch, using the largest timestamp of each. It does no reading itself:
+the caller reads the files and waits for the objects.
+
+The invariant of `log.lookup` holds here too. The store is searched only for records that the local log does not have.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class TieredLookup:
-    """As `TimeLookup`, but `next` may raise `Awaited`."""
+    """One search by timestamp in both tiers. It is used like `TimeLookup`, but `next` may raise `Awaited`."""
 
     __slots__ = ("_at", "_candidate", "_found", "_local", "_local_start", "_log", "_target", "_tiering", "_upto")
 
@@ -69,7 +71,7 @@ class TieredLookup:
             if segment is None:
                 break
             chunks = pages.index(tier, segment).chunks
-            entry = next((one for one in chunks if one.next > self._at and one.max_time >= time), None)
+            entry = next((item for item in chunks if item.next > self._at and item.max_time >= time), None)
             if entry is None or entry.base >= log.start:
                 self._at = min(segment.next, log.start)
                 continue
@@ -92,14 +94,14 @@ class TieredLookup:
         # What lies wholly in the rest has an exact largest time.  Only the entries on the way to its start do not.
         pages, time = self._tiering.pages, NO_TIMESTAMP
         for entries, at in pages.path(tier, self._at):
-            time = max([time, *(one.max_time for one in entries[at:] if one.base >= self._at)])
+            time = max([time, *(entry.max_time for entry in entries[at:] if entry.base >= self._at)])
             if entries[at].base >= self._at or entries[at].max_time <= time:
                 break
         else:
             chunks = pages.chunk_at(tier, self._at).segment.chunks
             _, ends, times, _ = self._tiering.reader.chunk_at(self._log, self._at).table
             rest = times[bisect_right(ends, self._at) :]
-            time = max(time, *rest, *(one.max_time for one in chunks if one.base > self._at))
+            time = max(time, *rest, *(chunk.max_time for chunk in chunks if chunk.base > self._at))
         return time if time > best else None
 
     def learn(self, probe: Probe, data: bytes, now: Now, out: Out) -> None:

@@ -1,7 +1,9 @@
-"""A manifest is the root of a tree of pages, whose leaves are the segments of a tier.
+"""This module grows and searches the tree that lists the segments of a tier.
 
-Knows: how the tree grows, and how it is searched.  Does not know: where pages come from.
-Invariant: a page never changes.  A manifest has fewer than `fanout` entries of each level, so the cost of an upload or
+The manifest is the root, the inner nodes are pages, and the leaves are segments. When the manifest ends with `fanout`
+entries of one level, they move into a new page, and one entry of the next level replaces them.
+
+Invariant: a page never changes. A manifest has fewer than `fanout` entries of each level, so the cost of an upload or
 of a search grows with the logarithm of the number of segments.
 """
 
@@ -26,10 +28,10 @@ def grown(
             level=full[-1].level + 1,
             base=full[0].base,
             position=full[0].position,
-            size=sum(one.size for one in full),
-            segments=sum(one.segments for one in full),
-            max_time=max(one.max_time for one in full),
-            aged=max(one.aged for one in full),
+            size=sum(entry.size for entry in full),
+            segments=sum(entry.segments for entry in full),
+            max_time=max(entry.max_time for entry in full),
+            aged=max(entry.aged for entry in full),
             salt=(full[-1].salt + 1) % 2**64,  # Pages of several levels can end at one offset.
             stored=len(data),
         )
@@ -50,8 +52,10 @@ def segments(entries: Entries, wanted: Callable[[ManifestEntry], bool], open_pag
 
 
 def path_to(entries: Entries, offset: int, open_page: OpenPage) -> Iterator[tuple[Entries, int]]:
-    """From the root down: the entries of each level on the way to the first segment that ends after `offset`, and the
-    place of the one that leads there.  Nothing if there is no such segment."""
+    """Yield the path from the root to the first segment that ends after `offset`; nothing if there is no such segment.
+
+    Each item has the entries of one level, and the index of the entry that leads to the segment.
+    """
     while True:
         at = next((at for at, entry in enumerate(entries) if entry.next > offset), None)
         if at is None:

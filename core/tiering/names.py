@@ -1,12 +1,12 @@
-"""The names of a tier's objects.
-
-Knows: what a name says.  Does not know: what is in an object.
-Invariant: a name is used for one content only.  The names of one folder sort by their offsets.
+"""This module builds and parses the names of a tier's objects.
 
     INCARNATION/logs/TOPICID-PARTITION-GENERATION/OFFSET-NUMBER-SALT.KIND
 
-NUMBER is that of the only decision that can be the first to name the object.  OFFSET is the first offset of a segment,
-or the end of a page or a manifest.
+OFFSET is the first offset of a segment, or the end offset of a page or a manifest. The controller numbers its decisions
+about a tier, and NUMBER identifies the only decision that can be the first to refer to the object. The janitor uses it
+to recognise garbage.
+
+Invariant: a name is used for one content only. The names of one folder sort by their offsets.
 """
 
 import re
@@ -24,9 +24,10 @@ _NAME: Final = re.compile(r"([0-9]{20})-([0-9]{1,19})-([0-9a-f]{16})\.(manifest|
 
 
 class ObjectName(NamedTuple):
-    """The parts of a name.  `folder` ends with a slash."""
+    """The parsed name of an object of a tier."""
 
     folder: str
+    """The prefix of all objects of the tier. It ends with a slash."""
     offset: Offset
     number: int
     salt: int
@@ -39,7 +40,7 @@ class ObjectName(NamedTuple):
 
     @property
     def generation(self) -> int:
-        """That of the tier to which the object belongs."""
+        """The generation of the tier to which the object belongs."""
         return int(self.folder[:-1].rpartition("-")[2])
 
     @property
@@ -72,8 +73,8 @@ def part_kind(part: int) -> str:
 def parse_name(text: str) -> ObjectName | None:
     """The parts of a name; None if this module does not make such names."""
     folder = _FOLDER.match(text)
-    found = None if folder is None else _NAME.fullmatch(text, folder.end())
-    if folder is None or found is None:
+    matched = None if folder is None else _NAME.fullmatch(text, folder.end())
+    if folder is None or matched is None:
         return None
-    name = ObjectName(folder[0], int(found[1]), int(found[2]), int(found[3], 16), found[4])
+    name = ObjectName(folder[0], int(matched[1]), int(matched[2]), int(matched[3], 16), matched[4])
     return name if name.text == text else None

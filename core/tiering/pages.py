@@ -1,8 +1,11 @@
-"""The manifests, pages, indexes and snapshots that were used last, decoded; and the questions that they answer.
+"""This module keeps the recently used manifests, pages, indexes and producer snapshots in memory, decoded, and searches
+them.
 
-Knows: how the objects of a tier name one another.  Does not know: records, requests.
-Invariant: the memory is bounded, however many segments there are.  Every method raises `Awaited` for an object that is
-not here yet.
+A search goes from the manifest of a tier through its pages to the index of a segment, which gives the chunk that holds
+an offset. Every search raises `Awaited` if it needs an object that has not been downloaded yet, and is repeated when
+the object has arrived.
+
+Invariant: the memory is bounded, however many segments there are.
 """
 
 from __future__ import annotations
@@ -27,13 +30,13 @@ if TYPE_CHECKING:
     from odradek.core.broker import Broker
 
 KEPT_MIN: Final = 32
-"""A search needs a whole path at once, however large its objects are."""
+"""The number of objects that are kept whatever their size, because a search needs a whole path of the tree at once."""
 DECODED_FACTOR, DECODED_EXTRA = 6, 512
 """An estimate of the memory of an object, from its size."""
 
 
 class ChunkPlace(NamedTuple):
-    """A chunk, the name of its part, and the index of its segment."""
+    """The location of a chunk in the store: the name of its part, its entry, and the index of its segment."""
 
     part: str
     chunk: ChunkEntry
@@ -46,7 +49,10 @@ def folder_in(tier: Tier) -> str:
 
 
 class TierPages:
-    """A node has one for its readers.  Each inspection has its own, which keeps only `KEPT_MIN` objects."""
+    """A cache of the decoded manifests, pages and indexes of tiers, which evicts the least recently used object.
+
+    A node has one cache for its readers. Each inspection has its own, which keeps only `KEPT_MIN` objects.
+    """
 
     __slots__ = ("_downloads", "_kept", "_most", "bytes")
 
@@ -54,8 +60,9 @@ class TierPages:
         self._downloads = Downloads(broker, calls, broker.limits.tier_downloads, for_inspection)
         self._most = 0 if for_inspection else broker.limits.tier_memory_bytes
         self._kept: dict[str, tuple[Any, int]] = {}
-        """By name, the one unused for longest first: the content, and its memory."""
+        """The content and estimated memory of each object, by name, least recently used first."""
         self.bytes = 0
+        """The estimated memory of all cached objects."""
 
     def _get(self, name: str, size: int, decode: Callable[[bytes], Any]) -> Any:
         kept = self._kept.pop(name, None)
@@ -77,7 +84,7 @@ class TierPages:
             self.forget(next(iter(self._kept)))
 
     def forget(self, name: str) -> None:
-        """An object is not needed any more."""
+        """Remove an object from the cache, if it is there."""
         self.bytes -= self._kept.pop(name, (None, 0))[1]
 
     def root(self, tier: Tier) -> Entries:
@@ -87,7 +94,8 @@ class TierPages:
         return self._get(tier.manifest, tier.manifest_size, formats.decode_manifest) if tier.manifest else ()
 
     def _unusable(self, tier: Tier, why: str) -> Awaited:
-        """A tier that no object can make good counts as one whose manifest is damaged."""
+        """Return a failed download for a tier whose metadata is inconsistent, so that callers treat it as a damaged
+        manifest."""
         take = partial(self._take, formats.decode_manifest)
         download = ChunkDownload(self._downloads, (tier.manifest, 0, tier.manifest_size), take)
         download.failure, download.broken = why, DAMAGED
@@ -103,7 +111,7 @@ class TierPages:
         return index
 
     def path(self, tier: Tier, offset: Offset) -> Iterator[tuple[Entries, int]]:
-        """See `manifest.path_to`."""
+        """Yield each level of the tree on the way to the segment that holds `offset` (see `manifest.path_to`)."""
         return manifest.path_to(self.root(tier), offset, partial(self._page, tier))
 
     def first(
@@ -111,7 +119,9 @@ class TierPages:
     ) -> ManifestEntry | None:
         """The first segment that ends after `offset`, and is `wanted` (see `manifest.segments`)."""
         pages = partial(self._page, tier)
-        return next(manifest.segments(self.root(tier), lambda one: one.next > offset and wanted(one), pages), None)
+        return next(
+            manifest.segments(self.root(tier), lambda entry: entry.next > offset and wanted(entry), pages), None
+        )
 
     def segment_at(self, tier: Tier, offset: Offset) -> ManifestEntry:
         """The segment that holds an offset of the tier."""
@@ -139,7 +149,7 @@ class TierPages:
 
 
 def _decode_producers(data: bytes) -> ProducerTable:
-    found = producer_table.decode(data)
-    if found is None:
+    snapshot = producer_table.decode(data)
+    if snapshot is None:
         raise DamagedObject("it is not a snapshot of producers")
-    return found[1]
+    return snapshot[1]

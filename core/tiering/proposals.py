@@ -1,7 +1,9 @@
-"""Sends the proposals of this node's leaders to the controller.
+"""This module sends the tiers that this node's leaders propose to the controller, batched in AlterTiers requests.
 
-Knows: which leaders wait for a decision.  Does not know: what they propose, how it is decided (`quorum.tiers`).
-Invariant: one AlterTiers is in flight at a time.  A proposal is repeated until the metadata has settled it.
+The controller decides by the rules in `quorum.tiers`. A leader learns the result from the metadata, not from the
+response.
+
+Invariant: at most one AlterTiers request is in flight. A proposal is repeated until the metadata has settled it.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
 ANSWER_MS: Final = 10_000
 REPEAT_MS: Final = 300
 PROPOSALS_MAX: Final = 200
-"""In one request, which is one step of the controller."""
+"""The largest number of proposals in one request, which the controller handles in a single step."""
 
 
 class Repetition(NamedTuple):
@@ -29,12 +31,12 @@ class Repetition(NamedTuple):
     proposals: TierProposals
 
     def expire(self, now: Now, out: Out) -> None:
-        """Send those again that are still open."""
+        """Send the proposals again that are still undecided."""
         self.proposals.repeat(now)
 
 
 class TierProposals:
-    """One for each node."""
+    """The queue of the leaders on this node that have a proposal for the controller."""
 
     __slots__ = ("_asking", "_broker", "_sent", "_waiting", "wants_incarnation")
 
@@ -43,8 +45,9 @@ class TierProposals:
         self._waiting: dict[LedTier, None] = {}
         self._sent: dict[LedTier, None] = {}
         self._asking = False
+        """Whether a request is in flight."""
         self.wants_incarnation = False
-        """Send a request even if it is empty."""
+        """Whether to send even an empty request while the metadata has no incarnation."""
 
     def want(self, led: LedTier, now: Now) -> None:
         """A leader has a proposal."""
@@ -52,13 +55,13 @@ class TierProposals:
         self.go_on(now)
 
     def repeat(self, now: Now) -> None:
-        """See `Repetition`."""
+        """Queue the proposals that were sent once more."""
         self._waiting |= self._sent
         self._sent = {}
         self.go_on(now)
 
     def go_on(self, now: Now) -> None:
-        """Send what waits, with all else that this step proposes."""
+        """Schedule a request, so that it also carries the other proposals of this step."""
         if not self._asking:
             self._broker.timers.set(self, now.mono)
 
@@ -82,7 +85,8 @@ class TierProposals:
             self.go_on(now)
 
     def answered(self, body: Any, now: Now, out: Out) -> None:
-        """The controller has answered, or not (see `Asker`).  The metadata says what it has decided."""
+        """Handle the response, or the failure of the request (see `Asker`). Only the metadata shows what was
+        decided."""
         self._asking = False
         timers = self._broker.timers
         if Repetition(self) not in timers:

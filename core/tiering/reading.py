@@ -1,7 +1,10 @@
-"""Serves the records that a log has only in the store: see `log.tier.RemoteRecords`.
+"""This module serves the records that a log has only in the store. It implements `log.tier.RemoteRecords`.
 
-Knows: which chunk holds an offset, and which a reader will need next.  Does not know: requests.
-Invariant: nothing here waits.  Records and their aborted transactions come from the same segment (redpanda#7819).
+Records are returned as slices of the files in the chunk cache. Nothing here waits: if a chunk is missing, its download
+begins, the read returns no records, and the replica is woken when the chunk has arrived. The chunks that a reader will
+need next are downloaded ahead of it.
+
+Invariant: records and their aborted transactions come from the same segment (redpanda#7819).
 """
 
 from __future__ import annotations
@@ -27,7 +30,8 @@ if TYPE_CHECKING:
     from odradek.core.tiering.tiering import Tiering
 
 HOLLOW_CHUNKS_MAX: Final = 8
-"""So many chunks are searched for a batch with records; then a reader gets a batch that only moves its position."""
+"""How many chunks are searched for a batch with records. After that a reader gets an empty batch, which only advances
+its position."""
 
 
 class WaitingReaders(NamedTuple):
@@ -44,7 +48,7 @@ class WaitingReaders(NamedTuple):
 
 
 class RemoteReader:
-    """One for each node."""
+    """The reader of uploaded records, which all tiered logs of a node share."""
 
     __slots__ = ("_tiering",)
 
@@ -58,7 +62,7 @@ class RemoteReader:
         return tiering.cache.get(tiering.pages.chunk_at(log.tier, offset), tiering.traffic_of(log), ahead)
 
     def _first_batch(self, log: Log, offset: Offset) -> tuple[CachedChunk, int] | None:
-        """The first batch for a reader at `offset`, by its chunk and its place there; None while it is on its way."""
+        """The chunk and the index of the first batch for a reader at `offset`; None while a download is pending."""
         try:
             for _ in range(HOLLOW_CHUNKS_MAX):
                 chunk = self.chunk_at(log, offset)
@@ -80,7 +84,8 @@ class RemoteReader:
         return chunk, at
 
     def read(self, log: Log, offset: Offset, most: int, upto: Offset, must: bool, since: Instant) -> Slice | Unchecked:
-        """See `RemoteRecords`."""
+        """Return batches from `offset`, or an `Unchecked` if the cached file must be checked first (see
+        `RemoteRecords`)."""
         found = self._first_batch(log, offset)
         if found is None:
             return Slice((), 0, offset, offset)
@@ -94,7 +99,7 @@ class RemoteReader:
         return piece
 
     def _slice(self, log: Log, chunk: CachedChunk, at: int, stop: int, offset: Offset, most: int, must: bool) -> Slice:
-        """The batches from place `at` to `stop`, as far as they fit."""
+        """The batches from index `at` to `stop` that fit into `most` bytes; with `must`, at least one of them."""
         positions = chunk.table.positions
         stop = min(stop, max(at + must, bisect_right(positions, positions[at] + most) - 1))
         if stop <= at:
@@ -107,7 +112,7 @@ class RemoteReader:
         return Slice((FileSlice(chunk.file, positions[at], size),), size, offset, chunk.table.ends[stop - 1])
 
     def _read_ahead(self, log: Log, chunk: CachedChunk) -> None:
-        """Ask for the next chunks.  Their number doubles with each chunk that a reader goes on to."""
+        """Request the next chunks. Their number doubles with each chunk that a reader goes on to."""
         tiering, tier = self._tiering, log.tier
         assert tier is not None
         cache, offset, size = tiering.cache, chunk.entry.next, chunk.entry.size
@@ -116,22 +121,22 @@ class RemoteReader:
             if offset >= log.start:
                 break
             try:
-                place = tiering.pages.chunk_at(tier, offset)
+                location = tiering.pages.chunk_at(tier, offset)
             except Awaited:
                 return
-            offset, size = place.chunk.next, size + place.chunk.size
+            offset, size = location.chunk.next, size + location.chunk.size
             if 2 * size > cache.capacity:
                 break
             if not cache.downloads.has_room:
                 return
             try:
-                cache.get(place, tiering.traffic_of(log), further)
+                cache.get(location, tiering.traffic_of(log), further)
             except Awaited:
                 continue
         chunk.ahead = 0
 
     def is_awaited(self, log: Log, offset: Offset) -> bool:
-        """See `RemoteRecords`."""
+        """Whether a read at `offset` must wait for a download."""
         try:
             return log.earliest <= offset and self._first_batch(log, offset) is None
         except Refused:
@@ -144,11 +149,11 @@ class RemoteReader:
         return self._slice(log, chunk, bisect_right(ends, first), bisect_left(ends, after) + 1, first, most, must)
 
     def holds(self, file: FileName) -> bool:
-        """See `RemoteRecords`."""
+        """Whether a file is still in the chunk cache."""
         return file in self._tiering.cache.by_file
 
     def learn(self, asked: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
-        """See `RemoteRecords`."""
+        """Check bytes that were read from a cached chunk, and drop the chunk if they are damaged."""
         chunk = self._tiering.cache.by_file.get(asked.file)
         if chunk is None:
             return
@@ -159,15 +164,15 @@ class RemoteReader:
             self._tiering.cache.drop(chunk, out)
 
     def aborted(self, file: FileName, first: Offset, upto: Offset) -> list[Aborted]:
-        """See `RemoteRecords`."""
-        return [one for one in self._tiering.cache.by_file[file].aborted if one.first < upto and one.marker >= first]
+        """The aborted transactions of a cached chunk that overlap the offsets from `first` to `upto`."""
+        return [txn for txn in self._tiering.cache.by_file[file].aborted if txn.first < upto and txn.marker >= first]
 
     def confirmed_until(self, log: Log, wanted: Offset, now: Now) -> Offset:
         """See `RemoteRecords`."""
         return self._tiering.checks.of(log).deletable_until(wanted, now)
 
     def want_producers(self, log: Log) -> None:
-        """See `RemoteRecords`."""
+        """Schedule the completion of the log's producers from the store, if they are partial."""
         self._tiering.seeder.want(log)
 
 

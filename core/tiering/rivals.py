@@ -1,11 +1,13 @@
-"""Notices that a copy of this cluster writes below the same incarnation.
+"""This module detects that a copy of this cluster writes to the bucket under the same incarnation.
 
-Knows: the names under which this process has stored its offsets.  Does not know: which cluster is the original.
+Each broker regularly stores its offsets under a name with a stamp. The earlier processes of a node ended before the
+current one registered, so they had applied the metadata at most up to its broker epoch. An object of this node with a
+later stamp, which this process did not store, therefore comes from another history.
+
+A broker that finds such an object stores a mark. The mark stops the deletions of all brokers of both clusters until an
+operator removes it, because a broker cannot know which cluster is the original.
+
 Invariant: a cluster without a copy is never disputed, unless two of its processes run with one node id.
-
-A node's earlier processes ended before this one registered, so they had applied the metadata at most up to its broker
-epoch.  Offsets of this node with a later stamp that this process did not store come from another history.  A broker
-that finds one stores a mark, which stops the deletions of all brokers of both clusters until a person removes it.
 """
 
 from collections import deque
@@ -26,7 +28,7 @@ UNDISPUTED: Final = "the folder in the bucket shows no other cluster any more: o
 
 
 class Rivals:
-    """`evidence` is the name of an object that shows another writer; empty if the last whole listing had none."""
+    """A detector that searches the listings of the description for objects from a copy of this cluster."""
 
     __slots__ = ("_own", "_seen", "_since", "_subject", "_told_at", "evidence", "has_looked")
 
@@ -37,7 +39,9 @@ class Rivals:
         self._seen = ""
         self._told_at: Instant | None = None
         self.evidence = ""
+        """The name of an object that shows another writer; empty if the last complete listing had none."""
         self.has_looked = False
+        """Whether a listing has reached its last page since this process started."""
 
     def begin(self, broker_epoch: int) -> None:
         """A listing of the description begins."""
@@ -49,7 +53,7 @@ class Rivals:
         self._own.append(stamp)
 
     def listed(self, mark: str, texts: Iterable[str], is_last: bool, now: Now, out: Out) -> None:
-        """One page of the listing."""
+        """Check the names in one page of the listing, and log when a dispute begins, lasts or ends."""
         self._seen = self._seen or next((text for text in texts if text == mark or self._is_foreign(text)), "")
         self.has_looked |= is_last
         if self._seen or is_last:

@@ -1,6 +1,8 @@
-"""Completes the producers of a log that could not learn them from its own files.
+"""This module completes the producer state of a log from the snapshot at its tiered end.
 
-Knows: which logs lack the producers of uploaded records.  Does not know: why: a reset, a deep truncation or a crash.
+After a reset, a deep truncation or a crash, a log may be unable to rebuild the state of the producers whose records are
+only in the store. Its producers are then marked `partial` until the snapshot has been added in the background.
+
 Invariant: a log that is not `partial` recognises every retry that it would if it had all records on its disk.
 """
 
@@ -24,22 +26,22 @@ PRODUCER_WORK = 8
 
 
 class Unseeded(NamedTuple):
-    """One log, as a timer and as an `ObjectWaiter`."""
+    """A pending attempt to complete the producers of one log. It serves as a timer and as an `ObjectWaiter`."""
 
     seeder: Seeder
     log: Log
 
     def expire(self, now: Now, out: Out) -> None:
-        """Try it."""
+        """Try to complete the producers."""
         self.seeder.seed(self.log, now, out)
 
     def arrived(self, now: Now, out: Out) -> None:
-        """Try it again."""
+        """Try again, because a download has ended."""
         self.expire(now, out)
 
 
 class Seeder:
-    """One for each node."""
+    """The part of a node that adds the producers of uploaded records to the logs that lack them."""
 
     __slots__ = ("_tiering",)
 

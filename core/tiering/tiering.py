@@ -1,7 +1,9 @@
-"""Tiered storage on one node: its parts, and how the metadata reaches them.
+"""This module holds the parts of tiered storage (KIP-405) on one node, and passes changes of the metadata to them.
 
-Knows: which replicas here are tiered, and whose turn it is to upload.  Does not know: objects, requests.
-Invariant: every log has the tier that the committed metadata gives it.  A leader's log continues its tier.
+It also checks all tiered replicas periodically, and limits how many partitions upload at a time.
+
+Invariant: every log has the tier that the committed metadata gives it. A leader's log continues its tier, which means
+that it reaches the tiered end, and has the tier's leader epoch there.
 """
 
 from __future__ import annotations
@@ -50,7 +52,7 @@ TIER_ENDED: Final = "tiering has ended for a partition: the records that only th
 
 
 class Tiering:
-    """Made by `Broker.use_tiering`, on a broker with a store or with a tiered topic."""
+    """The tiered storage of one broker. `Broker.use_tiering` creates it if the broker has a store or a tiered topic."""
 
     def __init__(self, broker: Broker) -> None:
         self.broker = broker
@@ -66,17 +68,20 @@ class Tiering:
         self.describer: Describer | None = None
         self.proposals = TierProposals(broker)
         self.throttle = Throttle()
-        """That of uploads."""
+        """Limits the bytes per second of uploads."""
         self.tiered: dict[TopicPartition, None] = {}
-        """The tiered partitions with a replica here, and some that were until the next check."""
+        """The tiered partitions with a replica here. Those that no longer qualify stay until the next check."""
         self.led: dict[TopicPartition, LedTier] = {}
+        """The state of uploads and retention for each tiered partition that this broker leads."""
         self.stranded: dict[LedTier, None] = {}
-        """See `LedTier.is_stranded`."""
+        """The partitions whose records in the bucket do not join their log (`LedTier.is_stranded`)."""
         self.waiting_to_lead: dict[TopicPartition, Retry] = {}
         """The partitions for which this broker is elected, and for which `prepare` has returned False."""
         self.traffic: dict[TopicId, TierTraffic] = {}
         self.uploads = 0
+        """The number of uploads in progress."""
         self._line: dict[LedTier, None] = {}
+        """The partitions that wait for an upload slot, in order of arrival."""
         self._horizon: Horizon | None = None
         self._begun = False
         self._quiet_until = 0
@@ -121,7 +126,7 @@ class Tiering:
         return True
 
     def lead_if_waiting(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """The evidence of a replica, or its tier, has changed."""
+        """Try again to make a waiting replica the leader, because its evidence or its tier has changed."""
         if partition in self.waiting_to_lead:
             self.waiting_to_lead[partition](now, out)
 
@@ -177,7 +182,7 @@ class Tiering:
     # Requests ----------------------------------------------------------------------------------------------------
 
     def delete_before(self, leader: Leader, offset: Offset, stable: Offset, now: Now) -> None:
-        """DeleteRecords: propose a log start.  Refuses as `Log.advance_start` does."""
+        """Propose a new log start offset for DeleteRecords. Raises `Refused` as `Log.advance_start` does."""
         if not 0 <= offset <= stable:
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"offset {offset} is not in 0..{stable}")
         led = self._led(leader)
@@ -189,8 +194,8 @@ class Tiering:
         return TieredLookup(self, log, target, upto)
 
     def end_of_epoch(self, log: Log, epoch: int) -> tuple[int, Offset]:
-        """As `Log.end_of_epoch`, also for an epoch that ends before the local start.  Refuses with
-        REPLICA_NOT_AVAILABLE until the objects that tell have arrived."""
+        """As `Log.end_of_epoch`, but also for an epoch that ends before the local start. Raises `Refused` with
+        REPLICA_NOT_AVAILABLE until the necessary objects have been downloaded."""
         tier, local = log.tier, log.end_of_epoch(epoch)
         if tier is None or not 0 <= epoch < tier.epoch or local[1] > log.start or log.earliest >= log.start:
             return local
@@ -217,12 +222,12 @@ class Tiering:
     # Uploads -----------------------------------------------------------------------------------------------------
 
     def line_up(self, led: LedTier, now: Now, out: Out) -> None:
-        """A partition wants a turn to upload."""
+        """Queue a partition for an upload slot."""
         self._line[led] = None
         self._give_turns(now, out)
 
     def turn_ended(self, now: Now, out: Out) -> None:
-        """An upload has ended."""
+        """Free the slot of an upload that has ended, and give it to the next partition in the queue."""
         self.uploads -= 1
         self._give_turns(now, out)
 
@@ -235,7 +240,7 @@ class Tiering:
     # Time --------------------------------------------------------------------------------------------------------
 
     def expire(self, now: Now, out: Out) -> None:
-        """Look at every tiered replica, in turns."""
+        """Begin the periodic check, which visits every tiered replica and may take several turns."""
         broker = self.broker
         config, image = broker.config, broker.metadata.image
         if not broker.ready:
@@ -248,7 +253,9 @@ class Tiering:
                 self.describer = Describer(broker, self.calls, self.janitor.release, now)
         self.throttle.limit(config.remote_log_manager_copy_max_bytes_per_second)
         self.cache.downloads.throttle.limit(config.remote_log_manager_fetch_max_bytes_per_second)
-        self.traffic = {topic_id: one for topic_id, one in self.traffic.items() if topic_id in broker.topics_by_id}
+        self.traffic = {
+            topic_id: counts for topic_id, counts in self.traffic.items() if topic_id in broker.topics_by_id
+        }
         self._line = {led: None for led in self._line if led.is_current}
         self.stranded = {led: None for led in self.stranded if led.is_stranded}
         if not config.remote_storage_url and self.tiered and now.mono >= self._quiet_until:

@@ -1,7 +1,11 @@
-"""Makes the next manifest of a tier: uploads the segments that are due, and leaves out those that were deleted.
+"""This module makes the next manifest of a tier: it uploads the segments that are due, and leaves out deleted ones.
 
-Knows: how records become objects.  Does not know: when they are due, how the manifest is decided.
-Invariant: what is put are the bytes that were checked.  A manifest is proposed only when all that it names is stored.
+For each segment, an upload reads the batches from the log, has the log check them, and puts them in parts. It then puts
+the snapshot of producers, the index, and any new pages. The manifest comes last. `LedTier` decides what is due, and
+proposes the result to the controller.
+
+Invariant: the bytes that are put are the bytes that were checked. A manifest is proposed only when all objects that it
+refers to are stored.
 """
 
 from __future__ import annotations
@@ -33,14 +37,17 @@ if TYPE_CHECKING:
 
 SEGMENTS_MAX: Final = 32
 BYTES_ENOUGH: Final = 256 << 20
-"""With so many segments, or bytes, an upload ends: nothing is deleted from the disk before its decision."""
+"""An upload ends at this size or at `SEGMENTS_MAX`, since nothing leaves the disk before its manifest is decided."""
 RETRY_MS_FIRST: Final = 200
 RETRY_MS_MAX: Final = 10_000
 BATCH_WORK, PRODUCER_WORK, READ_BYTES_PER_WORK = 2, 5, 1000
 
 
 class RepeatedPut:
-    """One object, which is put until that succeeds or its upload is given up.  Only batches yield to clients."""
+    """The put of one object, which is retried until it succeeds or its upload is abandoned.
+
+    Only puts of batches may be slowed down for the sake of clients.
+    """
 
     __slots__ = ("effect", "pause_ms", "size", "upload")
 
@@ -51,7 +58,7 @@ class RepeatedPut:
         self.pause_ms = RETRY_MS_FIRST
 
     def expire(self, now: Now, out: Out) -> None:
-        """Try it, perhaps again."""
+        """Send the put, unless the upload has been abandoned."""
         if self.upload.is_current:
             led = self.upload.led
             led.traffic.copies += 1
@@ -72,7 +79,7 @@ class RepeatedPut:
 
 
 class SegmentDraft:
-    """The offsets from `base` to `upto`, of which those before `next` were read."""
+    """A segment that is being uploaded. It covers the offsets from `base` to `upto`; those before `next` were read."""
 
     __slots__ = ("base", "chunk", "chunks", "next", "part", "part_size", "parts", "salt", "upto")
 
@@ -82,10 +89,12 @@ class SegmentDraft:
         self.salt = salt
         self.chunks: list[ChunkEntry] = []
         self.chunk = ChunkEntry(base, base, NO_TIMESTAMP, 0, 0, 0, 0)
-        """The one that is being filled."""
+        """The chunk that is being filled."""
         self.part: list[bytes] = []
+        """The batches of the part that is being filled."""
         self.part_size = 0
         self.parts = 0
+        """The number of parts that are complete."""
 
     def add(self, data: bytes, after: Offset) -> None:
         """Append whole batches to the chunk."""
@@ -105,7 +114,10 @@ class SegmentDraft:
 
 
 class TierUpload:
-    """A task (see `work`) that also ends when it waits, and is then run again.  `tier` is the one that it builds on."""
+    """One upload, from the first read of the log to the put of the new manifest.
+
+    It runs as a task (see `work`). The task ends whenever the upload must wait, and is run again afterwards.
+    """
 
     __slots__ = (
         "_asked", "_draft", "_folder", "_over", "_producers", "_puts", "_root", "_unwalked", "_walked", "led", "new",
@@ -115,17 +127,22 @@ class TierUpload:
     def __init__(self, led: LedTier, tier: Tier) -> None:
         self.led = led
         self.tier = tier
+        """The decided tier on which this upload builds."""
         self.new = tier._replace(number=tier.number + 1, manifest="")
         """The tier to propose.  It has a manifest when nothing more is to be put."""
         self.uploaded = 0
+        """The number of segments that this upload has added."""
         self.partial: Sliced[Any] | None = None
         self._folder = names.folder_of(led.tiering.broker.metadata.image.incarnation, led.partition, tier.generation)
         self._root: list[ManifestEntry] | None = None
         self._producers: Producers | None = None
         self._draft: SegmentDraft | None = None
         self._asked: Probe | Unchecked | None = None
+        """The read of the log that is in flight."""
         self._unwalked = b""
+        """The batches that were read last, until `_walk` has processed them all."""
         self._walked = 0
+        """The position in `_unwalked` at which `_walk` continues."""
         self._puts: dict[RepeatedPut, None] = {}
         self._over = False
 
@@ -144,7 +161,8 @@ class TierUpload:
     arrived = expire = go_on
 
     def advance(self, now: Now, out: Out) -> bool:
-        """See `Task`."""
+        """Work until the upload must wait or is over. Returns False if the turn's budget runs out first (see
+        `Task`)."""
         turns = self.led.tiering.broker.turns
         try:
             while self.is_current and self._asked is None:
@@ -163,7 +181,7 @@ class TierUpload:
         return True
 
     def _step(self, now: Now, out: Out) -> bool:
-        """Returns whether there is more to do at once."""
+        """Do the next piece of work. Returns whether there is more to do at once."""
         tiering, draft = self.led.tiering, self._draft
         if self.new.manifest or sum(put.size for put in self._puts) > tiering.broker.limits.tier_part_bytes:
             return False
@@ -183,8 +201,8 @@ class TierUpload:
     def _begin_segment(self, now: Now, out: Out) -> None:
         led, tier = self.led, self.tier
         if self._root is None:
-            self._root = [one for one in led.tiering.pages.root(tier) if one.next > tier.start]
-            self.new = self.new._replace(max_time=max([NO_TIMESTAMP, *(one.max_time for one in self._root)]))
+            self._root = [entry for entry in led.tiering.pages.root(tier) if entry.next > tier.start]
+            self.new = self.new._replace(max_time=max([NO_TIMESTAMP, *(kept.max_time for kept in self._root)]))
         size, segments = led.tiering.live_size(tier)
         if not self.uploaded:
             self.new = self.new._replace(size=size, segments=segments)
@@ -229,22 +247,22 @@ class TierUpload:
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """A part of the log was read.  The log checks it."""
-        asked, self._asked, log = self._asked, None, self.led.log
-        assert asked is not None
+        read, self._asked, log = self._asked, None, self.led.log
+        assert read is not None
         assert self._draft is not None
         if self.is_current:
-            log.learn(asked, data, now, out)
-            if isinstance(asked, Unchecked) and not log.quarantined and not checked.is_stale(log, asked):
-                self._draft.add(data, asked.next)
+            log.learn(read, data, now, out)
+            if isinstance(read, Unchecked) and not log.quarantined and not checked.is_stale(log, read):
+                self._draft.add(data, read.next)
                 self._unwalked, self._walked = data, 0
         self.go_on(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """A part of the log cannot be read."""
-        asked, self._asked = self._asked, None
-        assert asked is not None
+        read, self._asked = self._asked, None
+        assert read is not None
         if self.is_current:
-            self.led.log.unreadable(asked, why, now, out)
+            self.led.log.unreadable(read, why, now, out)
         self.go_on(now, out)
 
     def _walk(self, draft: SegmentDraft) -> None:
@@ -283,7 +301,7 @@ class TierUpload:
         epochs = ((log.epochs.at(draft.base), draft.base), *later)
         aborted = tuple(log.producers.txns.aborted(draft.base, draft.next))
         index = formats.encode_index(SegmentIndex(tuple(draft.chunks), epochs, aborted, len(snapshot)))
-        time, size = max(one.max_time for one in draft.chunks), sum(one.size for one in draft.chunks)
+        time, size = max(chunk.max_time for chunk in draft.chunks), sum(chunk.size for chunk in draft.chunks)
         position = root[-1].position + root[-1].size if root else 0
         aged, epoch = time if time >= 0 else now.wall, epochs[-1][0]
         entry = ManifestEntry(

@@ -1,7 +1,4 @@
-"""Known bugs of tiered storage, each as a small change of the core's source.
-
-Knows: the safeguard that each removes.  Does not know: how it is found.
-"""
+"""This module lists known bugs of tiered storage. Each is a small edit of the core that removes one safeguard."""
 
 from collections.abc import Callable
 from functools import partial
@@ -30,15 +27,17 @@ def _eager(kinds: str, fault: str, tied: bool, described_ms: int, plan: Plan) ->
     unsynced = {"durability": "replicated", "segment.bytes": "1000000", "local.retention.bytes": "-2"}
     own = {"loose": unsynced if fault == "power" else {}, "brief": {"retention.bytes": "2048"}}
     topics = [
-        attrs.evolve(one, config=one.config | TIERED | own.get(one.name, {}))
-        if one.name in STANDARD or "remote.storage.enable" in one.config
-        else one
-        for one in plan.topics
+        attrs.evolve(topic, config=topic.config | TIERED | own.get(topic.name, {}))
+        if topic.name in STANDARD or "remote.storage.enable" in topic.config
+        else topic
+        for topic in plan.topics
     ]
     options: Options = {"down_ms": 200, "pending": 0, "lag_us": 0, "mood": 1}
     options = {"ms": 2000, "everywhere": True} if fault == FLAKY else options
     faults = [FaultPlan(at_ms=at, kind=fault, on="n1", options=options) for at in range(4000, 15_000, 3000) if fault]
-    clients = [attrs.evolve(one, gap_ms=min(one.gap_ms, 150)) for one in plan.clients if one.kind in kinds.split()]
+    clients = [
+        attrs.evolve(client, gap_ms=min(client.gap_ms, 150)) for client in plan.clients if client.kind in kinds.split()
+    ]
     return attrs.evolve(
         configured(plan, EAGER | {DESCRIPTION: str(described_ms)}, {"tier_scan_ms": 1000}),
         topics=tuple(topics),
@@ -86,7 +85,7 @@ TIERING_CANARIES: Final = (
     _aborting("TS6", "aborts of uploaded records come from the local log (redpanda#7819)", ABORTED, "log.log",
               "if self.remote is not None and self.remote.holds(file):", "if self.remote is not None and not file:"),
     _aborting("TS7", "aborts that end after a segment are left out (KAFKA-17801)", ABORTED, "tiering.cache",
-              "one.first < entry.next and", "one.marker < entry.next and"),
+              "txn.first < entry.next and", "txn.marker < entry.next and"),
     _read("TS8", "a search by time sees only the disk (redpanda#28642)", "TimeLookup", "tiering.lookup",
           "wanted = self._found is None or self._target is None", "wanted = False"),
     _described("TS9", "objects are removed that the newest description names", "DescriptionWhole", "tiering.tiering",
