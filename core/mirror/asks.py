@@ -1,7 +1,11 @@
-"""The border of the mirror's machines: requests go out, responses and the time come in.
+"""This module is the interface between the mirror's machines and their driver.
 
-Knows: which script waits for which response.  Does not know: sockets, versions of brokers, what a request means.
-Invariant: a driver ends every `Ask` exactly once, with `answered` or `failed`, and sends those of one lane in order.
+A machine does no I/O: it returns requests (`Ask`), and the driver passes in the responses and the time. Work that takes
+several requests is written as a script, which is a generator that yields requests or a pause, and is resumed with the
+responses.
+
+Invariant: a driver ends every `Ask` exactly once, with `answered` or `failed`, and sends the requests of one lane in
+order.
 """
 
 from collections.abc import Callable, Generator, Hashable
@@ -29,13 +33,15 @@ class Side(Enum):
 
 @attrs.frozen(eq=False)
 class Ask:
-    """One request.  Each (side, node, lane) has a connection of its own.  `address` is None for the node `ANY`.  The
-    version is the highest that the broker has from `lowest` to `highest`."""
+    """A request that the driver must send, in the highest version from `lowest` to `highest` that the broker
+    supports."""
 
     side: Side
     node: int
     address: Address | None
+    """The address of the broker; None if `node` is `ANY`."""
     lane: str
+    """Each combination of side, node and lane has its own connection."""
     body: Any
     lowest: int = 0
     highest: int | None = None
@@ -43,14 +49,15 @@ class Ask:
 
 
 class NoResponse(NamedTuple):
-    """What a script gets in place of a response.  `unsupported`: the broker has no such version of the API."""
+    """The value that a script gets in place of the response to a failed request."""
 
     why: str
     unsupported: bool = False
+    """Whether the broker lacks a suitable version of the API."""
 
 
 class MirrorSetback(Exception):
-    """A round of a script cannot go on; the text is for the user.  The next round may succeed."""
+    """A retriable error: this round of a script cannot continue, but the next may succeed. The text is for the user."""
 
 
 Script = Generator[list[Ask] | int, list[Any], T]
@@ -66,7 +73,7 @@ def one(ask: Ask) -> Script[Any]:
 
 
 def trouble(response: Any) -> str:
-    """Why a response is of no use as a whole; empty if it is."""
+    """The text of a failed request or of a top-level error code; empty if the response is usable."""
     if isinstance(response, NoResponse):
         return response.why
     code = getattr(response, "error_code", 0)
@@ -83,7 +90,7 @@ def error_text(code: int, message: str | None = None) -> str:
 
 
 class _Errand:
-    """A script that waits."""
+    """A running script, with the responses that it waits for."""
 
     def __init__(self, key: Hashable, script: Script[None]) -> None:
         self.key = key
@@ -98,8 +105,10 @@ class _Errand:
 
 
 class AskingMachine:
-    """What a driver sees of a machine.  It calls `step` at the start, after responses, and at `deadline`; it may stop
-    when `ended` is set."""
+    """The base class of the mirror's machines, which runs their scripts.
+
+    The driver calls `step` at the start, after responses, and at `deadline`. It may stop when `ended` is set.
+    """
 
     def __init__(self) -> None:
         self.now = Now(0, 0)

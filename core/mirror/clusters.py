@@ -1,7 +1,6 @@
-"""What a mirror knows about one of its two clusters: brokers, topics and leaders.
+"""This module caches the metadata of one of the mirror's two clusters, and chooses the broker for a request.
 
-Knows: Metadata, and which broker to ask.  Does not know: what is copied.
-Invariant: after a broker has failed to answer, the next question goes to another.
+Invariant: after a broker has failed to respond, the next request that any broker can serve goes to another broker.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -29,12 +28,14 @@ class NamedPartition(NamedTuple):
 
 
 class SeenTopic(NamedTuple):
-    """`leaders` has the leader and its epoch for each partition.  A source without topic ids has `NO_TOPIC_ID`."""
+    """The metadata of a topic in one cluster."""
 
     id: TopicId
+    """The topic id; `NO_TOPIC_ID` for a source without topic ids."""
     internal: bool
     replicas: int
     leaders: tuple[tuple[int, int], ...]
+    """The leader and the leader epoch of each partition."""
 
 
 class SeenCluster:
@@ -71,7 +72,7 @@ class SeenCluster:
         self.topics = {row.name: _seen(row) for row in response.topics if row.name and row.partitions}
 
     def distrust(self) -> None:
-        """Ask another broker next time: this one is down, or may be cut off from the controller."""
+        """Use another broker next time, because the current one is down, or may be cut off from the controller."""
         self._failures += 1
 
     def leader(self, place: NamedPartition) -> tuple[int, int]:
@@ -83,14 +84,14 @@ class SeenCluster:
         return found if found[0] in self.brokers else (NO_LEADER, NO_EPOCH)
 
     def by_leader(self, places: Iterable[NamedPartition]) -> dict[int, list[NamedPartition]]:
-        """Raises `MirrorSetback` if one has no leader."""
-        found: dict[int, list[NamedPartition]] = {}
-        for place in places:
-            node = self.leader(place)[0]
+        """Group partitions by their leader. Raises `MirrorSetback` if a partition has no leader."""
+        grouped: dict[int, list[NamedPartition]] = {}
+        for partition in places:
+            node = self.leader(partition)[0]
             if node == NO_LEADER:
-                raise MirrorSetback(f"{place} has no leader at the {self.side.value}")
-            found.setdefault(node, []).append(place)
-        return found
+                raise MirrorSetback(f"{partition} has no leader at the {self.side.value}")
+            grouped.setdefault(node, []).append(partition)
+        return grouped
 
 
 def _seen(topic: MetadataResponseTopic) -> SeenTopic:
@@ -109,13 +110,13 @@ def is_restore(origin: str) -> bool:
 
 
 def per_topic(rows: Iterable[tuple[str, T]]) -> list[tuple[str, tuple[T, ...]]]:
-    """Rows by the name of their topic, as requests have them."""
-    found: dict[str, list[T]] = {}
-    for name, row in rows:
-        found.setdefault(name, []).append(row)
-    return [(name, tuple(some)) for name, some in found.items()]
+    """Group pairs of a topic name and an item by topic, as requests need them."""
+    grouped: dict[str, list[T]] = {}
+    for name, item in rows:
+        grouped.setdefault(name, []).append(item)
+    return [(name, tuple(some)) for name, some in grouped.items()]
 
 
 def in_portions(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
-    """So that no request grows with the cluster."""
+    """Split `items` into slices of at most `size`, so that no request grows with the cluster."""
     return (items[at : at + size] for at in range(0, len(items), size))

@@ -1,8 +1,10 @@
-"""The copy of one partition, as the mirror knows it: where it stands, and the batches on their way.
+"""This module holds the mirror's state for each topic and partition: the position of the copy, and the batches in
+transit.
 
-Knows: offsets, the headers of batches, when the copy was last complete.  Does not know: requests, leaders.
+None of it outlives the process, because the target has all that is needed to continue.
+
 Invariant: `flying` and then `waiting` hold the source's batches without a break, from the end of the copy to
-`position`.  Nothing here outlives the process: the target has all that is needed to go on.
+`position`.
 """
 
 from collections import deque
@@ -20,21 +22,24 @@ MAGIC_AT = 16
 
 
 class BatchSpan(NamedTuple):
-    """The whole batches of a fetch that reach beyond its offset: their bytes `begin` to `end`, and the offset `after`
-    them.  `inside` is the base offset of a batch with records that begins before the fetch's offset, or -1.  `holes`:
-    some offset has no record.  `fault` says why no batch can be used."""
+    """The whole batches in a fetch response that reach beyond the fetch offset, from byte `begin` to `end`."""
 
     begin: int
     end: int
     after: Offset
+    """The offset after the last batch."""
     epoch: int
+    """The leader epoch of the last batch."""
     inside: Offset
+    """The base offset of a batch with records that begins before the fetch offset, or -1."""
     holes: bool
+    """Whether some offset has no record."""
     fault: str
+    """Why no batch can be used; empty if there is no such problem."""
 
 
 def span_of(data: memoryview, offset: Offset) -> BatchSpan:
-    """Reads only headers."""
+    """Find the usable batches in the data that was fetched from `offset`. Only the headers are read."""
     size, at, begin, after = len(data), 0, 0, offset
     epoch, inside, holes, fault = NO_EPOCH, NO_OFFSET, False, ""
     while size - at > MAGIC_AT:
@@ -98,14 +103,17 @@ class TopicCopy:
 
 
 class PartitionCopy:
-    """It either `runs`, or waits until both sides have told where it stands.  `lap` changes whenever responses that are
-    still to come no longer count."""
+    """The mirror's state for one partition.
+
+    A copy is either running (`runs`), or idle until both clusters have reported their positions (see `joining`).
+    """
 
     def __init__(self, topic: TopicCopy, number: int) -> None:
         self.topic = topic
         self.place = NamedPartition(topic.name, number)
         self.runs = False
         self.lap = 0
+        """A generation number. It grows whenever the responses that are still outstanding must be ignored."""
         self.source_node = self.target_node = NO_LEADER
         self.leader_epoch = NO_EPOCH
 
@@ -115,28 +123,32 @@ class PartitionCopy:
         self.epoch = NO_EPOCH
         """The source's leader epoch of the batch before `position`."""
         self.flying: deque[CopyPiece] = deque()
+        """The pieces that were sent to the target, and are not committed yet."""
         self.waiting: deque[CopyPiece] = deque()
+        """The pieces that were fetched, and are not sent yet."""
 
         self.source_start = self.source_end = NO_OFFSET
         self.heard = False
-        """Whether the fetch session has told about it since it runs."""
+        """Whether a fetch response has included this partition since the copy began to run."""
         self.current_ms: WallMs = NO_TIMESTAMP
         """The copy has all that the source had at this time, or was empty then."""
         self.was_complete = False
         """Whether it has once reached the end of its source, since this process knows it."""
         self._goal: tuple[Offset, WallMs] | None = None
+        """A high watermark of the source that the copy has yet to reach, and when it was requested."""
 
         self.out_of_range = False
         self.reset_to = NO_OFFSET
+        """The offset at which the copy must begin anew; `NO_OFFSET` if it needs no reset."""
         self.first_batch = (NO_OFFSET, NO_OFFSET)
         """If the source's log begins inside a batch: the base offset of that batch, and the log start."""
         self.copied_anew = 0
-        """How often in a row, without catching up in between."""
+        """How often the copy has begun anew without catching up in between."""
 
         self.problem = ""
         self.problem_since: Instant = 0
         self.halted = False
-        """The problem cannot pass: the copy and its source differ."""
+        """Whether the problem is permanent, because the copy and its source differ."""
         self.failures = 0
         self.retry_at: Instant = 0
 
@@ -160,7 +172,7 @@ class PartitionCopy:
         return max(0, self.source_end - max(self.copied, self.source_start))
 
     def confirm(self, heard_ms: WallMs) -> None:
-        """At this time the source had nothing beyond `source_end`."""
+        """Record that the source had nothing beyond `source_end` at the time `heard_ms`."""
         if self.heard and self.copied >= self.source_end:
             self._complete(heard_ms)
 

@@ -1,8 +1,9 @@
-"""The fetch session with one broker of the source (KIP-227).
+"""This module keeps the incremental fetch session with one broker of the source (KIP-227).
 
-Knows: the position that was last sent for each partition.  Does not know: what becomes of the records.
-Invariant: one fetch is in flight, and the broker's session has the positions in `told`; after any doubt the next fetch
-names every partition.  So partitions at rest cost nothing.
+A fetch names only the partitions whose position has changed, so idle partitions cost nothing.
+
+Invariant: at most one fetch is in flight, and the broker's session has the positions in `_told`. After any doubt, the
+next fetch names every partition.
 """
 
 from collections.abc import Iterator
@@ -27,21 +28,24 @@ BEGIN, EPOCH_MAX = 0, 2**31 - 1
 
 
 class SourceFeed:
-    """`heard_ms` is when the last fetch that was answered had been sent."""
+    """The fetch session for the running copies whose source partitions one broker leads."""
 
     def __init__(self) -> None:
         self.members: dict[PartitionCopy, None] = {}
         self.busy = False
         self.next_at: Instant = 0
         self.asked_ms: WallMs = NO_TIMESTAMP
+        """When the last fetch was sent."""
         self.heard_ms: WallMs = NO_TIMESTAMP
+        """The send time of the last fetch that got a response."""
         self.highest: int | None = None
         self._id, self._epoch = 0, BEGIN
         self._moved: dict[PartitionCopy, None] = {}
         self._told: dict[tuple[TopicId | str, int], tuple[PartitionCopy, Offset, int]] = {}
+        """The copy, fetch offset and leader epoch last sent for each partition, by topic name and by topic id."""
 
     def add(self, copy: PartitionCopy) -> None:
-        """The broker must tell all about a partition that comes back, so the session begins anew."""
+        """Add a copy. The session begins anew, so that the broker reports in full on a partition that returns."""
         self.members[copy] = None
         self.lost()
 
@@ -50,7 +54,8 @@ class SourceFeed:
         self._moved[copy] = None
 
     def moved(self, copy: PartitionCopy) -> None:
-        """Without a session, the partitions that got nothing come first in the next fetch."""
+        """Record that a copy has a new position. It moves to the end, so that in a fetch without a session the
+        partitions that got nothing come first."""
         self._moved[copy] = None
         self.members[copy] = self.members.pop(copy)
 
@@ -96,12 +101,14 @@ class SourceFeed:
         return request
 
     def rows(self, response: FetchResponse) -> Iterator[tuple[PartitionCopy, PartitionData]]:
-        """The partitions of a response that still stand where they were asked for."""
+        """The partitions of a response whose copies are still at the offset and leader epoch that were requested."""
         self._id = response.session_id
         if not self._id:
             self.lost()
         for topic in response.responses:
-            for row in topic.partitions:
-                copy, offset, epoch = self._told.get((topic.topic or topic.topic_id, row.partition_index), (None, 0, 0))
+            for data in topic.partitions:
+                copy, offset, epoch = self._told.get(
+                    (topic.topic or topic.topic_id, data.partition_index), (None, 0, 0)
+                )
                 if copy in self.members and (offset, epoch) == (copy.fetch_offset, copy.leader_epoch):
-                    yield copy, row
+                    yield copy, data

@@ -1,8 +1,13 @@
-"""The way of batches: fetched from the leaders of the source, appended at the leaders of the target.
+"""This module is the data path of the mirror: it fetches batches from the source's leaders, and appends them at the
+target's.
 
-Knows: Fetch and AppendMirrors, and how much may be on its way.  Does not know: how a copy comes to run.
-Invariant: batches are never unpacked or copied here.  Whatever is not as expected sets the copy back; no error is
-repaired on this path.
+Fetching pauses while half of `buffer_bytes` is in use. Appends are pipelined, up to `APPENDS_IN_FLIGHT` for each
+broker.
+
+No error is repaired on this path. Anything unexpected makes the copy idle (`MirrorState.set_back`), and `joining` then
+finds its position again.
+
+Invariant: batches are never decompressed or copied here.
 """
 
 from functools import partial
@@ -54,7 +59,7 @@ def next_fetch_at(state: MirrorState) -> Instant | None:
 
 
 def fetch(state: MirrorState) -> None:
-    """Half of the buffer is for the responses that are awaited."""
+    """Send the fetches that are due. Half of the buffer is reserved for their responses."""
     if 2 * state.held_bytes >= state.plan.buffer_bytes:
         return
     for node, feed in state.feeds.items():
@@ -136,20 +141,20 @@ def _copy_anew(state: MirrorState, copy: PartitionCopy) -> None:
 
 
 def append(state: MirrorState) -> None:
-    """A copy without batches sends only its report."""
+    """Send the waiting batches to the target's leaders. A copy without batches sends only its report."""
     for node, queue in state.queues.items():
         while queue.due and queue.flying < APPENDS_IN_FLIGHT:
             shipped: Shipped = {}
             rows: list[tuple[str, MirrorAppend]] = []
-            room = REQUEST_BYTES_MAX
-            while queue.due and room > 0 and len(rows) < PARTITIONS_MAX:
+            budget = REQUEST_BYTES_MAX
+            while queue.due and budget > 0 and len(rows) < PARTITIONS_MAX:
                 copy = next(iter(queue.due))
                 del queue.due[copy]
                 first, pieces = copy.sent, []
-                while copy.waiting and room > 0:
+                while copy.waiting and budget > 0:
                     copy.flying.append(copy.waiting.popleft())
                     pieces.append(copy.flying[-1].data)
-                    room -= len(pieces[-1])
+                    budget -= len(pieces[-1])
                 if copy.waiting:
                     queue.due[copy] = None
                 shipped[copy.place] = copy, copy.lap, first, copy.sent
@@ -158,13 +163,13 @@ def append(state: MirrorState) -> None:
                 row.records = tuple(pieces) if pieces else None
                 rows.append((copy.place.topic, row))
             queue.flying += 1
-            timeout_ms = TIMEOUT_MS + min(queue.patience_ms, (REQUEST_BYTES_MAX - room) // BYTES_PER_MS_MIN)
+            timeout_ms = TIMEOUT_MS + min(queue.patience_ms, (REQUEST_BYTES_MAX - budget) // BYTES_PER_MS_MIN)
             ask = state.target.at(node, "append", append_request(state, rows), timeout_ms=timeout_ms)
             state.send(ask, partial(_appended, state, queue, shipped, state.now.mono))
 
 
 def report(state: MirrorState, copy: PartitionCopy) -> MirrorAppend:
-    """An append that changes nothing."""
+    """The progress report of a copy, in the form of an append without batches."""
     return MirrorAppend(
         partition_index=copy.place.partition,
         resets=copy.resets,
@@ -189,7 +194,7 @@ def positions(response: AppendMirrorsResponse | NoResponse) -> dict[tuple[str, i
 
 
 def refusal(response: AppendMirrorsResponse | NoResponse, row: MirrorPosition | None) -> str:
-    """Why the target did not do what was asked for a partition; empty if it did."""
+    """Why the target did not carry out the request for a partition; empty if it did."""
     if row is None:
         return f"the target: {trouble(response) or 'its response does not name the partition'}"
     return f"the target: {error_text(row.error_code, row.error_message)}" if row.error_code else ""
@@ -206,18 +211,18 @@ def _appended(
     queue.flying -= 1
     if isinstance(response, NoResponse) and state.now.mono - sent_at >= ask.timeout_ms * MS:
         queue.patience_ms = max(queue.patience_ms, 3 * ask.timeout_ms)
-    rows = positions(response)
-    for place, (copy, lap, first, after) in shipped.items():
+    results = positions(response)
+    for partition, (copy, lap, first, after) in shipped.items():
         if copy.lap != lap:
             continue
-        row = rows.get(place)
-        if why := refusal(response, row):
+        result = results.get(partition)
+        if why := refusal(response, result):
             state.set_back(copy, why)
             continue
-        assert row is not None
-        end = min(row.end_offset, after)
+        assert result is not None
+        end = min(result.end_offset, after)
         done = copy.committed(end)
-        copy.start = row.log_start_offset
+        copy.start = result.log_start_offset
         state.copied_offsets += end - first
         state.copied_bytes += sum([len(piece.data) for piece in done])
         state.release(done)

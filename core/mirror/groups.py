@@ -1,10 +1,12 @@
-"""Copies the committed offsets of consumer groups, and the start offsets of share groups.
+"""This module copies the committed offsets of consumer groups, and the start offsets of share groups.
 
-Knows: the requests about groups, and when an offset may be written.  Does not know: how far the copy has come; it is
-told.
-Invariant: no offset is written beyond the copy, with a leader epoch, or for a group that has members at the target.  An
-offset of a consumer group that has ever consumed at the target is never moved back.  No response shows whether a share
-group has, so an idle one follows its source in both directions: that may repeat records, and skips none.
+`read_groups` reads the groups of either cluster, `due` compares the two sides, and `write_groups` writes the result.
+The caller supplies the offsets up to which the partitions have been copied.
+
+Invariant: no offset is written beyond the copy, with a leader epoch, or for a group that has members at the target. An
+offset of a consumer group that has ever consumed at the target is never moved back. No response shows whether a share
+group has consumed there, so an idle share group follows its source in both directions. That may repeat records, but
+skips none.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -27,11 +29,12 @@ SHARE = "share"
 IDLE_STATES = ("", "Empty", "Dead")
 HAS_MEMBERS = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION, ErrorCode.NON_EMPTY_GROUP)
 NOT_SEEN = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-"""With any other error of a partition, its share coordinator has a start offset that it cannot tell now."""
+"""The errors for which a partition is skipped. Any other error means that the share coordinator has a start offset, and
+cannot report it now."""
 
 
 class GroupMark(NamedTuple):
-    """Where a group goes on in one partition."""
+    """The position at which a group continues in one partition."""
 
     offset: Offset
     metadata: str = ""
@@ -48,15 +51,18 @@ def next_offset(mark: GroupMark, end: Offset) -> Offset:
 
 
 class SeenGroup(NamedTuple):
-    """`joined`: a consumer group has, or once had, members.  `unstable` are partitions with an offset in an open
-    transaction."""
+    """A consumer group or share group with its offsets, as one cluster reported it."""
 
     node: int
+    """The broker that coordinates the group."""
     share: bool
     active: bool
+    """Whether the group has members now."""
     joined: bool
+    """Whether this is a consumer group that has, or once had, members."""
     marks: dict[NamedPartition, GroupMark]
     unstable: list[NamedPartition]
+    """The partitions with an offset in an open transaction."""
 
 
 class GroupSurvey(NamedTuple):
@@ -68,20 +74,20 @@ class GroupSurvey(NamedTuple):
 
 def read_groups(cluster: SeenCluster, chosen: Callable[[str], bool]) -> Script[GroupSurvey]:
     """The chosen groups with their offsets.  Each broker lists those that it coordinates."""
-    found, nodes = GroupSurvey({}, []), sorted(cluster.brokers)
+    survey, nodes = GroupSurvey({}, []), sorted(cluster.brokers)
     lists = yield from each([cluster.at(node, LANE, ListGroupsRequest()) for node in nodes])
     for node, response in zip(nodes, lists, strict=True):
         if why := trouble(response):
-            found.failures.append(f"the groups of broker {node} of the {cluster.side.value} cannot be listed: {why}")
+            survey.failures.append(f"the groups of broker {node} of the {cluster.side.value} cannot be listed: {why}")
             continue
         here = {row.group_id: _listed(node, row) for row in response.groups if chosen(row.group_id)}
         failures: dict[str, str] = {}
         for share, read in ((False, _read_commits), (True, _read_starts)):
             for names in in_portions([name for name in here if here[name].share == share], GROUPS_AT_ONCE):
                 failures |= yield from read(cluster, node, {name: here[name] for name in names})
-        found.groups.update({name: group for name, group in here.items() if name not in failures})
-        found.failures.extend(f"group {name} of the {cluster.side.value}: {why}" for name, why in failures.items())
-    return found
+        survey.groups.update({name: group for name, group in here.items() if name not in failures})
+        survey.failures.extend(f"group {name} of the {cluster.side.value}: {why}" for name, why in failures.items())
+    return survey
 
 
 def _listed(node: int, row: ListedGroup) -> SeenGroup:
@@ -90,8 +96,8 @@ def _listed(node: int, row: ListedGroup) -> SeenGroup:
 
 
 def _read_commits(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup]) -> Script[dict[str, str]]:
-    asked = tuple([commits.OffsetFetchRequestGroup(group_id=name, topics=None) for name in groups])
-    request = commits.OffsetFetchRequest(groups=asked, require_stable=True)
+    wanted = tuple([commits.OffsetFetchRequestGroup(group_id=name, topics=None) for name in groups])
+    request = commits.OffsetFetchRequest(groups=wanted, require_stable=True)
     (response,) = yield [cluster.at(node, LANE, request, lowest=MANY_GROUPS, highest=BY_NAME)]
     rows: dict[str, Any] = dict.fromkeys(groups, response if trouble(response) else NoResponse("no response names it"))
     if not trouble(response):
@@ -104,30 +110,30 @@ def _read_commits(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGrou
     failures = {name: why for name, row in rows.items() if (why := trouble(row))}
     for name, row in rows.items():
         for topic in () if name in failures else row.topics:
-            for it in topic.partitions:
-                place = NamedPartition(topic.name, it.partition_index)
-                if it.error_code == ErrorCode.UNSTABLE_OFFSET_COMMIT:
-                    groups[name].unstable.append(place)
-                elif not it.error_code and it.committed_offset >= 0:
-                    mark = GroupMark(it.committed_offset, it.metadata or "", it.committed_leader_epoch)
-                    groups[name].marks[place] = mark
+            for entry in topic.partitions:
+                partition = NamedPartition(topic.name, entry.partition_index)
+                if entry.error_code == ErrorCode.UNSTABLE_OFFSET_COMMIT:
+                    groups[name].unstable.append(partition)
+                elif not entry.error_code and entry.committed_offset >= 0:
+                    mark = GroupMark(entry.committed_offset, entry.metadata or "", entry.committed_leader_epoch)
+                    groups[name].marks[partition] = mark
     return failures
 
 
 def _read_starts(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup]) -> Script[dict[str, str]]:
-    asked = tuple([share_offsets.DescribeShareGroupOffsetsRequestGroup(group_id=name) for name in groups])
-    (response,) = yield [cluster.at(node, LANE, share_offsets.DescribeShareGroupOffsetsRequest(groups=asked))]
+    wanted = tuple([share_offsets.DescribeShareGroupOffsetsRequestGroup(group_id=name) for name in groups])
+    (response,) = yield [cluster.at(node, LANE, share_offsets.DescribeShareGroupOffsetsRequest(groups=wanted))]
     if why := trouble(response):
         return dict.fromkeys(groups, why)
     failures = {row.group_id: why for row in response.groups if (why := trouble(row))}
     for row in response.groups:
         for topic in row.topics if row.group_id in groups else ():
-            for it in topic.partitions:
-                if not it.error_code and it.start_offset >= 0:
-                    place = NamedPartition(topic.topic_name, it.partition_index)
-                    groups[row.group_id].marks[place] = GroupMark(it.start_offset, lag=it.lag)
-                elif it.error_code and it.error_code not in NOT_SEEN:
-                    failures[row.group_id] = error_text(it.error_code, it.error_message)
+            for entry in topic.partitions:
+                if not entry.error_code and entry.start_offset >= 0:
+                    partition = NamedPartition(topic.topic_name, entry.partition_index)
+                    groups[row.group_id].marks[partition] = GroupMark(entry.start_offset, lag=entry.lag)
+                elif entry.error_code and entry.error_code not in NOT_SEEN:
+                    failures[row.group_id] = error_text(entry.error_code, entry.error_message)
     return failures
 
 
@@ -137,27 +143,28 @@ def due(
     """The offsets of a group at the source that must be written at the target.  `copied` has the high watermark of each
     partition that is mirrored now, from before `there` was read.  `renew`: also the committed offsets that are equal,
     because their retention counts from the last commit."""
-    found = {}
-    for place, mark in there.marks.items():
-        if place not in copied:
+    to_write = {}
+    for partition, mark in there.marks.items():
+        if partition not in copied:
             continue
-        wanted = GroupMark(min(next_offset(mark, copied[place]), copied[place]), mark.metadata)
-        old = None if here is None else here.marks.get(place)
+        wanted = GroupMark(min(next_offset(mark, copied[partition]), copied[partition]), mark.metadata)
+        old = None if here is None else here.marks.get(partition)
         if here is None or old is None or old.offset < wanted.offset:
-            found[place] = wanted
+            to_write[partition] = wanted
         elif (old.offset, old.metadata) == (wanted.offset, wanted.metadata):
             if renew and not (there.share or here.active):
-                found[place] = wanted
+                to_write[partition] = wanted
         elif mark.offset <= old.offset and not here.joined and old.epoch == NO_EPOCH:
-            found[place] = wanted  # The group was reset at the source, and the offset here is an earlier copy.
-    return found
+            to_write[partition] = wanted  # The group was reset at the source, and the offset here is an earlier copy.
+    return to_write
 
 
 class GroupsCopied(NamedTuple):
-    """`busy` are the groups that were left alone because they have members at the target."""
+    """The result of `write_groups`."""
 
     written: list[str]
     busy: list[str]
+    """The groups that were not changed because they have members at the target."""
     failures: list[str]
 
 

@@ -1,8 +1,10 @@
-"""How a copy comes to run: the target says where it ends, and the source that it still has the same records.
+"""This module brings idle copies back to running, at the start of the mirror and after every error.
 
-Knows: when a copy goes on, begins anew, or stops.  Does not know: batches.
-Invariant: records of a copy are dropped only after a fetch from the very same topic has shown that it must be.  A
-range that the source no longer has is never bridged.
+The target reports where a copy ends, and the source confirms that it still has the same records up to there. The copy
+then continues, begins anew, or halts because the two sides differ.
+
+Invariant: the records of a copy are dropped only after a fetch from the very same topic has shown that this is
+necessary. A range that the source no longer has is never bridged.
 """
 
 from collections.abc import Sequence
@@ -41,7 +43,7 @@ def keep_joining(state: MirrorState) -> Script[None]:
 
 
 def _unchanged(state: MirrorState, laps: Laps) -> list[PartitionCopy]:
-    """Those that no other script has moved on while this one waited."""
+    """The copies that are still idle, and that no other script has changed while this script waited."""
     return [copy for copy, lap in laps.items() if copy.lap == lap and copy in state.idle]
 
 
@@ -51,27 +53,27 @@ def _join(state: MirrorState, source: int, target: int, copies: Sequence[Partiti
         return
     request = append_request(state, [(copy.place.topic, report(state, copy)) for copy in laps])
     (response,) = yield [state.target.at(target, LANE, request)]
-    rows = positions(response)
+    by_partition = positions(response)
     for copy in _unchanged(state, laps):
-        row = rows.get(copy.place)
+        position = by_partition.get(copy.place)
         if copy.halted:
             state.set_back(copy, copy.problem, halt=True)
-        elif why := refusal(response, row):
+        elif why := refusal(response, position):
             state.set_back(copy, why)
         else:
-            assert row is not None
-            if row.resets != copy.resets:
+            assert position is not None
+            if position.resets != copy.resets:
                 copy.reset_to, copy.out_of_range = NO_OFFSET, False
-            copy.resets, copy.start, copy.copied = row.resets, row.log_start_offset, row.high_watermark
-            copy.position, copy.epoch = row.end_offset, row.source_epoch
-            copy.current_ms = max(copy.current_ms, row.current_ms)
+            copy.resets, copy.start, copy.copied = position.resets, position.log_start_offset, position.high_watermark
+            copy.position, copy.epoch = position.end_offset, position.source_epoch
+            copy.current_ms = max(copy.current_ms, position.current_ms)
             if copy.topic.problem:
                 state.set_back(copy, "")
             elif source == NO_LEADER:
                 state.set_back(copy, "the source has no leader")
 
     if ends := {copy.place: (copy.position, copy.epoch) for copy in _unchanged(state, laps)}:
-        epochs = {place: state.source.leader(place)[1] for place in ends}
+        epochs = {partition: state.source.leader(partition)[1] for partition in ends}
         logs = yield from read_logs(state.source, source, LANE, ends)
         yield from _check_identity(state, laps)
         for copy in _unchanged(state, laps):

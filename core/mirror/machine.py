@@ -1,7 +1,8 @@
-"""A mirror: copies topics with their offsets, and the offsets of groups, until its topics are promoted.
+"""This module assembles the mirror, which copies topics with their offsets, and the offsets of groups, until its topics
+are promoted.
 
-Knows: its parts, and how often each runs.  Does not know: sockets, the clock, who drives it.
-Invariant: it keeps nothing that must survive it.  A new one goes on from what the target says, and fences the old one.
+Invariant: the mirror keeps no state that must survive it. A new mirror continues from the positions that the target
+reports, and fences the old one.
 """
 
 from itertools import islice
@@ -20,7 +21,7 @@ REPORTS_PER_SECOND_MAX = 1000
 REPORT_MS_MAX = 10_000
 FIRST_GROUPS_MS = 500
 RENEW_MS = 3_600_000
-"""Offsets that have not changed are committed again so often, or they would expire at the target."""
+"""The interval at which unchanged offsets are committed again, so that they do not expire at the target."""
 
 
 def report_interval_ms(partitions: int) -> int:
@@ -29,7 +30,11 @@ def report_interval_ms(partitions: int) -> int:
 
 
 class Mirror(MirrorState):
-    """See `AskingMachine` for how it is driven."""
+    """The machine behind `odradek mirror run`. It starts the scripts of all parts, and fetches and appends in each
+    step.
+
+    `AskingMachine` describes how it is driven.
+    """
 
     def __init__(self, plan: MirrorPlan) -> None:
         super().__init__(plan)
@@ -49,7 +54,8 @@ class Mirror(MirrorState):
             flow.fetch(self)
 
     def _keep_reporting(self) -> Script[None]:
-        """The target shows the last report of each partition, and moves its log start with it."""
+        """Report regularly about each running copy. The target shows the last report, and moves its log start with
+        it."""
         while True:
             running = [copy for copy in self.copies() if copy.runs]
             for copy in running:
@@ -79,19 +85,19 @@ class Mirror(MirrorState):
             yield self.plan.interval_ms
 
     def _copy_groups(self) -> Script[list[str]]:
-        """Returns what was not copied."""
+        """Copy the offsets of groups once. Returns a message for everything that was not copied."""
         began_ms = self.now.wall
         copied = {copy.place: copy.copied for copy in self.copies() if copy.runs}
-        there = yield from read_groups(self.source, self.plan.groups.has)
-        here = yield from read_groups(self.target, there.groups.__contains__)
-        if here.failures:
-            return here.failures
+        at_source = yield from read_groups(self.source, self.plan.groups.has)
+        at_target = yield from read_groups(self.target, at_source.groups.__contains__)
+        if at_target.failures:
+            return at_target.failures
         running = {copy.place: min(copy.copied, copied.get(copy.place, -1)) for copy in self.copies() if copy.runs}
         copied = {partition: end for partition, end in running.items() if end >= 0}
         renew = began_ms // RENEW_MS > self.groups_ms // RENEW_MS >= 0
-        result = yield from write_groups(self.target, there.groups, here.groups, copied, renew=renew)
+        result = yield from write_groups(self.target, at_source.groups, at_target.groups, copied, renew=renew)
         self.group_writes += len(result.written)
-        if not there.failures and not result.failures:
+        if not at_source.failures and not result.failures:
             self.groups_ms = began_ms
         busy = [f"the offsets of group {name} are not copied: it has members at the target" for name in result.busy]
-        return [*there.failures, *result.failures, *busy]
+        return [*at_source.failures, *result.failures, *busy]

@@ -1,6 +1,6 @@
-"""Where logs of the source begin and end, and whether they still have what was copied.
+"""This module reads where the logs of the source begin and end, and checks that they still have what was copied.
 
-Knows: ListOffsets and OffsetForLeaderEpoch, as a consumer sends them (KIP-320).  Does not know: what follows from it.
+It uses ListOffsets and OffsetForLeaderEpoch as a consumer does to detect truncation (KIP-320).
 """
 
 from collections.abc import Mapping
@@ -16,19 +16,25 @@ CONSUMER = -1
 
 
 class SourceLog(NamedTuple):
-    """`parted` is the offset from which the source has other records than the copy, or -1."""
+    """The offsets of one partition at the source."""
 
     start: Offset
     stable: Offset
+    """The last stable offset."""
     high: Offset
+    """The high watermark."""
     parted: Offset
+    """The offset from which the source has other records than the copy, or -1."""
 
 
 def read_logs(
     source: SeenCluster, node: int, lane: str, ends: Mapping[NamedPartition, tuple[Offset, int]]
 ) -> Script[dict[NamedPartition, SourceLog | str]]:
-    """Ask one leader.  `ends` has the end of each copy, and the source's epoch of its last batch.  The result has a
-    text for a partition that cannot be read."""
+    """Read the offsets of partitions from one leader.
+
+    `ends` has the end of each copy, and the source's leader epoch of its last batch. For a partition that cannot be
+    read, the result has an error text.
+    """
     epochs = {place: source.leader(place)[1] for place in ends}
     asks = [_listing(source, node, lane, epochs, *how) for how in ((EARLIEST, 0), (LATEST, 1), (LATEST, 0))]
     checked = per_topic(
@@ -49,24 +55,25 @@ def read_logs(
     if why := next(filter(None, map(trouble, responses)), ""):
         return dict.fromkeys(ends, f"the source: {why}")
 
-    listed = [{(t.name, it.partition_index): it for t in one.topics for it in t.partitions} for one in responses[:3]]
-    parts = {(t.topic, it.partition): it for one in responses[3:] for t in one.topics for it in t.partitions}
-    found: dict[NamedPartition, SourceLog | str] = {}
+    listed = [{(t.name, it.partition_index): it for t in body.topics for it in t.partitions} for body in responses[:3]]
+    parts = {(t.topic, it.partition): it for body in responses[3:] for t in body.topics for it in t.partitions}
+    logs: dict[NamedPartition, SourceLog | str] = {}
     for place, (end, epoch) in ends.items():
         rows, part = [some[place] for some in listed if place in some], parts.get(place)
         code = next((row.error_code for row in (*rows, part) if row is not None and row.error_code), 0)
         if code or len(rows) < len(listed):
-            found[place] = f"the source: {error_text(code) if code else 'its response does not name the partition'}"
+            logs[place] = f"the source: {error_text(code) if code else 'its response does not name the partition'}"
         elif epoch > epochs[place] != NO_EPOCH:
-            found[place] = f"the copy has records of leader epoch {epoch}, and the source is at {epochs[place]}"
+            logs[place] = f"the copy has records of leader epoch {epoch}, and the source is at {epochs[place]}"
         else:
             start, stable, high = (row.offset for row in rows)
-            found[place] = SourceLog(start, stable, high, _parted(part, end, epoch, start))
-    return found
+            logs[place] = SourceLog(start, stable, high, _parted(part, end, epoch, start))
+    return logs
 
 
 def _parted(part: wire.EpochEndOffset | None, end: Offset, epoch: int, start: Offset) -> Offset:
-    """Nothing is known about an epoch that ended before the log start."""
+    """The offset at which source and copy diverge, or -1. Nothing is known about an epoch that ended before the log
+    start."""
     if part is None or part.end_offset < 0 or end <= start:
         return NO_OFFSET
     return min(part.end_offset, end - 1) if part.end_offset < end or part.leader_epoch < epoch else NO_OFFSET

@@ -1,10 +1,17 @@
-"""Promotion: mirrored topics become ordinary ones, planned or by force.
+"""This module promotes mirrored topics to ordinary topics, either as planned or by force.
 
-Knows: when nothing can be lost, and what may be if it is forced.  Does not know: who copies the records.
-Invariant: a planned promotion begins only after two looks, a pause apart, found the same: no transaction is open at the
-source, every copy ends where its source does, and the offsets of groups are stable and written.  With less than that,
-one partition may have the COMMIT of a transaction and another not yet.  The last step before it is the whole comparison
-(`comparison`): a difference of records, partitions or settings prevents the promotion, and any other is a warning.
+A planned promotion must lose nothing. It begins only after two observations, a pause apart, have found the same state:
+
+* No transaction is open at the source.
+* Every copy ends where its source does.
+* The offsets of groups are stable, and are written at the target.
+
+With less than that, one partition may have the COMMIT of a transaction and another not yet. The last step before the
+promotion is the full comparison (`comparison`): a difference of records, partitions or settings prevents the promotion,
+and any other difference is a warning.
+
+A forced promotion does not contact the source, so records that were not copied yet are lost. A promotion copies no
+records itself: that remains the job of the running mirror.
 """
 
 from collections.abc import Mapping
@@ -28,28 +35,32 @@ LASTING = (DifferenceKind.DIVERGED, DifferenceKind.HEAD_MISSING)
 
 
 class PromotionPlan(NamedTuple):
-    """`force`: do not ask the source.  `quiet_ms` is for how long the source must not change.  `timeout_ms` bounds the
-    wait for that, and again the wait for the target."""
+    """The options of a promotion."""
 
     topics: NameChoice = NameChoice()
     groups: NameChoice = NameChoice()
     force: bool = False
+    """Promote without contacting the source."""
     quiet_ms: int = 2000
+    """For how long the source must not change."""
     timeout_ms: int = 60_000
+    """Bounds the wait for a quiet source, and separately the wait for the target."""
 
 
 class _Look(NamedTuple):
-    """What must stay the same."""
+    """One observation of the source: its end offsets and group offsets, which must not change for `quiet_ms`."""
 
     ends: Mapping[NamedPartition, Offset]
     marks: Mapping[str, Mapping[NamedPartition, GroupMark]]
 
 
 class Promotion(ComparingMachine):
-    """When it has ended, `failure` is empty if all of `topics` are promoted.  `begun`: the promotion of some topic may
-    have begun, and the cluster completes that alone.  `waits_for` says what holds it up now.  `statuses` are the
-    partitions just before; one whose leader did not answer is missing.  `grown`: the source got more records, which
-    the copies lack."""
+    """The machine that carries out one promotion.
+
+    When it has ended, `failure` is empty if all of `topics` are promoted; until then `waits_for` says what delays it.
+    The inherited `statuses` describe the partitions just before the promotion, and lack those whose leader did not
+    respond.
+    """
 
     def __init__(self, plan: PromotionPlan) -> None:
         super().__init__(plan.topics, plan.groups)
@@ -68,8 +79,10 @@ class Promotion(ComparingMachine):
         """Those of `topics` that were promoted before."""
         self.warnings: list[str] = []
         self.grown: list[NamedPartition] = []
+        """The partitions whose source received more records, which the copies lack."""
         self.waits_for = self.failure = ""
         self.begun = False
+        """Whether the promotion of some topic may have begun. The cluster then completes it on its own."""
         self._last: tuple[_Look, Instant] | None = None
         self.start(LANE, self._promote())
 
@@ -119,13 +132,13 @@ class Promotion(ComparingMachine):
                     raise MirrorSetback(f"topic {row.name}: {error_text(row.error_code, row.error_message)}")
 
     def _change(self, name: str) -> wire.MirrorChange:
-        """A planned promotion holds only for the logs that were looked at."""
+        """The change that promotes a topic. A planned promotion is valid only for the logs that were compared."""
         change = wire.MirrorChange(name=name, operation=wire.PROMOTE)
         if not self.plan.force:
-            rows = [self.statuses[place] for place in self.partitions_of(name)]
+            statuses = [self.statuses[partition] for partition in self.partitions_of(name)]
             change.generation = self.topics[name].generation
             change.partitions = tuple(
-                [wire.MirrorStart(partition_index=r.partition_index, resets=r.resets) for r in rows]
+                [wire.MirrorStart(partition_index=r.partition_index, resets=r.resets) for r in statuses]
             )
         return change
 
@@ -145,13 +158,13 @@ class Promotion(ComparingMachine):
         yield from self._write_settings(names)
         warnings += yield from self._write_groups(ends, renew=True)
         differences = yield from self.compare(names)
-        if not self._accepts([found for found in differences if not found.subject.startswith("group ")]):
+        if not self._accepts([difference for difference in differences if not difference.subject.startswith("group ")]):
             return
         if self.ends_of(names) != ends:
             raise MirrorSetback("the source still gets records: stop its producers")
         self.obstacle = None
         self.warnings = [*warnings, *(difference.text for difference in differences)]
-        elsewhere = {found.subject for found in differences if found.kind is DifferenceKind.GROUP}
+        elsewhere = {difference.subject for difference in differences if difference.kind is DifferenceKind.GROUP}
         self.moved_groups = [name for name in self.groups if f"group {name}" not in elsewhere]
 
     def _accepts(self, differences: list[Difference]) -> bool:
@@ -208,7 +221,7 @@ class Promotion(ComparingMachine):
             yield from self.read_target(silent)
 
     def _write_settings(self, names: list[str]) -> Script[None]:
-        """The mirror copies settings only now and then."""
+        """Copy the settings once more, because the mirror does so only at intervals."""
         changes = {}
         for name, (original, copy) in (yield from self.read_settings(names)).items():
             if values := settings.wanted(original, self.target.topics[name].replicas, copy):
@@ -217,7 +230,7 @@ class Promotion(ComparingMachine):
             raise MirrorSetback(f"the settings of topic {name} cannot be copied: {why}")
 
     def _write_groups(self, ends: Mapping[NamedPartition, Offset], *, renew: bool = False) -> Script[list[str]]:
-        """Returns warnings."""
+        """Write the offsets of the source's groups at the target. Returns warnings."""
         if not self.groups:
             return []
         here = yield from read_groups(self.target, self.groups.__contains__)
@@ -241,7 +254,8 @@ class Promotion(ComparingMachine):
             yield from write_groups(self.target, copied, groups, ends, renew=True)
 
     def _await(self) -> Script[None]:
-        """Every broker must know it: a producer takes the refusal of a mirrored topic as final."""
+        """Check that every broker knows of the promotion, because a producer does not retry when a broker rejects its
+        records for a mirrored topic."""
         yield from self.target.refresh(LANE)
         for node in sorted(self.target.brokers):
             there = yield from describe_at(self.target, LANE, node)
@@ -249,11 +263,11 @@ class Promotion(ComparingMachine):
                 raise MirrorSetback(f"each partition of {named(late)} needs a leader, and enough replicas in sync")
 
     def _look_back(self, look: _Look) -> Script[None]:
-        """Nothing keeps producers off the source.  And the mirror may have written older offsets of a group while this
-        one wrote the last ones."""
+        """Check the source once more, since nothing stops its producers. Also write the offsets of groups again,
+        because the mirror may have overwritten them with older ones."""
         try:
-            logs = yield from self.read_source({place: (end, NO_EPOCH) for place, end in look.ends.items()})
-            self.grown = [place for place, log in logs.items() if log.high > look.ends[place]]
+            logs = yield from self.read_source({partition: (end, NO_EPOCH) for partition, end in look.ends.items()})
+            self.grown = [partition for partition, log in logs.items() if log.high > look.ends[partition]]
             yield from self._write_groups(look.ends)
         except MirrorSetback as setback:
             self.warnings.append(f"the last check after the promotion failed: {setback}")

@@ -1,7 +1,6 @@
-"""Which settings a copy gets from its source.
+"""This module decides which topic settings a copy gets from its source, and reads and changes them.
 
-Knows: the settings of topics, and the requests that read and change them.  Does not know: when that is done.
-Invariant: a setting that decides which records stay or are accepted has the value that is in force at the source, even
+Invariant: a setting that decides which records are kept or accepted has the value that is in force at the source, even
 if the source inherits it from its broker.
 """
 
@@ -43,7 +42,7 @@ def _copied(name: str) -> bool:
 
 def wanted(source: TopicValues, replicas: int, target: TopicValues | None) -> dict[str, str]:
     """What must be set on a copy with so many replicas.  `target` is None for one that does not exist yet."""
-    found = {}
+    changes = {}
     for name, text in source.values.items():
         own = name in source.own
         if not _copied(name) or (name.startswith(OF_THE_MACHINE) and not own):
@@ -51,19 +50,22 @@ def wanted(source: TopicValues, replicas: int, target: TopicValues | None) -> di
         value = str(min(int(text), replicas)) if name == ISR_MIN and text.isdecimal() else text
         if target is None:
             if own or name in VITAL:
-                found[name] = value
+                changes[name] = value
         elif not is_same(target.values.get(name), value):
-            found[name] = value
+            changes[name] = value
     if target is not None and target.values.get("remote.storage.enable") == "true":
         for name in LOCAL_RETENTION:  # A broker refuses a retention that is shorter than the local one.
-            total, local = int(found.get(name.removeprefix("local."), -1)), int(target.values.get(name, SAME_AS_TOTAL))
+            total, local = (
+                int(changes.get(name.removeprefix("local."), -1)),
+                int(target.values.get(name, SAME_AS_TOTAL)),
+            )
             if total >= 0 and (local > total or local == -1):
-                found[name] = str(SAME_AS_TOTAL)
-    return found
+                changes[name] = str(SAME_AS_TOTAL)
+    return changes
 
 
 def is_same(one: str | None, other: str) -> bool:
-    """Brokers spell numbers and lists differently."""
+    """Whether two values of a setting mean the same, although brokers spell numbers and lists differently."""
     if one is None:
         return False
     try:
@@ -87,22 +89,22 @@ def left_out(source: TopicValues) -> list[str]:
 
 def read_values(cluster: SeenCluster, lane: str, names: Sequence[str]) -> Script[dict[str, TopicValues | str]]:
     """The settings of each topic, or why they cannot be read."""
-    found: dict[str, TopicValues | str] = dict.fromkeys(names, "the response does not name it")
+    by_topic: dict[str, TopicValues | str] = dict.fromkeys(names, "the response does not name it")
     for some in in_portions(names, TOPICS_AT_ONCE):
-        asked = [
+        resources = [
             wire.DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=name, configuration_keys=None)
             for name in some
         ]
-        (response,) = yield [cluster.anywhere(lane, wire.DescribeConfigsRequest(resources=tuple(asked)))]
+        (response,) = yield [cluster.anywhere(lane, wire.DescribeConfigsRequest(resources=tuple(resources)))]
         if why := trouble(response):
-            return found | {name: why for name, one in found.items() if isinstance(one, str)}
-        for row in response.results:
-            values = {one.name: one.value for one in row.configs if one.value is not None}
-            own = tuple([one.name for one in row.configs if one.config_source == OF_THE_TOPIC])
-            failure = error_text(row.error_code, row.error_message) if row.error_code else ""
-            if row.resource_name in found:
-                found[row.resource_name] = failure or TopicValues(values, own)
-    return found
+            return by_topic | {name: why for name, value in by_topic.items() if isinstance(value, str)}
+        for result in response.results:
+            values = {config.name: config.value for config in result.configs if config.value is not None}
+            own = tuple([config.name for config in result.configs if config.config_source == OF_THE_TOPIC])
+            failure = error_text(result.error_code, result.error_message) if result.error_code else ""
+            if result.resource_name in by_topic:
+                by_topic[result.resource_name] = failure or TopicValues(values, own)
+    return by_topic
 
 
 def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping[str, str]]) -> Script[dict[str, str]]:

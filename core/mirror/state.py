@@ -1,7 +1,9 @@
-"""What the parts of a running mirror share: the plan, both clusters, the copies, and what the user must be told.
+"""This module holds the state that the parts of a running mirror share.
 
-Knows: which copy runs, and between which brokers.  Does not know: any request.
-Invariant: a copy that runs is in the feed of its source's leader; every other one is in `idle` and holds no batches.
+That is the plan, the metadata of both clusters, the copy of each partition, and the messages for the user.
+
+Invariant: a running copy is in the fetch session with its leader at the source. Every other copy is in `idle`, and
+holds no batches.
 """
 
 from collections import deque
@@ -29,7 +31,7 @@ PASSING_MS = 5000
 
 
 class NameChoice(NamedTuple):
-    """Patterns of a shell.  Without any in `included`, all names that are not excluded."""
+    """A selection of names by shell patterns. If `included` is empty, it selects all names that are not excluded."""
 
     included: Sequence[str] = ()
     excluded: Sequence[str] = ()
@@ -40,16 +42,18 @@ class NameChoice(NamedTuple):
 
 
 class MirrorPlan(NamedTuple):
-    """`owner` is sixteen random bytes, new for each process.  `replicas` None: as many as at the source, if the target
-    has the brokers.  `interval_ms` is the pause between two looks at topics, and at groups.  About `buffer_bytes` of
-    batches are in memory at most; at least one batch of each broker of the source is."""
+    """The options of a mirror."""
 
     owner: bytes
+    """Sixteen random bytes that identify this process."""
     topics: NameChoice = NameChoice()
     groups: NameChoice = NameChoice()
     replicas: int | None = None
+    """The replication factor of new copies. None: that of the source, if the target has enough brokers."""
     interval_ms: int = 5000
+    """The pause between two checks of the topics, and between two checks of the groups."""
     buffer_bytes: int = 32 << 20
+    """The approximate limit of batches in memory. One batch from each broker of the source always fits."""
 
 
 class MirrorNews(NamedTuple):
@@ -70,7 +74,7 @@ class TargetQueue:
 
 
 class MirrorState(AskingMachine):
-    """A driver takes the `news`.  When the mirror has ended, `failure` says why; it is empty after a promotion."""
+    """The shared state of a mirror, with the transitions of a copy between running and idle."""
 
     def __init__(self, plan: MirrorPlan) -> None:
         super().__init__()
@@ -80,6 +84,7 @@ class MirrorState(AskingMachine):
         self.refused_topics: dict[str, str] = {}
         """Why each of these topics could not be created in the last round."""
         self.idle: dict[PartitionCopy, None] = {}
+        """The copies that wait for `joining` to find their position."""
         self.feeds: dict[int, SourceFeed] = {}
         self.queues: dict[int, TargetQueue] = {}
         self.held_bytes = 0
@@ -87,14 +92,16 @@ class MirrorState(AskingMachine):
         self.groups_ms = NO_TIMESTAMP
         """When the offsets of all groups were last copied."""
         self.failure = ""
+        """Why the mirror has ended; empty after a promotion."""
         self.news: deque[MirrorNews] = deque(maxlen=NEWS_MAX)
+        """The messages for the user, which the driver removes."""
         self._remarks: dict[Hashable, dict[str, None]] = {}
 
     def copies(self) -> Iterator[PartitionCopy]:
         return (copy for topic in self.topics.values() for copy in topic.copies)
 
     def remark(self, subject: Hashable, texts: Iterable[str]) -> None:
-        """All that is wrong with a subject now.  Each text becomes news once, for as long as it holds."""
+        """Replace the current problems of a subject. A text is added to `news` only when it first appears."""
         before, self._remarks[subject] = self._remarks.get(subject, {}), dict.fromkeys(texts)
         self.news.extend(MirrorNews(text, True) for text in self._remarks[subject] if text not in before)
 
@@ -107,7 +114,7 @@ class MirrorState(AskingMachine):
         return copy.topic.problem or (copy.problem if lasting else "")
 
     def knows_settings(self, topic: TopicCopy) -> bool:
-        """Not after the mirror was cut off for long: the source may compact the topic by now."""
+        """Whether the settings of a topic were read recently. After a long outage the source may compact it."""
         age_ms_max = max(SETTINGS_AGE_MS_MIN, 2 * SETTINGS_EVERY * self.plan.interval_ms)
         return topic.settings_at is not None and self.now.mono - topic.settings_at <= age_ms_max * MS
 
@@ -118,13 +125,13 @@ class MirrorState(AskingMachine):
         return copy.current_ms
 
     def run(self, copy: PartitionCopy) -> None:
-        """Both sides agree on where the copy stands."""
+        """Begin to fetch for a copy, on whose position both clusters agree."""
         del self.idle[copy]
         copy.runs = True
         self.feeds.setdefault(copy.source_node, SourceFeed()).add(copy)
 
     def set_back(self, copy: PartitionCopy, why: str, *, halt: bool = False) -> None:
-        """Give up the batches of a copy, and ask both sides again after a pause.  `halt`: only report it from now
+        """Make a copy idle and drop its batches. It rejoins after a pause; with `halt`, it is only reported from now
         on."""
         self.stop(copy)
         self.idle[copy] = None

@@ -1,8 +1,9 @@
-"""Follows the topics of the source: creates their copies, adds partitions, copies settings, and lets go of topics that
-were promoted or taken over.
+"""This module keeps the topics of the target in step with those of the source.
 
-Knows: which topics are chosen, and what the target says of them.  Does not know: offsets.
-Invariant: a topic of the target that is no copy of this source is never changed.  Nothing is ever deleted.
+In each round it creates the missing copies, adds partitions, and copies settings. It releases the topics that were
+promoted, or taken over by another mirror.
+
+Invariant: a topic of the target that is not a copy of this source is never changed. Nothing is ever deleted.
 """
 
 from collections.abc import Mapping, Sequence
@@ -30,18 +31,20 @@ Described = Mapping[str, wire.DescribedMirror]
 
 def describe_at(target: SeenCluster, lane: str, node: int | None = None) -> Script[dict[str, wire.DescribedMirror]]:
     """The topics that are or were mirrored; with `node`, also the partitions that it leads.  Raises `MirrorSetback`."""
-    found: dict[str, wire.DescribedMirror] = {}
+    described: dict[str, wire.DescribedMirror] = {}
     first: tuple[str | None, int] = ("", 0)
     while first[0] is not None:
         request = wire.DescribeMirrorsRequest(
             with_partitions=node is not None, first_topic=first[0], first_partition=first[1]
         )
         response = yield from one(target.anywhere(lane, request) if node is None else target.at(node, lane, request))
-        for row in response.topics:
-            row.partitions = (*found[row.name].partitions, *row.partitions) if row.name in found else row.partitions
-            found[row.name] = row
+        for topic in response.topics:
+            topic.partitions = (
+                (*described[topic.name].partitions, *topic.partitions) if topic.name in described else topic.partitions
+            )
+            described[topic.name] = topic
         first = response.next_topic, response.next_partition
-    return found
+    return described
 
 
 def mismatch(source: SeenCluster, name: str, cluster_id: str, topic_id: TopicId) -> str:
@@ -74,12 +77,13 @@ def _is_tiered(change: wire.MirrorChange) -> bool:
 
 
 class TopicFollower:
-    """`gone` has the topics that this process will not write again, with True for those that were promoted."""
+    """The script that follows the topics of the source, with the state that it keeps between rounds."""
 
     def __init__(self, state: MirrorState) -> None:
         self._state = state
         self._cluster_id: str | None = None
         self._gone: dict[str, bool] = {}
+        """The topics that this process will not write again, with True for those that were promoted."""
         self._remarks: list[str] = []
         self._refused: dict[str, str] = {}
         """Why topics could not be created in this round."""

@@ -1,9 +1,10 @@
-"""The append of a mirror to one partition, which may take several steps.
+"""This module appends the batches of an AppendMirrors request to one partition.
 
-Knows: the conditions of an append, and what the metadata must have before a batch is written.  Does not know: the
-other partitions of the request, or its response.
-Invariant: every step checks all conditions again, so a batch is appended only at the end that the mirror expected, in
-its generation, and to the copy that it knows.
+An append may take several steps. It pauses when the budget of the turn is used up, and when a batch needs a checkpoint
+in the metadata first: for a new leader epoch of the source, or for a producer id that this cluster may issue.
+
+Invariant: every step checks all conditions again. So a batch is appended only at the end offset that the mirror
+expected, in the mirror's generation, and to a log that has not been reset since.
 """
 
 from __future__ import annotations
@@ -43,8 +44,7 @@ class AppendStep(Enum):
 
 
 class PartitionAppend:
-    """`at` is the position of the next batch, `end` where the log must end for it.  `leader` is that of the first
-    step."""
+    """The progress of the append to one partition."""
 
     __slots__ = ("asked", "at", "batches", "broker", "end", "leader", "result", "topic")
 
@@ -52,12 +52,16 @@ class PartitionAppend:
         self.broker = broker
         self.topic = topic
         self.asked = asked
+        """The part of the request that concerns this partition."""
         self.result = w.MirrorPosition(partition_index=asked.partition_index)
         self.leader: Leader | None = None
+        """The leader at the first step. The append fails if it changes."""
         assert not isinstance(asked.records, tuple), "decoded records are one slice of their frame"
         self.batches = memoryview(asked.records or b"")
         self.at = 0
+        """The byte position of the next batch in `batches`."""
         self.end = asked.expected_end
+        """The offset at which the log must end for the next batch."""
 
     def step(self, now: Now, out: Out) -> AppendStep:
         """Append batches while the turn lasts, at least one batch or filler."""
@@ -92,14 +96,14 @@ class PartitionAppend:
         return leader
 
     def _append(self, leader: Leader, now: Now, out: Out) -> AppendStep:
-        asked, log = self.asked, leader.log
+        request, log = self.asked, leader.log
         self._check_position(leader)
         if log.closed or (log.steady and not following.is_ready(log)):
             raise log.refusal()
         if not log.steady:
             return AppendStep.BLOCKED
 
-        start = min(asked.source_start, leader.high)
+        start = min(request.source_start, leader.high)
         if start > log.earliest and log.config.tiered:
             self.broker.use_tiering().delete_before(leader, start, leader.high, now)
         elif start > log.start:
@@ -108,7 +112,7 @@ class PartitionAppend:
         try:
             step = self._stage(leader, now, out)
         except Refused:
-            if log.end == asked.expected_end:
+            if log.end == request.expected_end:
                 raise
             step = AppendStep.DONE  # The next request begins with this batch, and gets its error.
         log.write_staged(out)
@@ -178,7 +182,7 @@ class PartitionAppend:
         return False
 
     def _announce(self, leader: Leader, header: Header, epoch: int | None, collides: bool, now: Now) -> None:
-        """Ask for the checkpoint that this batch needs."""
+        """Request the checkpoint that must be committed before this batch is appended."""
         mirrored = self.broker.mirrored
         checkpoint, its_epoch = mirrored.checkpoint(leader), max(NO_EPOCH, header.leader_epoch)
         checkpoint.shares_ids |= collides

@@ -1,8 +1,10 @@
-"""Batches of another cluster on their way into a log: checked, given this leader's epoch, and with fillers in gaps.
+"""This module checks the batches of another cluster, and adds them to a log with the local leader's epoch.
 
-Knows: headers, and where the log ends.  Does not know: the records inside, requests, the metadata.
-Invariant: a batch keeps its offsets, its producer and the bytes of its records.  None gets into the log with a delete
-horizon: a follower would take it for a deletion that it has missed, and empty its log.
+A gap between offsets is closed with fillers, which are batches without records. The records of a batch are never
+parsed.
+
+Invariant: a batch keeps its offsets, its producer and the bytes of its records. No batch enters the log with a delete
+horizon: a follower would take that for a deletion that it has missed, and empty its log.
 """
 
 from typing import Final
@@ -21,7 +23,7 @@ from odradek.core.wire.mirrors import OFFSET_MAX
 MAGIC_AT: Final = 16
 
 GAP_MAX: Final = 1 << 40
-"""512 fillers, each in a file and an append of its own."""
+"""The largest gap between offsets that is accepted. It takes 512 fillers, each with its own file and append."""
 
 
 def header_at(batches: memoryview, at: int) -> Header | None:

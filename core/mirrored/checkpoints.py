@@ -1,8 +1,8 @@
-"""Sends the checkpoints of this node's leaders to the controller, until the metadata has them.
+"""This module sends the checkpoints of mirrored partitions that this node leads to the controller, until the metadata
+has them.
 
-Knows: one wanted checkpoint for each partition.  Does not know: what is in it.
-Invariant: a checkpoint is wanted until it is committed, or until it can never be: the partition has another leader
-epoch, or another checkpoint.
+Invariant: a checkpoint is repeated until it is committed, or until it never can be, because the partition has another
+leader epoch or another checkpoint.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ RETRY_MS: Final = 200
 
 
 class MirrorCheckpoints:
-    """One request is in flight at a time."""
+    """The queue of uncommitted checkpoints, at most one for each partition. One request is in flight at a time."""
 
     __slots__ = ("_asking", "_broker", "_unsent", "wanted")
 
@@ -63,12 +63,12 @@ class MirrorCheckpoints:
         self._broker.controllers.ask(request, ANSWER_MS, self, now, out)
 
     def answered(self, body: CheckpointMirrorsResponse, now: Now, out: Out) -> None:
-        """The controller has answered (see `Asker`).  The metadata says what it has stored."""
+        """Handle the controller's response (see `Asker`). Only the metadata shows what was stored."""
         self._asking = False
         self._schedule(now)
 
     def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """The controller did not answer (see `Asker`)."""
+        """Handle the failure of the request (see `Asker`)."""
         self._asking = False
         self._schedule(now)
 

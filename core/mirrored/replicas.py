@@ -1,7 +1,9 @@
-"""The replicas of mirrored topics on this node: keeps them as the metadata says, and holds the mirror's reports.
+"""This module applies the metadata of mirrored topics to their replicas on this node.
 
-Knows: the committed records of mirrored topics.  Does not know: requests, batches.
-Invariant: a log takes no record of a client until its topic is PROMOTED.  A log from before the last reset of its
+It closes their logs to producers, empties them after a reset, and seals them during a promotion. It also keeps the
+mirror's last progress report for each partition.
+
+Invariant: a log accepts no record from a client until its topic is PROMOTED. A log from before the last reset of its
 partition is emptied before it gets a role.
 """
 
@@ -34,7 +36,7 @@ REFUSALS: Final = {
     ),
     w.PROMOTING: (ErrorCode.LEADER_NOT_AVAILABLE, "the topic is being promoted, try again"),
 }
-"""What a producer is told, by the state of the topic."""
+"""The error that a producer gets, by the state of the topic."""
 
 SEALS_PER_STEP: Final = 100
 PAUSE_MS_FIRST: Final = 5
@@ -45,17 +47,18 @@ CHECKPOINT_MS_MIN: Final = 100
 
 
 class MirrorReport(NamedTuple):
-    """The mirror's last words about a partition that was reset `resets` times, and when they arrived."""
+    """The mirror's last progress report about a partition that was reset `resets` times."""
 
     resets: int
     source_end: Offset
     current_ms: WallMs
     problem: str
     at: WallMs
+    """When the report arrived; -1 if the values come from the stored checkpoint."""
 
 
 class MirroredReplicas:
-    """A node has one from its first mirrored topic on."""
+    """The state of all mirrored replicas on one node. It exists from the node's first mirrored topic on."""
 
     __slots__ = ("_broker", "_left", "_pause_ms", "_reports", "_seals", "checkpoints", "refused_topics")
 
@@ -129,7 +132,7 @@ class MirroredReplicas:
     # Reports -----------------------------------------------------------------------------------------------------
 
     def report(self, leader: Leader, told: w.MirrorAppend, now: Now) -> None:
-        """Take the mirror's report.  What it does not know stays as it was."""
+        """Store the mirror's progress report. Values that the mirror does not know stay as they were."""
         stored, before = self.stored(leader.partition), self._report_of(leader.partition)
         # A time counts only for the copy that the mirror knows.
         current_ms = max(before.current_ms, told.current_ms if told.resets == stored.resets else -1)

@@ -1,7 +1,8 @@
-"""A leader's part of a promotion: it ends what the source left open, and waits until no replica can undo that.
+"""This module seals a mirrored log, which is a leader's part of a promotion.
 
-Knows: the open transactions of the log, and how far the followers are.  Does not know: the other partitions.
-Invariant: a sealed log has no open transaction, and no state of a producer whose id this cluster issues.  It is synced,
+The leader aborts the transactions that the source left open, and waits until no replica can undo that.
+
+Invariant: a sealed log has no open transaction, and no state of a producer whose id this cluster issues. It is synced,
 and every replica that may be elected ends where it ends: none has batches of an earlier leader beyond that.
 """
 
@@ -22,13 +23,14 @@ ABORTS_PER_STEP: Final = 20
 
 
 class LogSeal:
-    """One leader in one epoch.  `shares_ids`: a copied producer id may be one of this cluster."""
+    """The sealing of one log by one leader in one epoch."""
 
     __slots__ = ("_forgotten_in", "_shares_ids", "leader")
 
     def __init__(self, leader: Leader, shares_ids: bool) -> None:
         self.leader = leader
         self._shares_ids = shares_ids
+        """Whether a copied producer id may also be issued by this cluster."""
         self._forgotten_in = -1
         """The generation of the log that has the marker for all producers: a full disk may undo an append."""
 
@@ -52,7 +54,7 @@ class LogSeal:
         if log.durable < log.written:
             committer.dirty[log.name] = log
         followers = () if leader.followers is None else leader.followers.waited
-        return leader.high == log.durable == log.end and all(one.end == log.end for one in followers)
+        return leader.high == log.durable == log.end and all(follower.end == log.end for follower in followers)
 
     def _write(self, marker: TxnMarker, now: Now, out: Out) -> None:
         log, batch = self.leader.log, marker_batch(marker, now.wall)

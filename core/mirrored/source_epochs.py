@@ -1,8 +1,10 @@
-"""Which leader epoch the source gave to the batches of a copy, whose own epochs are those of its leaders.
+"""This module maps the batches of a mirrored log to the leader epochs that they had at the source.
 
-Knows: the entries of a checkpoint, and the epochs of the log.  Does not know: how a checkpoint is stored.
-Invariant: an entry is committed before the first batch that it describes is appended.  It names the leader that asked
-for it, so it says nothing about batches that an earlier leader left at the same offsets on another replica.
+A copied batch is stored with the epoch of the local leader, but the mirror needs the source's epoch to detect
+truncation there. The partition's checkpoint therefore has an entry for each point at which the source's epoch changes.
+
+Invariant: an entry is committed before the first batch that it describes is appended. It has the epoch of the leader
+that requested it, so it says nothing about batches that an earlier leader left at the same offsets on another replica.
 """
 
 from collections.abc import Sequence
@@ -30,8 +32,10 @@ def at_end(stored: Sequence[StoredEpoch], leader: Leader) -> int:
 
 
 def of_next(stored: Sequence[StoredEpoch], leader: Leader) -> int | None:
-    """The source's epoch that all further batches of this leader would count as; None if that depends on their
-    offsets, because an entry lies beyond the end of the log."""
+    """The source epoch that the stored entries would assign to any batch that this leader appends from now on.
+
+    Returns None if that depends on the batch's offset, because an entry lies beyond the end of the log.
+    """
     if not stored:
         return NO_EPOCH
     return stored[-1].source_epoch if stored[-1].first_offset <= leader.log.end else None

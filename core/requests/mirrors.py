@@ -1,8 +1,9 @@
-"""AlterMirrors, AppendMirrors, DescribeMirrors, CheckpointMirrors.  `wire.mirrors` has their contract.
+"""This module handles AlterMirrors, AppendMirrors, DescribeMirrors and CheckpointMirrors.
 
-Knows: which partitions of a request are not appended or not committed yet.  Does not know: the rules of an append
-(`mirrored`), or those of the controller (`quorum.mirrors`).
-Invariant: an append succeeds only when the log is committed up to the end that the result names.
+`wire.mirrors` has their contract. The rules of an append are in `mirrored`, and those of the controller in
+`quorum.mirrors`.
+
+Invariant: an append succeeds only when the log is committed up to the end offset in its result.
 """
 
 from bisect import bisect_left
@@ -55,8 +56,10 @@ def append(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 class MirrorAppendCall:
-    """One request (see `work.Task`).  Its partitions are `ready` for a step, `blocked` until after a pause, `awaited`
-    until they are committed, or finished."""
+    """An AppendMirrors request in progress, which runs as a task (see `work.Task`).
+
+    Each of its partitions is in `ready`, `blocked` or `awaited`, or is finished.
+    """
 
     __slots__ = ("awaited", "blocked", "broker", "call", "partial", "pause_ms", "ready", "response", "until", "waits")
 
@@ -65,15 +68,18 @@ class MirrorAppendCall:
         self.call = call
         self.until = now.mono + max(0, call.body.timeout_ms) * MS
         self.ready: deque[PartitionAppend] = deque()
+        """The appends that can take a step now."""
         self.blocked: list[PartitionAppend] = []
+        """The appends that are tried again after a pause."""
         self.awaited: dict[int, PartitionAppend] = {}
+        """The appends that wait for their commit, by the number of their wait."""
         self.waits = 0
         self.pause_ms = PAUSE_MS_FIRST
         self.partial: Sliced[Any] | None = None
         topics = []
         for topic in call.body.topics:
-            appends = [PartitionAppend(broker, topic, asked) for asked in topic.partitions]
-            topics.append(w.MirrorPositionTopic(name=topic.name, partitions=tuple([one.result for one in appends])))
+            appends = [PartitionAppend(broker, topic, partition) for partition in topic.partitions]
+            topics.append(w.MirrorPositionTopic(name=topic.name, partitions=tuple([item.result for item in appends])))
             self.ready += appends
         self.response = w.AppendMirrorsResponse(topics=tuple(topics))
 
@@ -82,18 +88,18 @@ class MirrorAppendCall:
         while self.ready:
             if self.broker.turns.left <= 0:
                 return False
-            one, at = self.ready[0], self.ready[0].at
-            step = one.step(now, out)
-            self.pause_ms = PAUSE_MS_FIRST if one.at > at else self.pause_ms
+            pending, at = self.ready[0], self.ready[0].at
+            step = pending.step(now, out)
+            self.pause_ms = PAUSE_MS_FIRST if pending.at > at else self.pause_ms
             if step is AppendStep.TURN:
                 return False
             if step is AppendStep.BLOCKED:
-                self.blocked.append(one)
-            elif not one.result.error_code and one.asked.expected_end != w.ANY:
-                assert one.leader is not None
+                self.blocked.append(pending)
+            elif not pending.result.error_code and pending.asked.expected_end != w.ANY:
+                assert pending.leader is not None
                 self.waits += 1
-                self.awaited[self.waits] = one
-                one.leader.wait(-1, Wait(one.end, self, self.waits), out)
+                self.awaited[self.waits] = pending
+                pending.leader.wait(-1, Wait(pending.end, self, self.waits), out)
             self.ready.popleft()
         if self.blocked or self.awaited:
             soon = now.mono + self.pause_ms * MS if self.blocked else self.until
@@ -107,13 +113,13 @@ class MirrorAppendCall:
         self.lost(index, ErrorCode.NONE, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """The result of one partition."""
-        one = self.awaited.pop(index, None)
-        if one is None:
+        """Record the result of one partition, which may also be a success. Responds if it was the last."""
+        pending = self.awaited.pop(index, None)
+        if pending is None:
             return
-        one.result.error_code = code
+        pending.result.error_code = code
         if not code:
-            one.result.high_watermark = one.end
+            pending.result.high_watermark = pending.end
         if not (self.ready or self.blocked or self.awaited):
             self._answer(out)
 
@@ -124,17 +130,17 @@ class MirrorAppendCall:
             self.pause_ms = min(2 * self.pause_ms, PAUSE_MS_MAX)
             self.broker.turns.run(self.call.session.conn, self, now, out)
             return
-        for one in (*self.blocked, *self.awaited.values()):
-            one.result.error_code = ErrorCode.REQUEST_TIMED_OUT
+        for pending in (*self.blocked, *self.awaited.values()):
+            pending.result.error_code = ErrorCode.REQUEST_TIMED_OUT
         self.abandon(out)
         self._answer(out)
 
     def abandon(self, out: Out) -> None:
         """The connection closed."""
         self.broker.turns.cancel(self.call.session.conn, self)
-        for one in self.awaited.values():
-            assert one.leader is not None
-            one.leader.unwait(self)
+        for pending in self.awaited.values():
+            assert pending.leader is not None
+            pending.leader.unwait(self)
         self.awaited.clear()
 
     def _answer(self, out: Out) -> None:
@@ -148,22 +154,22 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     image, response = broker.metadata.image, w.DescribeMirrorsResponse(now_ms=now.wall)
     named = None if body.topics is None else set(body.topics)
     mirrored = (broker.topics_by_id.get(topic_id) for topic_id in image.mirrors.topics)
-    names = sorted(one.name for one in mirrored if one is not None and (named is None or one.name in named))
-    found, room = [], w.PARTITIONS_MAX
+    names = sorted(known.name for known in mirrored if known is not None and (named is None or known.name in named))
+    described, budget = [], w.PARTITIONS_MAX
     for name in names[bisect_left(names, body.first_topic) :]:
         if not broker.authorizer.allows(call.session, Operation.DESCRIBE, ResourceType.TOPIC, name):
             continue
         topic, first = broker.topics[name], max(0, body.first_partition) if name == body.first_topic else 0
-        if room > 1:
-            end = min(len(topic.leaders), first + room - 1) if body.with_partitions else first
-            found.append(_described(broker, topic, range(first, end)))
-            room -= 1 + max(0, end - first)
+        if budget > 1:
+            end = min(len(topic.leaders), first + budget - 1) if body.with_partitions else first
+            described.append(_described(broker, topic, range(first, end)))
+            budget -= 1 + max(0, end - first)
             if not body.with_partitions or end == len(topic.leaders):
                 continue
             first = end
         response.next_topic, response.next_partition = name, first
         break
-    response.topics = tuple(found)
+    response.topics = tuple(described)
     if named is None and not body.first_topic:
         response.refused_topics = tuple(
             refused

@@ -1,8 +1,7 @@
-"""Copies ACLs and quotas from one cluster to another, and names what stays behind.
+"""This module copies ACLs and quotas from one cluster to another, and reports what cannot be copied.
 
-Knows: what the source had in the round before.  Does not know: topics, when a round is due.
-Invariant: every ACL is copied as it is, also rights to write.  Only what this process saw vanish at the source is
-removed at the target.
+Invariant: every ACL is copied as it is, including rights to write. An entry is removed at the target only if this
+process saw it disappear at the source.
 """
 
 from contextlib import suppress
@@ -19,7 +18,10 @@ ACLS_AT_ONCE = 1000
 
 
 class AccessCopier:
-    """Each method makes one round, and returns what the user must know.  They raise `ClientError`."""
+    """A copier of ACLs and quotas, which remembers what the source had in the previous round.
+
+    Each method runs one round, and returns warnings for the user. `acls` and `quotas` raise `ClientError`.
+    """
 
     def __init__(self, source: Client, target: Client) -> None:
         self._source = source
@@ -28,8 +30,8 @@ class AccessCopier:
         self._quotas: dict[Entity, dict[str, float]] = {}
 
     def acls(self) -> list[str]:
-        """New entries come first, so that a resource is never without one.  An entry that denies comes before those
-        that allow."""
+        """Copy the ACLs. New entries are created before old ones are deleted, so that a resource is never without an
+        entry. Entries that deny are created before those that allow."""
         there, here = set(self._source.list_acls()), set(self._target.list_acls())
         for some in in_portions(sorted(there - here, key=lambda acl: (acl.permission, acl)), ACLS_AT_ONCE):
             self._target.create_acls(some)
@@ -58,28 +60,29 @@ class AccessCopier:
 
     def differences(self) -> list[str]:
         """Compares ACLs and quotas, and changes nothing.  What the user may not list on both sides is left out."""
-        found = []
+        warnings = []
         with suppress(ClientError):
             if acls := set(self._source.list_acls()) ^ set(self._target.list_acls()):
                 principals = sorted({acl.principal for acl in acls})
-                found.append(f"the ACLs of {named(principals)} differ: --acls of run and promote copies them")
+                warnings.append(f"the ACLs of {named(principals)} differ: --acls of run and promote copies them")
         with suppress(ClientError):
             there, here = self._source.list_quotas(), self._target.list_quotas()
             entities = [entity for entity in there | here if there.get(entity) != here.get(entity)]
             if names := [" and ".join(f"{kind} {name or '(default)'}" for kind, name in key) for key in entities]:
-                found.append(f"the quotas of {named(names)} differ: --quotas of run and promote copies them")
-        return found
+                warnings.append(f"the quotas of {named(names)} differ: --quotas of run and promote copies them")
+        return warnings
 
     def leftovers(self) -> list[str]:
-        """A user who may not list them, or a source without them, gives no warning."""
-        found = []
+        """Warn of passwords, delegation tokens and settings of groups, which are not copied. There is no warning if the
+        user may not list them, or if the source has none."""
+        warnings = []
         with suppress(ClientError):
             if users := sorted(self._source.list_users().keys() - self._target.list_users().keys()):
-                found.append(f"passwords cannot be copied: create {named(users)} with odradek user create")
+                warnings.append(f"passwords cannot be copied: create {named(users)} with odradek user create")
         with suppress(ClientError):
             if self._source.list_tokens():
-                found.append("delegation tokens cannot be copied: create new ones with odradek token create")
+                warnings.append("delegation tokens cannot be copied: create new ones with odradek token create")
         with suppress(ClientError):
             if groups := sorted({*config_resources(self._source, GROUP)} - {*config_resources(self._target, GROUP)}):
-                found.append(f"the settings of groups are not copied: set those of {named(groups)} at the target")
-        return found
+                warnings.append(f"the settings of groups are not copied: set those of {named(groups)} at the target")
+        return warnings

@@ -1,8 +1,8 @@
-"""Runs a machine of `core/mirror` against two real clusters.
+"""This module runs a machine of `core/mirror` against two real clusters, with threads, connections and the clock.
 
-Knows: threads, connections, the clock.  Does not know: what any request is for.
-Invariant: only the caller's thread touches the machine.  Each lane has a thread, so a broker that hangs delays only its
-own requests.
+Each lane has its own connection and thread, so a broker that hangs delays only its own requests.
+
+Invariant: only the caller's thread touches the machine.
 """
 
 from collections import deque
@@ -133,7 +133,7 @@ class _Lane:
         self._client.deadline.wait_s_max = choose(ask.timeout_ms / 1000, self._user_silence_s)
 
     def _fail_waiting(self, error: Unreachable) -> None:
-        """Each of them would wait for a connection as long as the first has."""
+        """Fail the queued requests too, since each of them would wait for a connection as long as the first did."""
         while not self.asks.empty():
             if (ask := self.asks.get()) is None:
                 self._open = False

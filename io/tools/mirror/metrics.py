@@ -1,6 +1,5 @@
-"""A running mirror in figures: for the line on a terminal, and for Prometheus.
+"""This module collects the metrics of a running mirror, for the status line on a terminal and for Prometheus.
 
-Knows: the names of the metrics.  Does not know: HTTP.
 Invariant: a `Figures` shares nothing with the machine, so another thread may read it.
 """
 
@@ -29,12 +28,13 @@ GAUGES = {
 
 
 class Figures(NamedTuple):
-    """`lags` has offsets and seconds, for partitions of which the source has told.  `problems` has the partitions that
-    stand still, by their reason."""
+    """A snapshot of the mirror's metrics."""
 
     totals: dict[str, float]
     lags: dict[NamedPartition, tuple[int, float | None]]
+    """The lag in offsets and in seconds, for each partition whose end at the source is known."""
     problems: dict[str, list[NamedPartition]]
+    """The partitions that make no progress, by the reason."""
 
     @property
     def lag(self) -> int:
@@ -42,22 +42,22 @@ class Figures(NamedTuple):
 
 
 def figures(mirror: Mirror) -> Figures:
-    found, count = Figures({}, {}, {}), 0
+    snapshot, count = Figures({}, {}, {}), 0
     for copy in mirror.copies():
         count += 1
         if why := mirror.problem_of(copy):
-            found.problems.setdefault(why, []).append(copy.place)
+            snapshot.problems.setdefault(why, []).append(copy.place)
         if copy.source_end >= 0:
             current_ms = mirror.current_ms(copy)
             age_s = None if current_ms < 0 else max(0, mirror.now.wall - current_ms) / 1000
-            found.lags[copy.place] = copy.lag, 0 if copy.runs and not copy.lag else age_s
+            snapshot.lags[copy.place] = copy.lag, 0 if copy.runs and not copy.lag else age_s
     counted = (mirror.copied_bytes, mirror.copied_offsets, mirror.resets, mirror.group_writes)
-    found.totals.update(zip(COUNTERS, counted, strict=True))
-    stopped = sum(map(len, found.problems.values()))
-    found.totals.update(buffered_bytes=mirror.held_bytes, partitions=count, stopped_partitions=stopped)
+    snapshot.totals.update(zip(COUNTERS, counted, strict=True))
+    stopped = sum(map(len, snapshot.problems.values()))
+    snapshot.totals.update(buffered_bytes=mirror.held_bytes, partitions=count, stopped_partitions=stopped)
     if mirror.groups_ms >= 0:
-        found.totals["groups_timestamp_seconds"] = mirror.groups_ms / 1000
-    return found
+        snapshot.totals["groups_timestamp_seconds"] = mirror.groups_ms / 1000
+    return snapshot
 
 
 def exposition(found: Figures) -> str:

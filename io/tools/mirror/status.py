@@ -1,7 +1,8 @@
-"""How far each mirrored partition is, from what the target alone knows: for the command, the console and health.
+"""This module derives the state and lag of each mirrored partition, for the command, the console and the health check.
 
-Knows: what a mirror's last report means.  Does not know: the source, output.
-Invariant: `standings` is pure.  A partition counts as caught up only on a recent report.
+It contacts only the target, which keeps the mirror's last report about each partition.
+
+Invariant: `standings` is pure. A partition counts as caught up only if its report is recent.
 """
 
 from collections.abc import Iterable, Mapping
@@ -23,29 +24,34 @@ CAUGHT_UP, BEHIND, STOPPED, UNKNOWN = "caught up", "behind", "stopped", "unknown
 
 
 class Standing(NamedTuple):
-    """`state` is one of the words above, "promoting" or "promoted".  `lag` is in offsets.  `lag_s` is the time since
-    the copy was last complete, or began.  What is not known is None."""
+    """The status of one mirrored partition. A value that is not known is None."""
 
     place: TopicPartition
     state: str
+    """`CAUGHT_UP`, `BEHIND`, `STOPPED`, `UNKNOWN`, "promoting" or "promoted"."""
     end: int | None = None
     source_end: int | None = None
     lag: int | None = None
+    """The number of offsets that the copy lacks."""
     lag_s: float | None = None
+    """The time since the copy was last complete, or since it began."""
     problem: str = ""
 
 
 def read_standings(client: Client) -> list[Standing]:
-    """Nothing if all mirrored topics are promoted, or if there are none: that costs one request at most.  Raises
-    `ClientError`."""
+    """Read the status of all mirrored partitions. Raises `ClientError`.
+
+    The result is empty if all mirrored topics are promoted, or if there are none; that case costs at most one request.
+    """
     if not client.retry(client.any).has(DescribeMirrorsRequest):
         return []
     topics = describe_mirrors(client, partitions=False)
-    return standings(describe_mirrors(client)) if any(one.state != PROMOTED for one in topics.values()) else []
+    return standings(describe_mirrors(client)) if any(topic.state != PROMOTED for topic in topics.values()) else []
 
 
 def standings(topics: Mapping[str, MirroredTopic]) -> list[Standing]:
-    """One for each partition, in order.  A restore fills its topics as a mirror does, and counts until it has ended."""
+    """The status of each partition, in order. A restore fills its topics as a mirror does, and is included until it has
+    ended."""
     return [
         standing(TopicPartition(name, number), topic, row)
         for name, topic in topics.items()
@@ -79,7 +85,7 @@ ORDER = (STOPPED, UNKNOWN, BEHIND, STATE_NAMES[2], CAUGHT_UP, STATE_NAMES[3])
 
 
 class TopicStanding(NamedTuple):
-    """The sum of the lags of its partitions, the largest age, and the first problem."""
+    """The status of one mirrored topic: the sum of its partitions' lags, their largest age, and the first problem."""
 
     name: str
     state: str
@@ -93,9 +99,9 @@ def by_topic(rows: Iterable[Standing]) -> list[TopicStanding]:
     topics: dict[str, list[Standing]] = {}
     for row in rows:
         topics.setdefault(row.place.topic, []).append(row)
-    found = []
+    summaries = []
     for name, some in topics.items():
         worst, lags = min(some, key=lambda row: ORDER.index(row.state)), [r.lag for r in some if r.lag is not None]
         lag_s = max((row.lag_s for row in some if row.lag_s is not None), default=None)
-        found.append(TopicStanding(name, worst.state, some, sum(lags) if lags else None, lag_s, worst.problem))
-    return found
+        summaries.append(TopicStanding(name, worst.state, some, sum(lags) if lags else None, lag_s, worst.problem))
+    return summaries

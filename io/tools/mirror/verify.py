@@ -1,8 +1,10 @@
-"""Compares a copy with its source: offsets, keys, values, headers and timestamps, and which transactions count.
+"""This module compares a copy with its source: offsets, keys, values, headers, timestamps, and which transactions are
+committed.
 
-Knows: what compaction and retention may remove on either side.  Does not know: how the copy was made, output.
-Invariant: both sides are read as a consumer reads them.  Batches with the same bytes are not unpacked, unless the topic
-is compacted.  Memory does not grow with a partition.
+Both sides are read as a consumer reads them. A record that retention or compaction may have removed on one side is not
+a difference. Batches with the same bytes are not unpacked, unless the topic is compacted.
+
+Invariant: the memory does not grow with the size of a partition.
 """
 
 from collections import deque
@@ -36,13 +38,15 @@ CATCH_UP_S = 0.2
 
 
 class Verdict(NamedTuple):
-    """`records` were compared.  `behind`: so many offsets of the source are not copied yet, which is no difference
-    while the topic is mirrored.  `difference` is the first one, or empty."""
+    """The result of the comparison of one partition."""
 
     place: TopicPartition
     records: int
+    """The number of records that were compared."""
     behind: int
+    """How many offsets of the source are not copied yet. This is no difference while the topic is mirrored."""
     difference: str
+    """The first difference that was found; empty if there is none."""
 
 
 def verify(source: Client, target: Client, topics: Mapping[str, MirroredTopic], tally: Tally) -> Iterator[Verdict]:
@@ -75,15 +79,16 @@ def verify(source: Client, target: Client, topics: Mapping[str, MirroredTopic], 
 
 
 class Rules(NamedTuple):
-    """What a side may have removed.  `expired_ms`: retention may have deleted records up to this time."""
+    """The reasons for which a side may legitimately lack records."""
 
     compacted: bool
     expired_ms: float
+    """Retention may have deleted the copy's records up to this timestamp."""
 
 
 def rules_of(source: Mapping[str, str | None], target: Mapping[str, str | None]) -> Rules:
-    """From the settings of both topics."""
-    compacted = any("compact" in (one.get("cleanup.policy") or "") for one in (source, target))
+    """Derive the rules from the settings of both topics."""
+    compacted = any("compact" in (configs.get("cleanup.policy") or "") for configs in (source, target))
     kept_ms, kept_bytes = (int(target.get(name) or -1) for name in ("retention.ms", "retention.bytes"))
     if "delete" not in (target.get("cleanup.policy") or "") or kept_ms < 0 > kept_bytes:
         return Rules(compacted, -float("inf"))
@@ -99,9 +104,9 @@ class Extent(NamedTuple):
 
 
 def extents(client: Client, places: list[TopicPartition]) -> dict[TopicPartition, Extent]:
-    asked = ((EARLIEST, False), (LATEST, True), (LATEST, False))
-    found = [offsets_at(client, dict.fromkeys(places, at), committed=committed) for at, committed in asked]
-    return {place: Extent(*(some[place] for some in found)) for place in places}
+    queries = ((EARLIEST, False), (LATEST, True), (LATEST, False))
+    found = [offsets_at(client, dict.fromkeys(places, at), committed=committed) for at, committed in queries]
+    return {partition: Extent(*(some[partition] for some in found)) for partition in places}
 
 
 class Differs(Exception):
@@ -137,7 +142,8 @@ class _Reader:
 
 
 class Comparison:
-    """One partition, up to where both sides have it.  `run` raises `Differs` or `ClientError`."""
+    """The comparison of one partition, up to the offset that both sides have. `run` raises `Differs` or
+    `ClientError`."""
 
     def __init__(
         self,
@@ -153,7 +159,7 @@ class Comparison:
         self._readers: list[_Reader] = []
 
     def run(self) -> None:
-        stable, high = min(one.stable for one in self._sides), min(one.high for one in self._sides)
+        stable, high = min(side.stable for side in self._sides), min(side.high for side in self._sides)
         if self._rules.compacted:
             self._compare_keys(stable, 1, 0)
         else:
@@ -200,11 +206,11 @@ class Comparison:
         return lacking == SOURCE or record.timestamp <= self._rules.expired_ms
 
     def _compare_all(self, end: int, committed: bool) -> None:
-        for one, other in self._pairs((end, end), committed, not committed):
-            if one is not None and other is not None:
-                _require_same(one, other)
+        for original, copy in self._pairs((end, end), committed, not committed):
+            if original is not None and copy is not None:
+                _require_same(original, copy)
                 continue
-            record, lacking = _only(one, other)
+            record, lacking = _only(original, copy)
             if not self._is_deleted(record, lacking):
                 raise Differs(f"{SIDES[lacking]} {'does not commit' if committed else 'lacks'} offset {record.offset}")
 
@@ -221,14 +227,14 @@ class Comparison:
         last: dict[bytes, tuple[int, int]] = {}
         counted = part == 0
         self.records = 0 if counted else self.records
-        for one, other in self._pairs((self._sides[SOURCE].stable, self._sides[TARGET].stable), True, counted):
-            record, lacking = _only(one, other)
+        for original, copy in self._pairs((self._sides[SOURCE].stable, self._sides[TARGET].stable), True, counted):
+            record, lacking = _only(original, copy)
             key = _digest(record)
             if int.from_bytes(key[:4]) % parts != part:
                 continue
             offsets, kept = list(last.pop(key, (-1, -1))), -1 if record.value is None else record.offset
-            if one is not None and other is not None:
-                _require_same(one, other)
+            if original is not None and copy is not None:
+                _require_same(original, copy)
                 offsets = [kept, kept]
             elif record.offset >= end or self._is_deleted(record, lacking):
                 continue
