@@ -1,7 +1,4 @@
-"""The check that the packages of an extra are installed.
-
-Knows: the modules that each extra brings.  Does not know: what they are used for.
-"""
+"""This module checks that the packages of an optional extra (`pip install 'odradek[console]'`) are installed."""
 
 from importlib.util import find_spec
 
@@ -13,6 +10,7 @@ REGISTRY = (
 )
 SQL = ("arro3", "duckdb", "numpy", "prompt_toolkit")
 MODULES = {"registry": REGISTRY, "console": (*REGISTRY, "jinja2"), "sql": SQL}
+"""The modules that each extra installs, by the name of the extra."""
 
 
 def require(extra: str, command: str) -> None:

@@ -1,7 +1,10 @@
-"""What every request must pass before an application sees it: Host, Origin, credentials, the size of its body.
+"""This ASGI middleware checks every HTTP request before the application sees it.
 
-Knows: ASGI, how a page of another site can reach a server through a browser.  Does not know: paths.
-Invariant: the application gets only admitted requests, each with its whole body; `scope["user"]` is the user or None.
+It checks the Host header (against DNS rebinding), the origin of requests that can change something (against cross-site
+request forgery), the credentials, and the size of the body. The checks are the same for every path.
+
+Invariant: the application gets only admitted requests, each with its whole body. `scope["user"]` is the name of the
+user, or None.
 """
 
 import asyncio
@@ -21,22 +24,24 @@ BODIES_MAX = 32
 """Requests in progress may hold as many bytes as this number of the largest bodies."""
 
 READING = ("GET", "HEAD", "OPTIONS")
+"""The methods that change nothing. Their origin is not checked."""
 
 Refusal = Callable[[int, str], Response]
 """Makes the response to a rejected request from its status and one sentence."""
 
 
 def plain(status: int, text: str) -> Response:
-    """A refusal as plain text."""
+    """Return the response to a rejected request as plain text."""
     return PlainTextResponse(f"{text}\n", status)
 
 
 class Rejected(Exception):
-    """The arguments are the status and the sentence."""
+    """A request has failed a check. The arguments are the HTTP status and one sentence for the client."""
 
 
 class Guard:
-    """An ASGI application around another."""
+    """An ASGI application that passes to `app` only the requests that pass all checks, and rejects the others with
+    `refusal`."""
 
     def __init__(self, app: ASGIApp, site: Site, body_bytes_max: int, refusal: Refusal) -> None:
         self._app = app
@@ -45,6 +50,7 @@ class Guard:
         self._body_bytes_max = body_bytes_max
         self._refusal = refusal
         self._held_bytes = 0
+        """The total size of the bodies of all requests in progress."""
         self._hashing = asyncio.Lock()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -71,7 +77,8 @@ class Guard:
             self._held_bytes -= len(body)
 
     def _check_host(self, host: str) -> None:
-        """A foreign site can point a name of its own at this server (DNS rebinding), but not an address."""
+        """Reject unknown host names. A foreign site can point a name of its own at this server (DNS rebinding). It
+        cannot do that with an IP address, so addresses are allowed."""
         if not self._checks_host:
             return
         name = _host_name(f"//{host}")
@@ -83,29 +90,30 @@ class Guard:
             raise Rejected(403, f"this server is not known as {name[:100]!r}: add that with --allow-host") from None
 
     def _check_origin(self, headers: Headers) -> None:
-        """Browsers say where a request comes from; other clients send neither header."""
-        fetched, origin = headers.get("sec-fetch-site"), headers.get("origin")
-        if fetched is not None:
-            own = fetched in ("same-origin", "none")
+        """Reject a request from a page of another site. Browsers report the origin in Sec-Fetch-Site or Origin; other
+        clients send neither header, and are allowed."""
+        fetch_site, origin = headers.get("sec-fetch-site"), headers.get("origin")
+        if fetch_site is not None:
+            same_origin = fetch_site in ("same-origin", "none")
         elif origin is not None:
-            own = origin.partition("://")[2] == headers.get("host") or _host_name(origin) in self._site.hosts
+            same_origin = origin.partition("://")[2] == headers.get("host") or _host_name(origin) in self._site.hosts
         else:
-            own = True
-        if not own:
+            same_origin = True
+        if not same_origin:
             raise Rejected(403, "a page of another site cannot change anything here")
 
     async def _user(self, authorization: str) -> str | None:
         users = self._site.users
         if users is None:
             return None
-        given = credentials(authorization)
-        if given is None:
+        login = credentials(authorization)
+        if login is None:
             raise Rejected(401, "this server requires a user name and a password")
-        if not users.recognizes(*given):
+        if not users.recognizes(*login):
             async with self._hashing:  # Wrong passwords occupy one thread at most.
-                if not users.recognizes(*given) and not await asyncio.to_thread(users.verify, *given):
+                if not users.recognizes(*login) and not await asyncio.to_thread(users.verify, *login):
                     raise Rejected(401, "the user name or the password is wrong")
-        return given[0]
+        return login[0]
 
     async def _read(self, headers: Headers, receive: Receive, body: bytearray) -> None:
         announced = int(headers.get("content-length", "0"))

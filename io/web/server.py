@@ -1,7 +1,7 @@
-"""Runs an ASGI application on uvicorn, in a thread of its own.
+"""This module runs an ASGI application on uvicorn, in a thread of its own, behind `Guard` and with limits on
+connections.
 
-Knows: uvicorn, the bounds of connections.  Does not know: the application.
-Invariant: when the block ends, the socket is closed.
+Invariant: when the `with` block of the server ends, its socket is closed.
 """
 
 import asyncio
@@ -28,7 +28,8 @@ STOP_WAIT_S = 2
 
 
 class WebServer:
-    """`with WebServer(app, site) as server: server.wait()`.  It answers requests while the block runs."""
+    """An HTTP server that serves requests while its block runs: `with WebServer(app, site) as server:
+    server.wait()`."""
 
     def __init__(
         self, app: ASGIApp, site: Site, *, body_bytes_max: int = BODY_BYTES_MAX, refusal: Refusal = plain
@@ -80,7 +81,10 @@ class WebServer:
 
 
 class BoundedConnection(H11Protocol):
-    """uvicorn itself accepts any number of connections, and waits without end for the head of a request."""
+    """An HTTP/1.1 connection that enforces `CONNECTIONS_MAX` and `HEAD_WAIT_S`.
+
+    uvicorn itself accepts any number of connections, and waits without end for the head of a request.
+    """
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)

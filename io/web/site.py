@@ -1,6 +1,6 @@
-"""Where a web server listens and which requests it admits.
+"""A site describes where a web server listens, and which requests it admits.
 
-Knows: sockets and their URLs.  Does not know: HTTP; it imports no package of an extra.
+This module imports no package of an optional extra.
 """
 
 import socket
@@ -14,12 +14,14 @@ from odradek.io.web.users import Users
 
 
 class Site(NamedTuple):
-    """A listening socket with its protection.  `hosts` are names, in lower case, under which browsers may reach it."""
+    """A listening socket, with the TLS context, the users and the host names that protect it."""
 
     sock: socket.socket
     tls: ssl.SSLContext | None = None
     users: Users | None = None
+    """The users that may log in, or None if no login is required."""
     hosts: tuple[str, ...] = ()
+    """The host names, in lower case, under which browsers may reach the server."""
 
     @property
     def loopback(self) -> bool:
@@ -41,12 +43,12 @@ def url_of(scheme: str, host: str, port: int) -> str:
 
 def bound(address: str, flag: str = "--listen") -> socket.socket:
     """A socket that listens on HOST:PORT; `:PORT` is every address.  `flag` is the option that messages name."""
-    found = parse_address(address)
-    if found is None:
+    parsed_address = parse_address(address)
+    if parsed_address is None:
         raise Usage(f"{flag}: {address!r} is not of the form HOST:PORT")
-    family = socket.AF_INET6 if ":" in found.host else socket.AF_INET
+    family = socket.AF_INET6 if ":" in parsed_address.host else socket.AF_INET
     try:
-        return socket.create_server(found, family=family)
+        return socket.create_server(parsed_address, family=family)
     except (OSError, TypeError) as error:  # TypeError: the name cannot be encoded.
-        why = str(getattr(error, "strerror", error)).partition(" (while")[0]
-        raise Failed(f"cannot listen on {address} ({why}): choose another address with {flag}") from None
+        reason = str(getattr(error, "strerror", error)).partition(" (while")[0]
+        raise Failed(f"cannot listen on {address} ({reason}): choose another address with {flag}") from None

@@ -1,7 +1,9 @@
-"""The users of a web server, from a file with lines `name:password` or `name:bcrypt-hash`.
+"""This module authenticates the users of a web server with HTTP basic authentication (RFC 7617).
 
-Knows: the file's format, basic authentication (RFC 7617).  Does not know: requests, or what a user may do.
-Invariant: no message shows a password.
+The users come from a file with lines `name:password` or `name:bcrypt-hash`. What a user may do is decided by the
+application.
+
+Invariant: no error message shows a password.
 """
 
 import hashlib
@@ -19,18 +21,21 @@ OTHER_HASH = re.compile(r"\$\w+\$|\{S?SHA\}|(MD5|OBF|CRYPT):")
 
 
 class Users:
-    """`secrets` has the password, or its bcrypt hash, of each name."""
+    """The users that may log in. `secrets` maps each name to its password, or to the bcrypt hash of its password."""
 
     def __init__(self, secrets: dict[str, str]) -> None:
         self._hashes = {name: secret.encode() for name, secret in secrets.items() if BCRYPT.fullmatch(secret)}
         self._digests = {name: _digest(secret.encode()) for name, secret in secrets.items() if name not in self._hashes}
+        """The SHA-256 digest of each password that is in the file as plain text, or that has passed `verify`."""
 
     def recognizes(self, name: str, password: bytes) -> bool:
-        """Quick: whether the password is the one in the file, or has passed `verify` before."""
+        """Return whether the password is the plain one in the file, or has passed `verify` before. This check is
+        fast."""
         return hmac.compare_digest(self._digests.get(name, b""), _digest(password))
 
     def verify(self, name: str, password: bytes) -> bool:
-        """Slow: whether the password has the user's hash.  An unknown name takes as long as a known one."""
+        """Return whether the password matches the user's bcrypt hash. This check is slow, and takes as long for an
+        unknown name as for a known one."""
         from bcrypt import checkpw  # noqa: PLC0415 - part of an extra
 
         hashed = self._hashes.get(name) or next(iter(self._hashes.values()), None)
@@ -41,7 +46,7 @@ class Users:
 
 
 def read_users(path: str) -> Users:
-    """Raises `Failed` and OSError."""
+    """Read a file of users. Raises `Failed` if its contents are invalid, and OSError if it cannot be read."""
     with open(path, "rb") as file:
         data = file.read(FILE_BYTES_MAX + 1)
     if len(data) > FILE_BYTES_MAX:

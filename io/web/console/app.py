@@ -1,7 +1,8 @@
-"""The console as a web application: its pages, and who may open each.
+"""This module assembles the console as a web application: its table of pages, the permissions that each page needs, and
+the headers of all responses.
 
-Knows: the table of pages, the headers of all responses.  Does not know: what a page shows.
-Invariant: every page passes `_admit`; only a page that is marked `WRITES` changes the cluster, and only by POST.
+Invariant: every request for a page passes `_admit`. Only a page that is marked `WRITES` changes the cluster, and only
+by POST.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -60,6 +61,8 @@ STATIC = {"console.css": "text/css", "console.js": "text/javascript", "logo.svg"
 
 
 class Needs(Flag):
+    """The permissions that a page needs: `CONTENTS` to show the contents of messages, `WRITES` to make changes."""
+
     NOTHING = 0
     CONTENTS = auto()
     WRITES = auto()
@@ -116,10 +119,12 @@ PAGES: dict[str, tuple[Callable[[Visit], Response], Needs]] = {
     **dict.fromkeys(STATIC, (_static, Needs.NOTHING)),
     "{other}": (_missing, Needs.NOTHING),
 }
+"""The handler of each page and the permissions that it needs, by path."""
 
 
 class OtherCluster(NamedTuple):
-    """A further cluster of a console.  Its pages are under `clusters/NAME/`, with the same options but for the name."""
+    """An additional cluster that a console shows. Its pages are under `clusters/NAME/`, and have the options of the
+    first cluster, except for the name and the colour."""
 
     name: str
     connect: Callable[[], Client]
@@ -140,8 +145,8 @@ def console(
         routes: list[BaseRoute] = []
         for one in others:
             links = {name: f"../../{folder}" for name, folder in folders.items() if name != one.name}
-            own = evolve(options, name=one.name, colour=COLOURS[0])
-            backend = stack.enter_context(_backend(one.connect, own, one.registry, links))
+            other_options = evolve(options, name=one.name, colour=COLOURS[0])
+            backend = stack.enter_context(_backend(one.connect, other_options, one.registry, links))
             routes.append(Route(f"/clusters/{one.name}", RedirectResponse(f"{one.name}/")))
             routes.append(Mount(f"/clusters/{one.name}", routes=_routes(backend)))
         links = {one.name: folders[one.name] for one in others}
@@ -155,13 +160,13 @@ def console(
 def _backend(
     connect: Callable[[], Client], options: Options, registry: RegistryClient | None, links: dict[str, str]
 ) -> Iterator[Backend]:
-    examiner = connect()
-    connection_options = [("-b", ",".join(map(str, examiner.addresses)))]
-    if examiner.security:  # Visitors have logins of their own.
+    health_client = connect()
+    connection_options = [("-b", ",".join(map(str, health_client.addresses)))]
+    if health_client.security:  # Visitors have logins of their own.
         connection_options.append(("--command-config", "FILE"))
     with (
         Watch(connect(), options.interval_s) as watch,
-        HealthWatch(examiner, connection_options=connection_options).repeating(options.interval_s) as health,
+        HealthWatch(health_client, connection_options=connection_options).repeating(options.interval_s) as health,
         closing(Pool(connect)) as pool,
     ):
         yield Backend(options, watch, health, pool, registry, None if registry is None else Decoder(registry), links)
@@ -184,7 +189,10 @@ async def _respond(backend: Backend, page: str, request: Request) -> Response:
 
 
 def _proxied_user(request: Request, header: str, options: Options) -> str | None:
-    """Of two such headers one is the visitor's own, and it is not known which."""
+    """Return the user that a trusted proxy names in `header`, or None.
+
+    If the header occurs twice, one of them came from the visitor. It is not known which, so neither is accepted.
+    """
     names = request.headers.getlist(header)
     trusted = request.client and any(ip_address(request.client.host) in network for network in options.proxies)
     return names[0].encode("latin-1").decode(errors="replace") if trusted and len(names) == 1 else None

@@ -1,6 +1,8 @@
-"""What the bytes of a key, value or header are, and what of them a visitor may see.
+"""This module classifies the bytes of a key, value or header as text, JSON or binary data, and masks the fields that a
+visitor must not see.
 
-Knows: text, JSON, binary data, masks.  Does not know: HTML, how a schema decodes.
+Data that names a schema is decoded by a function that the caller passes in.
+
 Invariant: pages, filters and downloads get a record only through `Lens`, so none of them sees a masked value.
 """
 
@@ -22,7 +24,8 @@ ROW_BYTES = 16
 RECORD_BYTES_MAX = 32 * 1024 * 1024
 HEADERS_MAX = 20_000
 JSON_VALUES_MAX = 1_000_000
-"""Of one message: a larger one is not shown, further headers are left out, and larger JSON is shown as text."""
+"""The three limits above apply to one message: a larger message is not shown, further headers are left out, and larger
+JSON is shown as text."""
 
 CONTENT_BYTES, JSON_VALUE_BYTES = 300, 80
 """About the memory of a `Content` without its text, and of one value in parsed JSON."""
@@ -33,12 +36,14 @@ SchemaId = int | str | None
 
 
 class Decoded(NamedTuple):
-    """Data that names a schema.  `text` is its JSON; None if it cannot be decoded, and `note` says why."""
+    """The result of decoding data that names a schema."""
 
     text: str | None = None
+    """The data as JSON, or None if it cannot be decoded."""
     kind: str = ""
     schema_id: SchemaId = None
     note: str = ""
+    """The reason why the data cannot be decoded."""
 
 
 Decode = Callable[[bytes, tuple[RecordHeader, ...], bool], Decoded | None]
@@ -46,18 +51,20 @@ Decode = Callable[[bytes, tuple[RecordHeader, ...], bool], Decoded | None]
 
 
 class Content:
-    """One key, value or header.  `data` is what a download gets, `size` the number of bytes in the log.
-    `original` has those bytes if `data` is their decoded form, and no mask forbids it."""
+    """One key, value, header name or header value, as the console shows it."""
 
     def __init__(
         self, data: bytes | None, text: str, size: int, kind: str = "", *, schema_id: SchemaId = None, note: str = ""
     ) -> None:
         self.data = data
+        """The bytes that a download gets, or None for null."""
         self.text = text
         self.size = size
+        """The number of bytes in the log."""
         self.schema_id = schema_id
         self.note = note
         self.original: bytes | None = None
+        """The bytes in the log, if `data` is their decoded form and no mask forbids showing them."""
         self._kind = kind
 
     @cached_property
@@ -67,7 +74,7 @@ class Content:
 
     @property
     def _values(self) -> int:
-        """At most how many values its JSON has."""
+        """An estimate from above of the number of values in its JSON. It is 0 for a short text."""
         return sum(map(self.text.count, ",[{")) if len(self.text) > CONTENT_BYTES else 0
 
     @property
@@ -99,8 +106,7 @@ class Content:
 
 
 class Message(NamedTuple):
-    """A record as a visitor may see it.  `complete` is False if it has more headers than these.  `outcome` is one
-    of `outcomes.OUTCOMES`, or empty."""
+    """A record as a visitor may see it."""
 
     partition: int
     offset: int
@@ -109,7 +115,9 @@ class Message(NamedTuple):
     value: Content
     headers: tuple[tuple[Content, Content], ...]
     complete: bool = True
+    """False if the record has more headers than these, or is too large to be shown."""
     outcome: str = ""
+    """The outcome of its transaction: a key of `outcomes.OUTCOMES`, or empty."""
 
     @property
     def weight(self) -> int:
@@ -121,14 +129,18 @@ class Message(NamedTuple):
 
 
 class Lens:
-    """`masks` are shell patterns for names of fields and headers, in any case.  `view` is one of `VIEWS`; masks
-    override it.  `undecoded` says why the last value that names a schema was not decoded."""
+    """A lens turns records into the messages that a visitor may see: it decodes them and applies the masks.
+
+    `masks` are shell patterns for the names of fields and headers, and ignore case. `view` is one of `VIEWS`. With
+    masks the view is always "auto".
+    """
 
     def __init__(self, masks: Sequence[str] = (), view: str = "auto", decode: Decode | None = None) -> None:
         self._secret = re.compile("|".join(map(fnmatch.translate, masks)), re.IGNORECASE).match if masks else None
         self._view = "auto" if masks else view
         self._decode = decode if self._view == "auto" else None
         self.undecoded = ""
+        """The reason for the latest failure to decode a value that names a schema."""
 
     def message(self, partition: int, record: Record) -> Message:
         if type(record) is Omitted:
@@ -144,20 +156,20 @@ class Lens:
     def content(self, data: bytes | None, headers: tuple[RecordHeader, ...] = (), key: bool = False) -> Content:
         decoded = self._decode(data, headers, key) if data and self._decode else None
         if data and decoded and decoded.text is not None:
-            found = _derived(decoded.text, len(data), decoded.kind, decoded.schema_id)
-            found.original = None if self._secret else data  # It may have fields that the schema does not decode.
-            return self._masked(found)
-        found = self._plain(data)
+            content = _derived(decoded.text, len(data), decoded.kind, decoded.schema_id)
+            content.original = None if self._secret else data  # It may have fields that the schema does not decode.
+            return self._masked(content)
+        content = self._plain(data)
         if decoded:
-            found.note = decoded.note
+            content.note = decoded.note
             self.undecoded = self.undecoded if key else decoded.note
-        return self._masked(found)
+        return self._masked(content)
 
     def _header(self, name: bytes, value: bytes | None) -> tuple[Content, Content]:
-        named = Content(name, name.decode(errors="replace"), len(name), "text")
-        if self._secret and self._secret(named.text):
-            return named, _derived(MASK, len(value or b""), "text")
-        return named, self._masked(self._plain(value))
+        header_name = Content(name, name.decode(errors="replace"), len(name), "text")
+        if self._secret and self._secret(header_name.text):
+            return header_name, _derived(MASK, len(value or b""), "text")
+        return header_name, self._masked(self._plain(value))
 
     def _plain(self, data: bytes | None) -> Content:
         if not data:
@@ -188,8 +200,8 @@ def _derived(text: str, size: int, kind: str, schema_id: SchemaId = None) -> Con
 def hex_dump(data: bytes) -> str:
     """Offsets, bytes and ASCII, as `hexdump -C` prints them."""
     lines = []
-    for at in range(0, len(data), ROW_BYTES):
-        row = data[at : at + ROW_BYTES]
-        letters = "".join(chr(byte) if 32 <= byte < 127 else "." for byte in row)
-        lines.append(f"{at:08x}  {row.hex(' '):<47}  {letters}")
+    for offset in range(0, len(data), ROW_BYTES):
+        chunk = data[offset : offset + ROW_BYTES]
+        letters = "".join(chr(byte) if 32 <= byte < 127 else "." for byte in chunk)
+        lines.append(f"{offset:08x}  {chunk.hex(' '):<47}  {letters}")
     return "\n".join(lines)

@@ -1,7 +1,6 @@
-"""Messages as the lines of a file: JSON lines or CSV.
+"""This module formats messages for a download, as JSON lines or as CSV.
 
-Knows: both formats.  Does not know: which messages are wanted.
-Invariant: no cell of a CSV file is a formula for a spreadsheet.
+Invariant: a spreadsheet takes no cell of a CSV file for a formula.
 """
 
 import csv
@@ -21,32 +20,44 @@ CSV_HEAD = "\ufefftopic,partition,offset,time_utc,key,key_type,value,value_type,
 """Without the byte order mark, Excel does not read UTF-8."""
 
 FORMULA = ("=", "+", "-", "@", "＝", "＋", "－", "＠")
+"""The characters with which a formula begins in a spreadsheet."""
 
 
 def json_lines(topic: str, messages: Iterable[Message]) -> bytes:
-    """In the format that `odradek consume` writes and `odradek produce` reads.  A key or value that was decoded with
-    a schema is there twice: as JSON, and with the bytes that are produced again."""
+    """Return the messages in the format that `odradek consume` writes and `odradek produce` reads.
+
+    A key or value that was decoded with a schema appears twice: as JSON, and as the original bytes for producing it
+    again.
+    """
     lines = []
-    for one in messages:
-        headers = tuple((name.data or b"", value.data) for name, value in one.headers)
-        record = Record(one.offset, one.timestamp, one.key.data, one.value.data, headers)
+    for message in messages:
+        headers = tuple((name.data or b"", value.data) for name, value in message.headers)
+        record = Record(message.offset, message.timestamp, message.key.data, message.value.data, headers)
         originals = {
-            name: part.original for name, part in (("key", one.key), ("value", one.value)) if part.is_substitute
+            name: part.original for name, part in (("key", message.key), ("value", message.value)) if part.is_substitute
         }
-        if not one.complete:
+        if not message.complete:
             originals["value"] = None
-        lines.append(record_line(TopicPartition(topic, one.partition), record, originals))
+        lines.append(record_line(TopicPartition(topic, message.partition), record, originals))
     return b"".join(lines)
 
 
 def csv_lines(topic: str, messages: Iterable[Message]) -> bytes:
-    """Rows for `CSV_HEAD`.  Binary data is in base64.  All text is quoted: some spreadsheets also split at `;`."""
+    """Return the messages as CSV rows with the columns of `CSV_HEAD`. Binary data is in base64. All text is quoted,
+    because some spreadsheets also split at `;`."""
     out = io.StringIO()
     writer = csv.writer(out, quoting=csv.QUOTE_NONNUMERIC)
-    for one in messages:
-        headers = json.dumps([[name.text, _text(value)] for name, value in one.headers], ensure_ascii=False)
-        texts = (moment(one.timestamp, UTC), _text(one.key), one.key.kind, _text(one.value), one.value.kind, headers)
-        writer.writerow((_cell(topic), one.partition, one.offset, *(_cell(text or "") for text in texts)))
+    for message in messages:
+        headers = json.dumps([[name.text, _text(value)] for name, value in message.headers], ensure_ascii=False)
+        texts = (
+            moment(message.timestamp, UTC),
+            _text(message.key),
+            message.key.kind,
+            _text(message.value),
+            message.value.kind,
+            headers,
+        )
+        writer.writerow((_cell(topic), message.partition, message.offset, *(_cell(text or "") for text in texts)))
     return out.getvalue().encode(errors="backslashreplace")
 
 

@@ -1,7 +1,8 @@
-"""The filter over messages: a text to find, or conditions.
+"""This module compiles the filter of a message search, which is either a text to find or conditions on fields.
 
-Knows: the grammar below.  Does not know: where messages come from.
-Invariant: a filter is never run as code or as a regular expression; its time is linear in the size of a message.
+Invariant: a filter is never run as code or as a regular expression. Its time is linear in the size of a message.
+
+The grammar is:
 
     filter    = text | '"' text '"' | all ("or" all)*
     all       = condition ("and" condition)*
@@ -43,13 +44,16 @@ Step = str | int | None
 
 
 class Condition(NamedTuple):
-    """Without a `sign` it holds if the path exists.  `word` is the literal as text, `literal` as a value of JSON."""
+    """One condition of a filter: a path into a message, and optionally a comparison with a literal."""
 
     root: str
     steps: tuple[Step, ...]
     sign: str = ""
+    """The operator. Without an operator, the condition holds if the path exists."""
     word: str = ""
+    """The literal as text."""
     literal: Any = None
+    """The literal as a JSON value."""
 
     def holds(self, message: Message) -> bool:
         steps = self.steps
@@ -81,7 +85,8 @@ class Condition(NamedTuple):
 
 
 def compiled(text: str) -> Filter | None:
-    """None for an empty filter.  Raises `Rejected`."""
+    """Return the predicate for the text of a filter, or None if the text is empty. Raises `Rejected` if it is
+    invalid."""
     text = text.strip()
     if len(text) > LENGTH_MAX:
         raise Rejected(f"The filter has {len(text):,} characters: use at most {LENGTH_MAX}.")
@@ -89,7 +94,9 @@ def compiled(text: str) -> Filter | None:
         return None
     if BEGINS.match(text):
         alternatives = _alternatives(text)
-        return lambda message: any(all(one.holds(message) for one in conditions) for conditions in alternatives)
+        return lambda message: any(
+            all(condition.holds(message) for condition in conditions) for conditions in alternatives
+        )
     folded = (_unquoted(text) if re.fullmatch(QUOTED, text) else text).casefold()
     return lambda message: (
         message.value.contains(folded)
@@ -99,7 +106,7 @@ def compiled(text: str) -> Filter | None:
 
 
 def _alternatives(text: str) -> list[list[Condition]]:
-    found: list[list[Condition]] = [[]]
+    alternatives: list[list[Condition]] = [[]]
     at = 0
     while root := ROOT.match(text, at):
         at = root.end()
@@ -113,13 +120,13 @@ def _alternatives(text: str) -> list[list[Condition]]:
             sign, word = comparison.groups()
             condition = condition._replace(sign=sign, word=_unquoted(word), literal=parsed(word))
             at = comparison.end()
-        found[-1].append(condition)
+        alternatives[-1].append(condition)
         if at == len(text):
-            return found
+            return alternatives
         if not (joint := JOINT.match(text, at)):
             break
         if joint["or"]:
-            found.append([])
+            alternatives.append([])
         at = joint.end()
     raise Rejected(
         f"The filter is not valid from “{text[at : at + 30].strip()}” on. Write a condition such as $.total > 100, "

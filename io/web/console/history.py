@@ -1,8 +1,9 @@
-"""Rates, lag and free space over time, from the differences between readings.
+"""This module keeps the time series of the console: rates, consumer lag and free disk space.
 
-Knows: the previous reading.  Does not know: pages.
-Invariant: only what exists now has a series.  A rate compares like with like: a partition counts only if two readings
-in a row have it, in the same topic.
+A reading is one poll of the cluster's offsets. Rates are computed from the difference between two consecutive readings.
+
+Invariant: only what exists now has a series. A partition counts towards a rate only if two consecutive readings have
+it, with the same topic id.
 """
 
 from collections import Counter
@@ -27,17 +28,23 @@ K = TypeVar("K")
 
 
 class History:
-    """Rates are records per second.  `consumed` is the progress of committed offsets in the topics that `produced`
-    counts, without records that were deleted unread; `bytes_in` is estimated from the
-    average size of the stored records."""
+    """The time series of one cluster.
+
+    `produced` and `consumed` are in records per second, and leave out internal topics. `consumed` is the progress of
+    committed offsets, without records that were deleted unread. `bytes_in` is estimated from the average size of the
+    stored records.
+    """
 
     def __init__(self) -> None:
         self.produced, self.consumed, self.bytes_in = Series(), Series(), Series()
         self.topics: dict[str, Series] = {}
+        """The records produced per second, by topic."""
         self.lags: dict[str, Series] = {}
+        """The lag of each group."""
         self._counted: dict[str, tuple[int, int]] = {}
         """For each group a hash of the partitions in its lag, and for how many readings they have been the same."""
         self.free: dict[tuple[int, str], Series] = {}
+        """The usable bytes of each log directory, by node id and path."""
         self._totals = Series(SLOW_POINTS)
         self._total = 0
         self._slow_at = 0.0
@@ -50,7 +57,9 @@ class History:
         at = report.reading.at_ms / 1000
         self.lags = _continued(self.lags, at, {name: group.lag for name, group in report.groups.items()})
         counted = {
-            name: hash(tuple((place, one.committed) for place, one in group.partitions.items()))
+            name: hash(
+                tuple((partition, partition_lag.committed) for partition, partition_lag in group.partitions.items())
+            )
             for name, group in report.groups.items()
         }
         old = self._counted
@@ -62,7 +71,12 @@ class History:
         if at >= self._slow_at + SLOW_S:
             self._slow_at = at
             self._totals.add(at, self._total)
-            free = {(node, one.path): one.usable for node, some in dirs.items() for one in some if one.usable >= 0}
+            free = {
+                (node, directory.path): directory.usable
+                for node, directories in dirs.items()
+                for directory in directories
+                if directory.usable >= 0
+            }
             self.free = _continued(self.free, at, free)
 
     def trend(self, group: str) -> float | None:
@@ -71,7 +85,7 @@ class History:
         return lags.slope(min(WINDOW, counted[1])) if lags and counted else None
 
     def yesterday(self, now: float) -> float | None:
-        """`last_hour` a day ago."""
+        """Return the records produced per second in the same hour one day earlier."""
         return self.last_hour(now - DAY_S)
 
     def last_hour(self, now: float) -> float | None:
@@ -82,11 +96,13 @@ class History:
     def _add_rates(self, before: Reading, now: Reading, sizes: Mapping[TopicPartition, Mapping[int, int]]) -> None:
         at, seconds = now.at_ms / 1000, (now.at_ms - before.at_ms) / 1000
         topics = now.cluster.topics
-        same = {name for name, old in before.cluster.topics.items() if name in topics and topics[name].id == old.id}
+        same_topics = {
+            name for name, old in before.cluster.topics.items() if name in topics and topics[name].id == old.id
+        }
         added: Counter[str] = Counter()
         size = 0.0
         for place, end in now.ends.items():
-            count = max(0, end - before.ends.get(place, end)) if place.topic in same else 0
+            count = max(0, end - before.ends.get(place, end)) if place.topic in same_topics else 0
             added[place.topic] += count
             if count and place in sizes and not topics[place.topic].internal:
                 size += count * max(sizes[place].values()) / max(count, end - now.starts.get(place, 0))
@@ -95,7 +111,7 @@ class History:
             max(0, offset - max(before.commits.get(group, {}).get(place, offset), before.starts.get(place, 0)))
             for group, offsets in now.commits.items()
             for place, offset in offsets.items()
-            if place.topic in same and not topics[place.topic].internal
+            if place.topic in same_topics and not topics[place.topic].internal
         )
         self._total += produced
         self.topics = _continued(self.topics, at, {name: added[name] / seconds for name in topics})
@@ -106,7 +122,7 @@ class History:
 
 
 def _continued(old: Mapping[K, Series], at: float, values: Mapping[K, float]) -> dict[K, Series]:
-    found = {name: old.get(name) or Series() for name in values}
+    series = {name: old.get(name) or Series() for name in values}
     for name, value in values.items():
-        found[name].add(at, value)
-    return found
+        series[name].add(at, value)
+    return series

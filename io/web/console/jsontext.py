@@ -1,6 +1,6 @@
-"""JSON as text: parsed, indented, masked and split into tokens for colours.
+"""This module works on JSON as text: it parses, indents and masks it, and splits it into tokens for syntax
+highlighting.
 
-Knows: the tokens of JSON.  Does not know: records, HTML.
 Invariant: a token that is kept is not changed, so long numbers, `1.10` and repeated names stay as they were written.
 """
 
@@ -12,6 +12,7 @@ from typing import Any
 
 MASK = "••••••"
 INVALID = object()
+"""The result of `parsed` for a text that is not JSON."""
 INDENTS_MAX = 24
 
 TOKEN = re.compile(r'(?P<string>"(?:[^"\\]++|\\.)*+"?)(?P<name>\s*+:)?|(?P<mark>[][{},])|(?P<atom>[^][{},"\s]++)')
@@ -40,51 +41,51 @@ def parsed(text: str) -> Any:
 def indented(text: str) -> str:
     """JSON, or a first part of it, with one value on each line."""
     parts: list[str] = []
-    depth, before = 0, ""
-    for found in TOKEN.finditer(text):
-        token = found[0]
-        closes, opened = token in ("}", "]"), before in ("{", "[")
+    depth, previous = 0, ""
+    for token_match in TOKEN.finditer(text):
+        token = token_match[0]
+        closes, opened = token in ("}", "]"), previous in ("{", "[")
         depth += opened - closes
-        if closes != opened or before == ",":
+        if closes != opened or previous == ",":
             parts.append("\n" + "  " * min(depth, INDENTS_MAX))
-        parts.append(f"{found['string']}: " if found["name"] else token)
-        before = token
+        parts.append(f"{token_match['string']}: " if token_match["name"] else token)
+        previous = token
     return "".join(parts)
 
 
 def coloured(text: str) -> Iterator[tuple[str, str]]:
     """(kind, piece) for the whole text; the kind is "name", "string", "atom" or ""."""
-    at = 0
-    for found in TOKEN.finditer(text):
-        if not found["mark"]:
-            yield "", text[at : found.start()]
-            yield found.lastgroup or "", found[0]
-            at = found.end()
-    yield "", text[at:]
+    position = 0
+    for token in TOKEN.finditer(text):
+        if not token["mark"]:
+            yield "", text[position : token.start()]
+            yield token.lastgroup or "", token[0]
+            position = token.end()
+    yield "", text[position:]
 
 
 def masked(text: str, secret: Callable[[str], object], inside: int = 0) -> str:
     """Valid JSON with `MASK` as the value of each secret field, at any depth, also in JSON that is inside a string or a
     name.  `inside` counts the strings around the text."""
     parts: list[str] = []
-    at = 0
+    position = 0
     tokens = TOKEN.finditer(text)
-    for found in tokens:
-        string = found["string"] or ""
+    for token in tokens:
+        string = token["string"] or ""
         if "\\" in string or "'" in string:  # Without a quote in it, a string has no field.
             inner = json.loads(string)
             if (safe := _masked_string(inner, secret, inside + 1)) != inner:
-                parts += [text[at : found.start()], json.dumps(safe, ensure_ascii=False)]
-                at = found.end("string")
-        if found["name"] and secret(json.loads(string)):
+                parts += [text[position : token.start()], json.dumps(safe, ensure_ascii=False)]
+                position = token.end("string")
+        if token["name"] and secret(json.loads(string)):
             first = last = next(tokens)
             depth = NESTING.get(first[0], 0)
             while depth:
                 last = next(tokens)
                 depth += NESTING.get(last[0], 0)
-            parts += [text[at : first.start()], f'"{MASK}"']
-            at = last.end()
-    return "".join([*parts, text[at:]])
+            parts += [text[position : first.start()], f'"{MASK}"']
+            position = last.end()
+    return "".join([*parts, text[position:]])
 
 
 def _masked_string(text: str, secret: Callable[[str], object], inside: int) -> str:
@@ -103,7 +104,7 @@ def may_have_fields(text: str, secret: Callable[[str], object]) -> bool:
 
 def _names_a_secret(text: str, secret: Callable[[str], object]) -> bool:
     for _ in range(STRINGS_DEEP_MAX):
-        if ":" in text and any(secret(one[1] or one[2] or "") for one in _NAME.finditer(text)):
+        if ":" in text and any(secret(name[1] or name[2] or "") for name in _NAME.finditer(text)):
             return True
         text, escapes = _ESCAPE.subn(_character, text)
         if not escapes:

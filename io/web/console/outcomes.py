@@ -1,8 +1,11 @@
-"""Which messages of a page a consumer with `read_committed` does not get, and why.
+"""This module finds out which messages of a page a consumer with `read_committed` does not get, and why.
 
-Knows: the batches of transactions that a search has read.  Does not know: how a page shows the result.
-Invariant: a message is "aborted" only if the broker leaves it out for such a consumer.  A search that meets no
-transaction costs no request.
+A search records the transactional batches that it reads. Offsets below the last stable offset are then fetched again
+with `read_committed`: a batch that this fetch leaves out was aborted. Later offsets are compared with the open
+transactions that DescribeProducers reports.
+
+Invariant: a message is "aborted" only if it is left out for such a consumer. A search that meets no transaction costs
+no request.
 """
 
 from bisect import bisect_right
@@ -26,7 +29,8 @@ OUTCOMES = {
 
 
 class Outcomes:
-    """`note` gets each batch that is read, and `mark` then sets the outcomes of messages."""
+    """The outcomes of the transactions that one search meets. Call `note` for each batch that is read, and then `mark`
+    to set the outcomes of the messages."""
 
     def __init__(self, topic: str) -> None:
         self._topic = topic
@@ -38,44 +42,55 @@ class Outcomes:
             self._batches[partition][header.base_offset] = header.next_offset, header.producer_id
 
     def mark(self, client: Client, messages: list[Message]) -> list[Message]:
-        found: dict[int, dict[int, str]] = {}
-        for number in sorted(self._batches):
-            if producers := self._producers(number, (one.offset for one in messages if one.partition == number)):
+        outcomes: dict[int, dict[int, str]] = {}
+        for partition in sorted(self._batches):
+            if producers := self._producers(
+                partition, (message.offset for message in messages if message.partition == partition)
+            ):
                 try:
-                    found[number] = _outcomes(client, TopicPartition(self._topic, number), producers)
+                    outcomes[partition] = _outcomes(client, TopicPartition(self._topic, partition), producers)
                 except ClientError:
-                    found[number] = dict.fromkeys(producers, UNKNOWN)
-        return [one._replace(outcome=found.get(one.partition, {}).get(one.offset, "")) for one in messages]
+                    outcomes[partition] = dict.fromkeys(producers, UNKNOWN)
+        return [
+            message._replace(outcome=outcomes.get(message.partition, {}).get(message.offset, ""))
+            for message in messages
+        ]
 
     def _producers(self, partition: int, offsets: Iterable[int]) -> dict[int, int]:
         """The producer of each offset that is part of a transaction."""
         batches = self._batches[partition]
-        firsts = sorted(batches)
-        found = {}
+        base_offsets = sorted(batches)
+        producers = {}
         for offset in offsets:
-            if index := bisect_right(firsts, offset):
-                after, producer = batches[firsts[index - 1]]
-                if offset < after:
-                    found[offset] = producer
-        return found
+            if index := bisect_right(base_offsets, offset):
+                next_offset, producer = batches[base_offsets[index - 1]]
+                if offset < next_offset:
+                    producers[offset] = producer
+        return producers
 
 
 def _outcomes(client: Client, place: TopicPartition, producers: dict[int, int]) -> dict[int, str]:
-    stable = offsets_at(client, {place: LATEST}, committed=True)[place]
-    found = _decided(client, place, sorted(offset for offset in producers if offset < stable))
-    if later := [offset for offset in producers if offset >= stable]:
+    last_stable_offset = offsets_at(client, {place: LATEST}, committed=True)[place]
+    outcomes = _decided(client, place, sorted(offset for offset in producers if offset < last_stable_offset))
+    if later := [offset for offset in producers if offset >= last_stable_offset]:
         active = producers_by_partition(client, [place]).succeeded.get(place, [])
-        starts = {one.producer_id: one.start_offset for one in active if one.start_offset is not None}
-        found |= {offset: OPEN if 0 <= starts.get(producers[offset], -1) <= offset else UNKNOWN for offset in later}
-    return found
+        starts = {
+            producer.producer_id: producer.start_offset for producer in active if producer.start_offset is not None
+        }
+        outcomes |= {offset: OPEN if 0 <= starts.get(producers[offset], -1) <= offset else UNKNOWN for offset in later}
+    return outcomes
 
 
 def _decided(client: Client, place: TopicPartition, offsets: list[int]) -> dict[int, str]:
-    """Fetch as a consumer of committed records does, without unpacking.  The offsets are in order."""
+    """Return the outcomes of those `offsets` that are aborted or unknown. The offsets are sorted, and below the last
+    stable offset.
+
+    It fetches as a consumer with `read_committed` does, without unpacking the batches.
+    """
     kept: list[Header] = []
     positions = {place: -1}
     fetcher = Fetcher(client, positions, committed=True, wait_ms=0, raw=lambda _, some: kept.extend(map(parse, some)))
-    found = {}
+    outcomes = {}
     for offset in offsets:
         if offset >= positions[place]:
             kept.clear()
@@ -84,7 +99,7 @@ def _decided(client: Client, place: TopicPartition, offsets: list[int]) -> dict[
             while positions[place] == offset and place not in fetcher.ends:
                 fetcher.poll()
         if fetcher.skipped or positions[place] <= offset:
-            found[offset] = UNKNOWN
-        elif not any(one.base_offset <= offset < one.next_offset for one in kept):
-            found[offset] = ABORTED
-    return found
+            outcomes[offset] = UNKNOWN
+        elif not any(header.base_offset <= offset < header.next_offset for header in kept):
+            outcomes[offset] = ABORTED
+    return outcomes

@@ -1,8 +1,12 @@
-"""One page of the messages of a topic, newest or oldest first.
+"""This module finds one page of the messages of a topic, newest or oldest first.
 
-Knows: ranges of offsets, and when to stop.  Does not know: what a filter means, how a page looks.
-Invariant: a matching record is on the page or in the ranges that are left, never in both: a search that continues
-misses nothing and repeats nothing.  Sizes are those in memory, not in the log.
+Each partition is read in windows, which are short ranges of offsets. The matches of all partitions are merged by
+timestamp. A search ends when its page is full, when its ranges are exhausted, or at `SEARCH_S` or `RECORDS_MAX`. It
+returns the unread ranges, from which the next page continues. The limits of pages and windows count bytes in memory,
+not in the log.
+
+Invariant: a matching record is on the page or in the ranges that are left, never in both. So a search that continues
+misses nothing and repeats nothing.
 """
 
 import heapq
@@ -32,62 +36,73 @@ Ranges = Mapping[int, range]
 """Offsets, by partition."""
 
 Windows = dict[int, tuple[list[Record], range]]
-"""By partition: records in the order of the log, and the offsets that they are all records of."""
+"""For each partition: records in the order of the log, and the range of offsets that they cover completely."""
 
 
 class Search(NamedTuple):
-    """`record_bytes` estimates the size of a record; it only decides how much the first read asks for."""
+    """The parameters of a search."""
 
     lens: Lens
     backward: bool
     limit: int
+    """The largest number of messages on a page."""
     wanted: Filter | None = None
+    """The filter, or None for all messages."""
     record_bytes: int = 1000
+    """The estimated size of a record. It only decides how many offsets the first read requests."""
 
 
 class Found(NamedTuple):
-    """`stopped`: a bound on time or records ended the search, not a full page or the end of the ranges."""
+    """The result of a search: one page of messages, and the offsets that are left."""
 
     messages: list[Message]
     left: dict[int, range]
     stopped: bool
+    """True if the limit on time or on records ended the search, rather than a full page or the end of the ranges."""
 
 
 class _Lane:
-    """One partition: its messages on the page, and its unread offsets.  `closed`: it has more than the page takes."""
+    """The state of a search in one partition."""
 
     def __init__(self, number: int, left: range, search: Search, share: int) -> None:
         self.number = number
         self.left = left
+        """The offsets that are still unread."""
         self.search = search
         self.hits: list[Message] = []
+        """The matching messages that are candidates for the page."""
         self.closed = False
+        """True if the partition has more matches than the page takes."""
         self.reached_ms: int | None = None
+        """The timestamp of the last record that was examined."""
         self.step = max(1, min(share, PARTITION_BYTES_MAX // max(1, search.record_bytes)))
+        """The number of offsets in the next window."""
 
     def window(self) -> range:
         return self.left[-self.step :] if self.search.backward else self.left[: self.step]
 
     def take(self, records: list[Record], covered: range, by: float) -> None:
-        """Look at the records of a window: at least one, and none after the time `by` or a window's worth of hits."""
+        """Filter the records of a window. At least one record is examined; the rest stays unread once the monotonic
+        time `by` has passed, or the matches take `WINDOW_BYTES_MAX`."""
         search = self.search
         self._continue_at(covered.start if search.backward else covered.stop)
         size = max(sum(map(_size, records)), sum(map(weight, records)) * 2 * PARTITION_BYTES_MAX // WINDOW_BYTES_MAX)
         self.step = max(1, min(self.step * GROWTH, len(covered) * PARTITION_BYTES_MAX // (size + 1)))
-        room = WINDOW_BYTES_MAX
+        budget = WINDOW_BYTES_MAX
         for record in reversed(records) if search.backward else records:
             self.reached_ms = record.timestamp
             message = search.lens.message(self.number, record)
             if search.wanted is None or search.wanted(message):
                 self.hits.append(message)
-                room -= message.weight
+                budget -= message.weight
                 if len(self.hits) > search.limit:
                     return  # `keep` follows, and gives the other offsets back.
-            if room <= 0 or monotonic() >= by:
+            if budget <= 0 or monotonic() >= by:
                 self._continue_at(record.offset + (not search.backward))
                 return
 
     def keep(self, count: int) -> None:
+        """Keep the first `count` matches, and return the offsets of the others to the unread range."""
         if count < len(self.hits):
             self._continue_at(self.hits[count].offset + self.search.backward)
             self.closed = True
@@ -104,28 +119,29 @@ class _Lane:
 
 
 def find(read: Callable[[Ranges, bool], Windows], ranges: Ranges, search: Search) -> Found:
-    """Partitions are merged by time; each stays in the order of its offsets.  `read` is `windows` for a topic."""
+    """Find one page of messages in `ranges`. Partitions are merged by timestamp, and each stays in the order of its
+    offsets. `read` is the function `windows`, bound to a topic."""
     share = min(search.limit, 2 + 2 * search.limit // max(1, len(ranges)))
     lanes = [_Lane(number, left, search, share) for number, left in ranges.items()]
     waiting = deque(lane for lane in lanes if lane.left)
     page: list[Message] = []
-    looked, by = 0, monotonic() + SEARCH_S
+    examined, deadline = 0, monotonic() + SEARCH_S
     while waiting:
-        turn = [waiting.popleft() for _ in range(min(len(waiting), PARTITIONS_AT_ONCE))]
+        current = [waiting.popleft() for _ in range(min(len(waiting), PARTITIONS_AT_ONCE))]
         try:
-            got = read({lane.number: lane.window() for lane in turn}, search.backward)
+            fetched = read({lane.number: lane.window() for lane in current}, search.backward)
         except TimedOut:
             if all(lane.left == ranges[lane.number] for lane in lanes):
                 raise
-            waiting.extend(turn)
+            waiting.extend(current)
             break
-        for lane in turn:
-            lane.take(*got[lane.number], by)
-            looked += len(got[lane.number][0])
+        for lane in current:
+            lane.take(*fetched[lane.number], deadline)
+            examined += len(fetched[lane.number][0])
         page, full = _merged([lane for lane in lanes if lane.hits], search)
-        unread = [lane for lane in (*waiting, *turn) if lane.left and not lane.closed]
+        unread = [lane for lane in (*waiting, *current) if lane.left and not lane.closed]
         waiting = deque(lane for lane in unread if not (full and lane.is_beyond(page[-1])))
-        if looked >= RECORDS_MAX or monotonic() >= by:
+        if examined >= RECORDS_MAX or monotonic() >= deadline:
             break
     return Found(page, {lane.number: lane.left for lane in lanes}, bool(waiting))
 
@@ -153,8 +169,8 @@ def windows(
     backward: bool,
     note: Callable[[int, Header], None] | None = None,
 ) -> Windows:
-    """A first part of each range, or with `backward` a last part.  It never waits for new records.  `note` gets the
-    partition and the header of each batch."""
+    """Fetch a first part of each range, or with `backward` a last part. It never waits for new records. `note` is
+    called with the partition and the header of each batch."""
     positions = {TopicPartition(topic, number): offsets.start for number, offsets in wanted.items()}
     found = {number: _Window(offsets, backward) for number, offsets in wanted.items()}
 
@@ -185,7 +201,7 @@ def windows(
 
 
 class _Window:
-    """All records of the offsets `covered`.  If they take too much memory, it covers fewer offsets."""
+    """A window holds all records of the offsets `covered`. If they take too much memory, that range shrinks."""
 
     def __init__(self, covered: range, backward: bool) -> None:
         self.records: list[Record] = []

@@ -1,7 +1,6 @@
-"""Values over time, and their lines in a chart.
+"""This module stores time series, and turns them into the lines of a chart.
 
-Knows: points.  Does not know: what is measured.
-Invariant: a series keeps a fixed number of points, 16 bytes each.
+Invariant: a series keeps at most a fixed number of points, of 16 bytes each.
 """
 
 import math
@@ -16,7 +15,8 @@ Point = tuple[float, float]
 
 
 class Series:
-    """One thread adds, others read: a change replaces the array."""
+    """A time series that keeps its newest `most` points. One thread adds points while others read, which is safe
+    because each change replaces the array."""
 
     __slots__ = ("_flat", "_most")
 
@@ -32,7 +32,7 @@ class Series:
         return self._flat[-1] if self._flat else None
 
     def points(self, most: int = 0) -> list[Point]:
-        """The newest points, oldest first; 0: all."""
+        """Return the newest `most` points, oldest first, or all points if `most` is 0."""
         flat = self._flat[-2 * most :]
         return list(zip(flat[::2], flat[1::2], strict=True))
 
@@ -45,18 +45,20 @@ class Series:
 
 
 class Chart(NamedTuple):
-    """Lines as the `points` of SVG in a box of 100 by 100, with 0 at the bottom and `top` at the top."""
+    """The lines of a chart, as SVG `points` attributes in a box of 100 by 100."""
 
     lines: list[str]
     peak: float
+    """The largest value of all lines."""
     top: float
+    """The value at the top of the box. The bottom is 0."""
     first_ms: int
     last_ms: int
 
 
 def chart(series: Sequence[Series | None], most: int = 0) -> Chart | None:
-    """None until each series has two points."""
-    lines = [one.points(most) if one else [] for one in series]
+    """Return the chart of the newest `most` points of these series, or None until each series has two points."""
+    lines = [single_series.points(most) if single_series else [] for single_series in series]
     if min(map(len, lines)) < 2:
         return None
     first, last = min(line[0][0] for line in lines), max(line[-1][0] for line in lines)

@@ -1,7 +1,8 @@
-"""The state of a cluster as the rows that pages show.
+"""A snapshot is the state of a cluster at one time, as the table rows that the pages of the console show.
 
-Knows: sums.  Does not know: how a cluster is read, what counts as broken (`tools.health`).
-Invariant: a number that the cluster did not report is None.  All sums are made here, so no page walks over all
+This module only aggregates what was read elsewhere. `tools.health` decides what counts as broken.
+
+Invariant: a number that the cluster did not report is None. All sums are computed here, so no page iterates over all
 partitions.
 """
 
@@ -36,10 +37,14 @@ TROUBLE_OF = {
 TREND_POINTS_MIN = 4
 
 Sizes = Mapping[TopicPartition, Mapping[int, int]]
+"""The size in bytes of each replica, by partition and node id."""
 
 
 class PartitionRow(NamedTuple):
+    """The table row of one partition."""
+
     name: str
+    """The name of the topic."""
     number: int
     leader: int
     replicas: tuple[int, ...]
@@ -48,6 +53,7 @@ class PartitionRow(NamedTuple):
     end: int | None
     size: int | None
     trouble: str
+    """One of `TROUBLES`, or empty."""
     remote: int | None = None
     """Bytes in the bucket, if it is tiered."""
 
@@ -57,56 +63,65 @@ class PartitionRow(NamedTuple):
 
 
 class TopicRow(NamedTuple):
-    """`size` is that of one replica of each partition; `lag` that of its slowest group."""
+    """The table row of one topic."""
 
     name: str
     internal: bool
     partitions: list[PartitionRow]
     width: int
+    """The number of partitions."""
     records: int | None
     size: int | None
+    """The size in bytes, counting the largest replica of each partition."""
     rate: float | None
     rates: Series | None
     groups: Sequence[str]
     lag: int | None
+    """The lag of the topic's slowest group."""
     trouble: str
     remote: int | None = None
 
 
 class GroupRow(NamedTuple):
-    """`status` is that of its worst partition, None while it is too early to tell; `trend` the change of its lag per
-    second."""
+    """The table row of one group."""
 
     name: str
     state: str
     members: int
     status: Status | None
+    """The status of the group's worst partition, or None while it is too early to judge."""
     lag: int | None
     seconds: float | None
     trend: float | None
+    """The change of the group's lag per second."""
     lags: Series | None
     detail: GroupLag
     is_current: bool = True
-    """False if its coordinator or one of its partitions could not be read: its figures are those of an earlier time."""
+    """False if the group's coordinator or one of its partitions could not be read. The numbers are then those of an
+    earlier time."""
 
 
 class DiskRow(NamedTuple):
-    """`used` is the share of its file system; `size` what its logs take."""
+    """The table row of one log directory."""
 
     node: int
     path: str
     failed: bool
     size: int
+    """The bytes that the logs in the directory take."""
     free: int
     used: float | None
+    """The fraction of the file system that is in use."""
     full_in_s: float | None
 
 
 class NodeRow(NamedTuple):
-    """`known` is None for a broker that only partitions still name."""
+    """The table row of one node."""
 
     id: int
     known: Node | None
+    """The cluster's description of the node, or None for a broker that only the replica lists of partitions still
+    name."""
     up: bool | None
     """None while the cluster cannot be read."""
     leaders: int
@@ -115,21 +130,23 @@ class NodeRow(NamedTuple):
 
 
 class MoveRow(NamedTuple):
-    """`done` is the share of the bytes that the slowest new replica has."""
+    """The table row of one partition reassignment."""
 
     place: TopicPartition
     move: Move
     size: int | None
     done: float | None
+    """The fraction of the partition's bytes that the slowest new replica has."""
 
 
 @frozen(kw_only=True)
 class Snapshot:
-    """`at` is in seconds since 1970, 0 before the first reading.  `failure` says why there is no newer snapshot,
-    `problems` which parts of this one are missing."""
+    """The state of a cluster at one time."""
 
     at: float = 0.0
+    """The time of the reading in seconds since 1970, or 0 before the first reading."""
     failure: str = ""
+    """The reason why there is no newer snapshot, or empty."""
     report: Report | None = None
     described: Described | None = None
     topics: dict[str, TopicRow] = Factory(dict)
@@ -138,20 +155,21 @@ class Snapshot:
     moves: Sequence[MoveRow] = ()
     troubled: Sequence[PartitionRow] = ()
     problems: Sequence[str] = ()
+    """Descriptions of the parts of this snapshot that are missing."""
     mirrors: Sequence[Standing] = ()
 
 
 def snapshot_of(report: Report, survey: Survey, sizes: Sizes, history: History) -> Snapshot:
     lags: dict[str, Counter[str]] = {}
     for name, group in report.groups.items():
-        for place, one in group.partitions.items():
-            lags.setdefault(place.topic, Counter())[name] += one.lag
+        for place, partition_lag in group.partitions.items():
+            lags.setdefault(place.topic, Counter())[name] += partition_lag.lag
     topics = {
         name: _topic(topic, _partitions(topic, report, survey, sizes), history.topics.get(name), lags.get(name, {}))
         for name, topic in sorted(report.reading.cluster.topics.items())
     }
-    partitions = [one for topic in topics.values() for one in topic.partitions]
-    troubled = sorted((one for one in partitions if one.trouble), key=lambda one: TROUBLES.index(one.trouble))
+    partitions = [row for topic in topics.values() for row in topic.partitions]
+    troubled = sorted((row for row in partitions if row.trouble), key=lambda row: TROUBLES.index(row.trouble))
     nodes = _nodes(partitions, report, survey, history)
     return Snapshot(
         at=report.reading.at_ms / 1000,
@@ -171,17 +189,19 @@ def snapshot_of(report: Report, survey: Survey, sizes: Sizes, history: History) 
 
 
 def _partitions(topic: Topic, report: Report, survey: Survey, sizes: Sizes) -> list[PartitionRow]:
-    found = []
-    for one in topic.partitions:
-        place = TopicPartition(topic.name, one.number)
-        adding = survey.moves[place].adding if place in survey.moves else ()
-        kind = partition_trouble(one, adding, survey.isr_min.get(topic.name, 0))
+    rows = []
+    for partition in topic.partitions:
+        key = TopicPartition(topic.name, partition.number)
+        adding = survey.moves[key].adding if key in survey.moves else ()
+        kind = partition_trouble(partition, adding, survey.isr_min.get(topic.name, 0))
         trouble = "" if kind is None else TROUBLE_OF[kind]
-        size = max(sizes[place].values()) if place in sizes else None
-        start, end = report.reading.starts.get(place), report.reading.ends.get(place)
-        remote = survey.remote[place].bytes if place in survey.remote else None
-        found.append(PartitionRow(*place, one.leader, one.replicas, one.isr, start, end, size, trouble, remote))
-    return found
+        size = max(sizes[key].values()) if key in sizes else None
+        start, end = report.reading.starts.get(key), report.reading.ends.get(key)
+        remote = survey.remote[key].bytes if key in survey.remote else None
+        rows.append(
+            PartitionRow(*key, partition.leader, partition.replicas, partition.isr, start, end, size, trouble, remote)
+        )
+    return rows
 
 
 def _topic(topic: Topic, partitions: list[PartitionRow], rates: Series | None, lags: Mapping[str, int]) -> TopicRow:
@@ -190,19 +210,21 @@ def _topic(topic: Topic, partitions: list[PartitionRow], rates: Series | None, l
         internal=topic.internal or topic.name.startswith("_"),
         partitions=partitions,
         width=len(partitions),
-        records=total(one.records for one in partitions),
-        size=total(one.size for one in partitions),
+        records=total(partition.records for partition in partitions),
+        size=total(partition.size for partition in partitions),
         rate=rates.last if rates else None,
         rates=rates,
         groups=tuple(lags),
         lag=max(lags.values(), default=None),
-        trouble=min((one.trouble for one in partitions if one.trouble), key=TROUBLES.index, default=""),
-        remote=total(one.remote for one in partitions),
+        trouble=min(
+            (partition.trouble for partition in partitions if partition.trouble), key=TROUBLES.index, default=""
+        ),
+        remote=total(partition.remote for partition in partitions),
     )
 
 
 def total(numbers: Iterable[int | None]) -> int | None:
-    """The sum of those that are known, if any is."""
+    """Return the sum of the numbers that are not None, or None if there is no such number."""
     known = [number for number in numbers if number is not None]
     return sum(known) if known else None
 
@@ -216,19 +238,21 @@ def _group(one: GroupLag, report: Report, lags: Series | None, trend: float | No
 
 
 def verdict(one: PartitionLag) -> Status | None:
-    """None for a partition that is behind, and was not watched for long enough to call it OK."""
+    """Return the status of a partition, or None if it has lag and was not watched for long enough to call it OK."""
     return None if one.status == Status.OK and one.lag and one.window.complete < 1 else one.status
 
 
 def _nodes(partitions: list[PartitionRow], report: Report, survey: Survey, history: History) -> list[NodeRow]:
-    leaders = Counter(one.leader for one in partitions)
-    replicas = Counter(node for one in partitions for node in one.replicas)
+    leaders = Counter(partition.leader for partition in partitions)
+    replicas = Counter(node for partition in partitions for node in partition.replicas)
     live = report.reading.cluster.nodes
-    found = []
+    rows = []
     for node in sorted({*live, *survey.nodes, *replicas}):
-        disks = [_disk(node, one, history.free.get((node, one.path))) for one in survey.dirs.get(node, ())]
-        found.append(NodeRow(node, survey.nodes.get(node), node in live, leaders[node], replicas[node], disks))
-    return found
+        disks = [
+            _disk(node, directory, history.free.get((node, directory.path))) for directory in survey.dirs.get(node, ())
+        ]
+        rows.append(NodeRow(node, survey.nodes.get(node), node in live, leaders[node], replicas[node], disks))
+    return rows
 
 
 def _disk(node: int, one: LogDir, free: Series | None) -> DiskRow:

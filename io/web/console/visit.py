@@ -1,7 +1,7 @@
-"""One request to a page: its parameters, its visitor, and the ways to answer it.
+"""A visit is one HTTP request to a page of the console, with its parameters, its user, its cookies, and methods that
+build the response.
 
-Knows: queries, forms, cookies.  Does not know: any page.
-Invariant: a parameter is checked where it is read; an invalid one raises `Rejected` with its name.
+Invariant: a parameter is validated where it is read. An invalid parameter raises `Rejected` with its name.
 """
 
 import re
@@ -42,7 +42,7 @@ TOKEN, NOTICE, ZONE, THEME = "odradek_token", "odradek_notice", "odradek_zone", 
 INT32_MAX, INT64_MAX = 2**31 - 1, 2**63 - 1
 FIELDS_MAX = 50
 PAGE_S = 30.0
-"""For how long one page, or one part of a download, may ask the cluster and unpack records."""
+"""The time that one page, or one part of a download, may spend on requests to the cluster and on unpacking records."""
 
 FAILURES = (Rejected, ClientError, RegistryError)
 REWORDED = {
@@ -51,11 +51,12 @@ REWORDED = {
     ErrorCode.TOPIC_ALREADY_EXISTS: (409, "{} already exists"),
     ErrorCode.MESSAGE_TOO_LARGE: (400, "the message is larger than the setting max.message.bytes of the topic"),
 }
-"""The client's own texts for these refer to the command line."""
+"""The HTTP status and the console's own text for some errors, because the client's texts for them refer to the command
+line."""
 
 
 class Backend(NamedTuple):
-    """What all visits to one cluster share.  `others` has the links to the other clusters, by name."""
+    """The objects that all visits to one cluster share."""
 
     options: Options
     watch: Watch
@@ -64,10 +65,12 @@ class Backend(NamedTuple):
     registry: RegistryClient | None
     decoder: Decoder | None
     others: dict[str, str]
+    """The links to the other clusters, by name."""
 
 
 class Visit:
-    """`given` has the parameters of the query, and over them those of the form."""
+    """One HTTP request to a page. The handler of the page reads its parameters and builds its response through this
+    object."""
 
     def __init__(self, backend: Backend, request: Request, page: str, user: str | None) -> None:
         self.backend = backend
@@ -78,11 +81,13 @@ class Visit:
         self.user = user
         self.posted = request.method == "POST"
         self.automatic = "x-refresh" in request.headers
+        """True if the page is refreshing itself."""
         self.shows_snapshot = False
         self._health: Health | None = None
-        """The one result of health from which this page is made."""
+        """The one result of the health check from which this page is made."""
         self.may_write = self.options.writable or user in self.options.writers
         self.given = dict(request.query_params)
+        """The parameters of the query, overridden by the fields of the form."""
         # Each cluster has cookies for its own path.  A browser sends those first, and the parser keeps the last.
         self._cookies = cookie_parser(";".join(reversed(request.headers.get("cookie", "").split(";"))))
         self.token = self._cookies.get(TOKEN) or secrets.token_urlsafe(16)
@@ -90,7 +95,7 @@ class Visit:
         self.zone = zone_named(self.given.get("tz") or self._cookies.get(ZONE, "UTC")) or UTC
 
     def client(self) -> AbstractContextManager[Client]:
-        """A client for one block.  All blocks of a page share `PAGE_S`."""
+        """Borrow a client for one `with` block. All blocks of a page share the time limit `PAGE_S`."""
         return self.backend.pool.borrowed(self._by)
 
     def renew(self) -> None:
@@ -98,21 +103,24 @@ class Visit:
         self._by = monotonic() + PAGE_S
 
     def snapshot(self) -> Snapshot:
-        """A page that refreshes itself never causes a request to the cluster."""
+        """Return a recent snapshot of the cluster. A page that refreshes itself gets the latest one, and never causes a
+        request to the cluster."""
         self.shows_snapshot = True
         snapshot = self.backend.watch.latest if self.automatic else self.backend.watch.recent()
         self._health = self._health or self.backend.health.latest
         return corrected(snapshot, self._health)
 
     def health(self) -> Health | None:
-        """As `snapshot`; None while no result is current.  Call it before `snapshot`, which then agrees with it."""
+        """Return the result of the health check, or None while no result is current. An automatic refresh causes no new
+        check. Call this before `snapshot`, which then agrees with it."""
         self._health = self.backend.health.latest if self.automatic else self.backend.health.current()
         return self._health
 
     # -- parameters
 
     def accept(self, body: bytes) -> None:
-        """Take the fields of a form that has the visitor's token."""
+        """Add the fields of a posted form to the parameters. Raises `Rejected` unless the form has the visitor's
+        token."""
         try:
             form = dict(parse_qsl(body.decode(), keep_blank_values=True, errors="strict", max_num_fields=FIELDS_MAX))
         except ValueError:
@@ -130,26 +138,27 @@ class Visit:
         return self.given[name]
 
     def choice(self, name: str, choices: Collection[str]) -> str:
-        """The first is the default."""
-        found = self.text(name) or next(iter(choices))
-        if found not in choices:
-            raise Rejected(f"“{found[:40]}” is not valid for “{name}”: use one of {', '.join(choices)}.")
-        return found
+        """Return a parameter that must be one of `choices`. The first choice is the default."""
+        chosen = self.text(name) or next(iter(choices))
+        if chosen not in choices:
+            raise Rejected(f"“{chosen[:40]}” is not valid for “{name}”: use one of {', '.join(choices)}.")
+        return chosen
 
     def number(self, name: str, low: int, high: int, default: int | None = None, *, label: str = "") -> int:
-        """It may have the commas with which pages show numbers."""
+        """Return an integer parameter from `low` to `high`. It may have the commas with which pages show numbers."""
         text = self.text(name).strip()
         if not text and default is not None:
             return default
         if re.fullmatch(r"[+-]?([0-9]{1,19}|[0-9]{1,3}(,[0-9]{3}){1,6})", text):
-            found = int(text.replace(",", ""))
-            if low <= found <= high:
-                return found
+            value = int(text.replace(",", ""))
+            if low <= value <= high:
+                return value
         bounds = f" from {low:,} to {high:,}" if high < INT64_MAX else f" from {low:,} on" if low >= 0 else ""
         raise Rejected(f"{label or name.capitalize()}: “{text[:40]}” is not a whole number{bounds}.")
 
     def time_ms(self, name: str) -> int:
-        """A date without a zone is in the zone in which the page shows times."""
+        """Return a time parameter in milliseconds since 1970. A date without a zone is in the zone in which the page
+        shows times."""
         text = self.text(name).strip()[:60]
         if not text.isdigit():
             with suppress(ValueError):
@@ -161,14 +170,14 @@ class Visit:
             raise Rejected(str(error)) from None
 
     def confirm(self, name: str) -> None:
-        """What cannot be undone needs the name typed."""
+        """Raise `Rejected` unless the visitor has typed `name`. This protects changes that cannot be undone."""
         if self.text("confirm") != name:
             raise Rejected(f"Nothing was changed: type “{name}” to confirm.")
 
     # -- answers
 
     def link(self, target: str | None = None, /, **changes: object) -> str:
-        """This page, or another one, with the same query but for these changes."""
+        """Return the URL of this page, or of `target`, with the current query and these changes to it."""
         return url(self.page if target is None else target, **{**self.request.query_params, **changes})
 
     def render(self, template: str, /, *, failure: Exception | None = None, **values: object) -> Response:
@@ -191,7 +200,8 @@ class Visit:
             return self.render(template, failure=error, **values)
 
     def done(self, notice: str, target: str, shows: Callable[[Snapshot], bool] | None = None) -> Response:
-        """The cluster was changed: log it, and continue on another page when a snapshot `shows` the change."""
+        """Log a change to the cluster, wait for a snapshot in which `shows` finds the change, and redirect to
+        `target`."""
         where = f" cluster={self.options.name!a}" if self.backend.others else ""
         with suppress(OSError):  # Standard output is closed.
             print(f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ} user={self.user or '-'!a}{where} {notice!a}", flush=True)

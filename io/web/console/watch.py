@@ -1,7 +1,9 @@
-"""The thread that keeps a snapshot of the cluster.
+"""This module has the background thread that keeps the console's snapshot of the cluster up to date.
 
-Knows: when to read.  Does not know: pages.
-Invariant: verdicts and charts get only the regular readings, so that visitors do not change them.
+The thread reads the cluster at a regular interval. A visitor can cause an extra reading in between, to see a change at
+once.
+
+Invariant: lag verdicts and charts get only the regular readings, so visitors do not change them.
 """
 
 import threading
@@ -33,7 +35,7 @@ OVERDUE_S = 10.0
 
 
 class Watch:
-    """It reads while its block runs."""
+    """A thread that reads the cluster and publishes snapshots while its `with` block runs."""
 
     def __init__(self, client: Client, interval_s: float) -> None:
         self._latest = Snapshot()
@@ -43,7 +45,9 @@ class Watch:
         self._interval_s = interval_s
         self._monitor = Monitor()
         self._cost_s = 0.0
+        """The processor time that the last reading took."""
         self._begun = 0.0
+        """The monotonic time at which the last completed reading began."""
         self._stopped = False
         self._wanted = threading.Event()
         self._published = threading.Condition()
@@ -60,13 +64,15 @@ class Watch:
 
     @property
     def latest(self) -> Snapshot:
-        """A broker that hangs delays a reading until its timeouts end; the old snapshot must not pass as current."""
+        """The newest snapshot. It is marked as out of date if a reading is overdue, because a broker that hangs delays
+        the reading until its timeouts end."""
         if monotonic() > self._overdue_at and not self._latest.failure:
             return evolve(self._latest, failure="a broker is slow to answer, so these figures are out of date")
         return self._latest
 
     def recent(self) -> Snapshot:
-        """A small cluster is read again for a visitor, at most once a second; a large one is not."""
+        """Return a snapshot for a visitor. A small cluster is read again for this, at most once a second; a large
+        cluster is not."""
         if not self._begun:
             self._await(CHANGE_WAIT_S)
         elif self._cost_s < CHEAP_S and monotonic() > self._begun + RECENT_S:
@@ -75,18 +81,18 @@ class Watch:
 
     def until(self, shows: Callable[[Snapshot], bool]) -> Snapshot:
         """Read again until a snapshot shows a change, or `CHANGE_WAIT_S` is over."""
-        by = monotonic() + CHANGE_WAIT_S
+        deadline = monotonic() + CHANGE_WAIT_S
         while True:
-            self._await(by - monotonic())
-            if shows(self.latest) or monotonic() >= by:
+            self._await(deadline - monotonic())
+            if shows(self.latest) or monotonic() >= deadline:
                 return self.latest
             sleep(RETRY_S)
 
     def _await(self, seconds: float) -> None:
-        asked = monotonic()
+        requested_at = monotonic()
         self._wanted.set()
         with self._published:
-            self._published.wait_for(lambda: self._begun >= asked, seconds)
+            self._published.wait_for(lambda: self._begun >= requested_at, seconds)
 
     def _run(self) -> None:
         due = 0.0
@@ -109,11 +115,11 @@ class Watch:
         try:
             self._client.forget()
             report = self._monitor.poll(self._client) if regular else self._between()
-            found = survey(self._client, report.reading.cluster)
-            sizes = replica_sizes(found.dirs)
+            surveyed = survey(self._client, report.reading.cluster)
+            sizes = replica_sizes(surveyed.dirs)
             if regular:
-                self.history.add(report, found.dirs, _whole(sizes, found))
-            return snapshot_of(report, found, sizes, self.history)
+                self.history.add(report, surveyed.dirs, _whole(sizes, surveyed))
+            return snapshot_of(report, surveyed, sizes, self.history)
         except ClientError as error:
             return evolve(self.latest, failure=str(error))
         except Exception:  # If the thread ended, pages would call the cluster healthy for ever.
@@ -122,16 +128,20 @@ class Watch:
             return evolve(self.latest, failure="an internal error, shown in the console's output: please report it")
 
     def _between(self) -> Report:
-        """New offsets, with the ages of the last regular reading."""
+        """Return the report of an extra reading: new offsets, with the ages of the last regular reading."""
         last = self._monitor.report
         ages = {
-            (name, place): one.age
+            (name, partition): partition_lag.age
             for name, group in (last.groups if last else {}).items()
-            for place, one in group.partitions.items()
+            for partition, partition_lag in group.partitions.items()
         }
         return judged(last, read(self._client), ages)
 
 
 def _whole(sizes: Sizes, found: Survey) -> Sizes:
-    """For the mean size of a record: the bucket counts as one more copy, which may be the largest."""
-    return {**sizes, **{place: {**sizes.get(place, {}), -1: one.bytes} for place, one in found.remote.items()}}
+    """Return the sizes from which the mean size of a record is estimated. The data in the bucket counts as one more
+    replica, which may be the largest."""
+    return {
+        **sizes,
+        **{partition: {**sizes.get(partition, {}), -1: remote.bytes} for partition, remote in found.remote.items()},
+    }

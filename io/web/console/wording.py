@@ -1,6 +1,5 @@
-"""Numbers, times and foreign text as the pages show them.
+"""This module formats numbers, times and untrusted text for the pages of the console.
 
-Knows: units.  Does not know: any page.
 Invariant: an unknown number is shown as a dash, never as 0.
 """
 
@@ -38,7 +37,8 @@ def span(seconds: float | None) -> str:
 
 
 def moment(ms: int, zone: tzinfo) -> str:
-    """As log files have it.  A producer can set any timestamp: one beyond the calendar is shown as a number."""
+    """Format a timestamp as log files do. A producer can set any timestamp, so one that is beyond the calendar is shown
+    as a number."""
     if ms < 0:
         return UNKNOWN
     try:
@@ -64,11 +64,11 @@ def sentence(error: object) -> str:
 
 
 def visible(text: str) -> Markup:
-    """Escaped for HTML, with invisible characters spelt out."""
+    """Return the text escaped for HTML, with invisible characters spelt out."""
     return Markup(INVISIBLE.sub(lambda one: f'<span class="unseen">{ascii(one[0])[1:-1]}</span>', str(escape(text))))
 
 
 def highlighted(text: str) -> Markup:
-    """JSON as `visible` shows it, in colours."""
+    """Return JSON as `visible` does, with syntax highlighting."""
     pieces = [f'<span class="j-{kind}">{escape(one)}</span>' if kind else escape(one) for kind, one in coloured(text)]
     return visible(Markup("".join(pieces)))

@@ -1,7 +1,7 @@
-"""The registry as an ASGI application.
+"""This module is the HTTP layer of the schema registry: an ASGI application that negotiates media types and turns
+errors into responses.
 
-Knows: media types, the form of an error.  Does not know: paths.
-Invariant: every response is JSON or a schema's text, with a type that no browser shows as a page.
+Invariant: every response is JSON or the text of a schema, with a media type that no browser shows as a page.
 """
 
 import re
@@ -17,13 +17,16 @@ from odradek.io.web.registry.errors import Code, RegistryError, brief
 from odradek.io.web.registry.rules.records import encoded
 
 ANSWERED = (MEDIA_TYPE, "application/vnd.schemaregistry+json", "application/json")
+"""The media types of responses, in the order of preference."""
 READ = (*ANSWERED, "application/octet-stream", "")
+"""The media types that the body of a request may have."""
 HEADERS = {"X-Content-Type-Options": "nosniff"}
 UNWANTED = re.compile(r";\s*q=0(\.0*)?\s*$")
 
 
 class RegistryApp:
-    """Passes each request to the dispatcher, unless `failure` says why the instance cannot go on."""
+    """The ASGI application of the registry. It passes each request to the dispatcher, unless `failure` returns a reason
+    why the instance cannot go on."""
 
     def __init__(self, dispatcher: Dispatcher, failure: Callable[[], str]) -> None:
         self._failure = failure
@@ -36,8 +39,8 @@ class RegistryApp:
         media_type = MEDIA_TYPE
         try:
             media_type = _negotiated(request.headers.get("accept") or "*/*")
-            if why := self._failure():
-                raise RegistryError(Code.STORE, f"The registry has stopped: {why}")
+            if reason := self._failure():
+                raise RegistryError(Code.STORE, f"The registry has stopped: {reason}")
             reply = await self._dispatcher.answer(await _asked(request))
             response = Response(reply.body, reply.status, HEADERS, media_type)
         except RegistryError as error:

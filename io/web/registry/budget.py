@@ -1,6 +1,7 @@
-"""The work that one request may cause, counted in steps.  A step is about a microsecond.
+"""A budget limits the work that one request to the registry may cause. Work is counted in steps of about a microsecond.
 
-Knows: how many steps are left.  Does not know: what they are spent on.
+The active budget is in a context variable, so parsers and checks call `spend` without passing a budget around.
+
 Invariant: every loop over a client's schema or record calls `spend`, so it ends when its budget is empty or cancelled.
 """
 
@@ -14,7 +15,10 @@ STEPS_MAX = 8_000_000
 
 
 class OverBudget(RegistryError):
-    """Not an `InvalidSchema`: it says nothing about the schema that was being read, so it is never remembered."""
+    """The active budget is exhausted or cancelled.
+
+    This is not an `InvalidSchema`: it says nothing about the schema that was being read, so it is never cached.
+    """
 
     def __init__(self, steps_max: int) -> None:
         why = "use a smaller schema, fewer references or fewer versions"
@@ -22,7 +26,7 @@ class OverBudget(RegistryError):
 
 
 class Budget:
-    """`with budget.active():` charges the work of this thread to it."""
+    """A number of steps that may be spent. `with budget.active():` charges the work of the current thread to it."""
 
     def __init__(self, steps_max: int | None = None) -> None:
         self.steps_max = STEPS_MAX if steps_max is None else steps_max
@@ -45,7 +49,8 @@ _ACTIVE: ContextVar[Budget | None] = ContextVar("budget", default=None)
 
 
 def spend(steps: int = 1) -> None:
-    """Raises `OverBudget`.  Without an active budget, work is not counted."""
+    """Charge steps to the active budget, and raise `OverBudget` if it is exceeded. Without an active budget, work is
+    not counted."""
     if (budget := _ACTIVE.get()) is not None:
         budget.spent += steps
         if budget.spent > budget.steps_max:

@@ -1,7 +1,8 @@
-"""A blocking client for any registry with Confluent's API.
+"""This module is a blocking client for any schema registry that has Confluent's REST API.
 
-Knows: the paths that the commands and the console need.  Does not know: the grammar of a schema.
-Invariant: it needs no package of an extra, follows no redirect, and shows no password.  Threads may share it.
+It covers the paths that the commands and the console need, and treats schemas as text.
+
+Invariant: the client needs no package of an extra, follows no redirect, and shows no password. Threads may share it.
 """
 
 import json
@@ -24,7 +25,7 @@ MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
 RESPONSE_BYTES_MAX = 64 * 1024 * 1024
 PAGE = 1000
 DETAILS = ("{oldSchema", "{validateFields:")
-"""These messages follow the reasons of an incompatibility."""
+"""The prefixes of the messages that follow the reasons for an incompatibility, and are not reasons themselves."""
 
 PAGES_MAX = 1000
 
@@ -48,18 +49,22 @@ class Reply(NamedTuple):
 
 
 class NoAnswer(RegistryError):
-    """No response arrived.  `sent`: the request may have been carried out.  `passing`: a retry may help."""
+    """No response arrived from the registry."""
 
     def __init__(self, text: str, *, sent: bool, passing: bool) -> None:
         super().__init__(Code.UNAVAILABLE, text)
         self.sent = sent
+        """True if the request may have been carried out."""
         self.passing = passing
+        """True if the failure is retriable."""
 
 
 class RegistryClient:
-    """The URL may have `user:password@`; `url` is without them.  `ca` is a PEM file with the certificates to trust.
+    """A client for the schema registry at one URL.
 
-    Raises ValueError for a bad URL and `Failed` for a bad file; methods raise `RegistryError`.
+    The URL may have `user:password@`; the attribute `url` omits that part. `ca` is a PEM file with the certificates to
+    trust. The constructor raises ValueError for a bad URL and `Failed` for a bad file. The methods raise
+    `RegistryError`.
     """
 
     def __init__(self, url: str, *, ca: str | None = None, timeout_s: float = 30.0) -> None:
@@ -79,22 +84,22 @@ class RegistryClient:
         return self.ask(list, "GET", f"/subjects/{_step(subject)}/versions")
 
     def version(self, subject: str, version: int | str = "latest", *, deleted: bool = False) -> Version:
-        """`deleted`: also if it is soft-deleted."""
+        """Return one version of a subject. With `deleted`, a soft-deleted version is returned too."""
         query = "?deleted=true" * deleted
         return _version(self.ask(dict, "GET", f"/subjects/{_step(subject)}/versions/{_step(version)}{query}"))
 
     def latest(self) -> list[Version]:
         """The newest version of each subject, in all contexts."""
-        found: dict[str, Version] = {}
+        versions: dict[str, Version] = {}
         for offset in range(0, PAGE * PAGES_MAX, PAGE):
             page = self.ask(list, "GET", f"/schemas?subjectPrefix=:*:&latestOnly=true&offset={offset}&limit={PAGE}")
-            found |= {one.subject: one for one in map(_version, page)}
-            if len(found) != offset + PAGE:
+            versions |= {version.subject: version for version in map(_version, page)}
+            if len(versions) != offset + PAGE:
                 break
-        return sorted(found.values())
+        return sorted(versions.values())
 
     def source(self, schema_id: int | str, *, serialized: bool = False) -> Source:
-        """The schema with an id, or with a guid.  `serialized`: a Protobuf schema as a descriptor."""
+        """Return the schema with an id or a guid. With `serialized`, a Protobuf schema is returned as a descriptor."""
         query = "?format=serialized" * serialized
         kind = "ids" if isinstance(schema_id, int) else "guids"
         return source_of(self.ask(dict, "GET", f"/schemas/{kind}/{_step(schema_id)}{query}"))
@@ -124,7 +129,7 @@ class RegistryClient:
         return [self.ask(int, "DELETE", f"{target}/versions/{version}{query}")]
 
     def register(self, subject: str, source: Source, *, normalize: bool = False) -> int:
-        """The id of the schema, which the subject may have had before."""
+        """Register a schema under a subject, and return its id. The subject may have had the schema before."""
         target = f"/subjects/{_step(subject)}/versions" + "?normalize=true" * normalize
         return _version(self.ask(dict, "POST", target, source.fields())).id
 
@@ -139,24 +144,26 @@ class RegistryClient:
             raise
 
     def objections(self, subject: str, source: Source, version: int | str | None = None) -> list[str]:
-        """Why the schema cannot follow one version, or the versions that the subject's level names."""
+        """Return the reasons why the schema is incompatible with `version`, or by default with the versions that the
+        subject's compatibility level names. The list is empty if the schema is compatible."""
         against = "" if version is None else f"/{_step(version)}"
         target = f"/compatibility/subjects/{_step(subject)}/versions{against}?verbose=true"
-        answer = self.ask(dict, "POST", target, source.fields())
-        reasons = [text for text in map(str, member(answer, "messages", list) or ()) if not text.startswith(DETAILS)]
-        return [] if member(answer, "is_compatible", bool) else reasons or ["the registry gives no reason"]
+        response = self.ask(dict, "POST", target, source.fields())
+        reasons = [text for text in map(str, member(response, "messages", list) or ()) if not text.startswith(DETAILS)]
+        return [] if member(response, "is_compatible", bool) else reasons or ["the registry gives no reason"]
 
     def ask(self, kind: type[T], method: str, target: str, document: object = None) -> T:
-        """Any request whose answer is JSON of this type."""
+        """Send any request, with `document` as its JSON body. Return the JSON of the response, which must have the type
+        `kind`."""
         body = b"" if document is None else json.dumps(document, ensure_ascii=False).encode(errors="backslashreplace")
         reply = exchange(self.url, method, target, body, self._headers, self._trust, self._timeout_s)
         try:
-            answer = json.loads(reply.body)
+            response = json.loads(reply.body)
         except (ValueError, RecursionError):
-            answer = None
-        if reply.status == 200 and isinstance(answer, kind):
-            return answer
-        match answer:
+            response = None
+        if reply.status == 200 and isinstance(response, kind):
+            return response
+        match response:
             case {"error_code": int(code), "message": str(text)}:
                 raise RegistryError(code, brief(text, 20_000))
         raise RegistryError(
@@ -173,7 +180,7 @@ def exchange(
     trust: ssl.SSLContext | None,
     timeout_s: float,
 ) -> Reply:
-    """One request on a connection of its own.  Raises `NoAnswer`."""
+    """Send one request on a connection of its own, and return the response. Raises `NoAnswer`."""
     sent = False
     try:
         parts = urlsplit(url)
@@ -183,8 +190,8 @@ def exchange(
         with closing(connection):
             connection.connect()
             sent = True
-            own = {"Content-Type": MEDIA_TYPE, "User-Agent": user_agent()}
-            connection.request(method, parts.path + target, body or None, {**own, **headers})
+            default_headers = {"Content-Type": MEDIA_TYPE, "User-Agent": user_agent()}
+            connection.request(method, parts.path + target, body or None, {**default_headers, **headers})
             with connection.getresponse() as response:
                 reply = Reply(response.status, response.read(RESPONSE_BYTES_MAX + 1))
                 if len(reply.body) > RESPONSE_BYTES_MAX:
@@ -193,22 +200,22 @@ def exchange(
                     raise ConnectionError("the connection closed inside the response")
                 return reply
     except ssl.SSLCertVerificationError as error:
-        why, passing = f"its certificate is not trusted: {error.verify_message}", False
+        why, retriable = f"its certificate is not trusted: {error.verify_message}", False
     except OSError as error:
-        why, passing = reason(error), True
+        why, retriable = reason(error), True
     except (HTTPException, ValueError) as error:
-        why, passing = brief(repr(error)), False
-    raise NoAnswer(f"no answer from the registry at {url}: {why}", sent=sent, passing=passing)
+        why, retriable = brief(repr(error)), False
+    raise NoAnswer(f"no answer from the registry at {url}: {why}", sent=sent, passing=retriable)
 
 
 def split_url(url: str) -> SplitResult:
-    """HOST:PORT means http.  Raises ValueError."""
+    """Parse the URL of a registry. HOST:PORT without a scheme means http. Raises ValueError."""
     try:
         parts = urlsplit(url if "://" in url else f"http://{url}")
-        fine = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and "@" not in parts.path
+        valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and "@" not in parts.path
     except ValueError:
-        fine = False
-    if not fine:
+        valid = False
+    if not valid:
         raise ValueError("this is not the URL of a registry: use http://HOST:PORT or https://HOST:PORT")
     return parts
 

@@ -1,7 +1,10 @@
-"""Gives the SQL engine the records of a registry's schemas as JSON, and the SQL types of their fields.
+"""This module decodes records for the SQL engine with the schemas of a registry.
 
-Knows: which SQL type holds each type of Avro, Protobuf and JSON Schema.  Does not know: DuckDB.
-Invariant: a shape describes the JSON that `Decoder` returns.  What is recursive or very wide has the type JSON.
+It returns each record as JSON, together with its shape: the SQL types of its fields, derived from the Avro, Protobuf or
+JSON schema.
+
+Invariant: a shape describes the JSON that `Decoder` returns. A type that is recursive or very wide gets the SQL type
+JSON.
 """
 
 import json
@@ -42,14 +45,14 @@ AVRO_TIMES = {"date": "DATE", "time-millis": "TIME", "time-micros": "TIME"}
 AVRO_TIMES |= {f"timestamp-{unit}": "TIMESTAMPTZ" for unit in ("millis", "micros")}
 AVRO_TIMES |= {f"local-timestamp-{unit}": "TIMESTAMP" for unit in ("millis", "micros")}
 PROTO = {1: "INTEGER", 2: "BIGINT", 3: "BIGINT", 4: "UBIGINT", 5: "DOUBLE", 6: "FLOAT", 7: "BOOLEAN", 8: TEXT, 9: TEXT}
-"""By `cpp_type`."""
+"""The SQL type of a Protobuf field, by its `cpp_type`."""
 JSON_SCHEMA = {"string": TEXT, "integer": "BIGINT", "number": "DOUBLE", "boolean": "BOOLEAN"}
 
 _as_json = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 
 class SchemaColumns:
-    """A `RecordDecoder`."""
+    """The implementation of the SQL engine's `RecordDecoder` for the schemas of a registry."""
 
     def __init__(self, decoder: Decoder) -> None:
         self._decoder = decoder
@@ -61,21 +64,22 @@ class SchemaColumns:
         if not headers and data[:1] > b"\1":  # Text, as most keys are.
             return None
         try:
-            found = self._decoder.decode(data, headers, key)
-            if found is None:
+            decoded = self._decoder.decode(data, headers, key)
+            if decoded is None:
                 return None
-            document = _as_json(found.value).encode(errors="replace")
-            if key or found.kind == "JSON":  # A JSON Schema may allow more than it declares.
+            document = _as_json(decoded.value).encode(errors="replace")
+            if key or decoded.kind == "JSON":  # A JSON Schema may allow more than it declares.
                 return Typed(document, None)
-            path = _message_path(data, headers) if found.kind == "PROTOBUF" else (0,)
-            return Typed(document, self._shape(found.id, path))
+            path = _message_path(data, headers) if decoded.kind == "PROTOBUF" else (0,)
+            return Typed(document, self._shape(decoded.id, path))
         except RegistryDown as error:  # An export would keep sound records without their fields.
             raise Failed(str(error)) from None
         except Undecodable as error:
             raise ValueError(str(error)) from None
 
     def decode_quickly(self, records: RecordColumns) -> tuple[list[bytes | None], list[Shape]]:
-        """For Avro with the id of its schema in front."""
+        """Decode the values that are Avro with a schema id as their prefix. Return a JSON document for each record, or
+        None if this fast path does not apply to it, and the shapes of the schemas."""
         readers: dict[bytes, TextReader | None] = {}
         shapes: list[Shape] = []
         documents: list[bytes | None] = []
@@ -87,10 +91,10 @@ class SchemaColumns:
             if prefix not in readers:
                 readers[prefix] = None
                 with suppress(Undecodable):  # `decode` reports it.
-                    number = int.from_bytes(prefix[1:], signed=True)
-                    if len(prefix) == 5 and number > 0 and (found := self._text_reader(number)):
-                        shapes.append(self._shape(number, (0,)))
-                        readers[prefix] = found
+                    schema_id = int.from_bytes(prefix[1:], signed=True)
+                    if len(prefix) == 5 and schema_id > 0 and (reader := self._text_reader(schema_id)):
+                        shapes.append(self._shape(schema_id, (0,)))
+                        readers[prefix] = reader
             read = readers[prefix]
             documents.append(read(value, 5) if read else None)
         return documents, shapes
@@ -117,7 +121,7 @@ class SchemaColumns:
 
 
 def record_decoder(decoder: Decoder) -> SchemaColumns:
-    """The argument that the SQL engine takes."""
+    """Wrap a decoder in the interface that the SQL engine takes."""
     return SchemaColumns(decoder)
 
 
@@ -128,7 +132,8 @@ def _message_path(data: bytes, headers: Sequence[RecordHeader]) -> tuple[int, ..
 
 
 class _Walk:
-    """Visits `TYPES_MAX` types at most: a type that is used twice on each level doubles the columns."""
+    """One traversal of a schema that derives its shape. It visits at most `TYPES_MAX` types, because a type that is
+    used twice on each level doubles the number of columns."""
 
     def __init__(self) -> None:
         self._left = TYPES_MAX
@@ -179,11 +184,12 @@ def _either(one: Shape, other: Shape) -> Shape:
 
 
 def _json_schema(declared: Any, depth: int) -> Shape:
-    """What the schema does not say plainly is left to the records."""
+    """Return the shape of a JSON Schema. What the schema does not declare plainly is `UNKNOWN`, and is inferred from
+    the records."""
     if not isinstance(declared, dict) or depth > DEPTH_MAX:
         return UNKNOWN
     if isinstance(properties := declared.get("properties"), dict):
-        return {name: _json_schema(one, depth + 1) for name, one in properties.items()}
+        return {name: _json_schema(subschema, depth + 1) for name, subschema in properties.items()}
     if declared.get("type") == "array":
         return ListOf(_json_schema(declared.get("items"), depth + 1))
     return JSON_SCHEMA.get(str(declared.get("type")), UNKNOWN)

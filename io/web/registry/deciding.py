@@ -1,7 +1,11 @@
-"""Decides one request, such that long work on its schemas delays no other request.
+"""This module runs the handler of one registry request, such that long work on its schemas delays no other request.
 
-Knows: the locks of the state, and the request's budget.  Does not know: threads, or what the request means.
-Invariant: an answer comes from one state; no lock is held for more than `SLICE_STEPS` of work on schemas.
+To decide a request is to compute its response and its records from the current state, without changing that state. A
+handler first runs under the lock with a small budget (`briefly`). If that is not enough, it runs again and releases the
+lock for each piece of work on schemas (`slowly`). The state can change meanwhile, so the handler is repeated until one
+pass finds all its results cached and never releases the lock.
+
+Invariant: a response is computed from one state. No lock is held for more than `SLICE_STEPS` of work on schemas.
 """
 
 from collections.abc import Iterator
@@ -17,11 +21,12 @@ SLICE_STEPS = 10_000
 
 
 class NeedsTime(Exception):
-    """The request needs more than a slice: decide it `slowly`."""
+    """The request needs more than `SLICE_STEPS` of work, and must be decided with `Decision.slowly`."""
 
 
 class Decision:
-    """Each method keeps its results on schemas for the next one.  They raise `RegistryError`."""
+    """The attempts to decide one request. Each attempt keeps the results of its work on schemas for the next attempt.
+    All methods raise `RegistryError`."""
 
     def __init__(self, routed: Routed, tail: Tail, budget: Budget) -> None:
         self.routed = routed
@@ -30,17 +35,18 @@ class Decision:
         self._released = False
 
     def at_once(self) -> Change:
-        """For a request that is `quick`."""
+        """Decide a request that is marked `quick`, under the lock for short reads."""
         with self._tail.glancing:
             return self.routed.decide()
 
     def briefly(self) -> Change:
-        """Raises `NeedsTime`."""
+        """Decide under the lock, within `SLICE_STEPS`. Raises `NeedsTime` if that is not enough."""
         with self._tail.deciding, _sliced(Budget(SLICE_STEPS)):
             return self.routed.decide()
 
     def slowly(self) -> Change:
-        """The lock is free while schemas are worked on, so only a pass that had all results already counts."""
+        """Decide with the request's full budget. The lock is released during work on schemas, so only a pass that
+        already had all its results counts."""
         with self._budget.active():
             while True:
                 self._released = False
@@ -54,7 +60,8 @@ class Decision:
                     return change
 
     def for_writer(self) -> Change:
-        """The writer holds the lock.  Raises `NeedsTime` if a large version has arrived since the last decision."""
+        """Decide again for the writer, which holds the lock. Raises `NeedsTime` if a large schema version has arrived
+        since the last decision."""
         portion = Budget(SLICE_STEPS)
         with self._budget.active():
             return self.routed.decide(lambda: _sliced(portion))

@@ -1,8 +1,10 @@
-"""Decodes the keys and values that Confluent's serializers write, with the schemas of a registry.
+"""This module decodes the keys and values that Confluent's serializers write, with the schemas of a registry.
 
-Knows: how a record names its schema: by a prefix, or by a header.  Does not know: how the result is shown.
-Invariant: bytes that only look like such a record cost the registry a bounded number of requests each second,
-and the work for a page is in proportion to its bytes.
+A record names its schema by an id or a guid, either in a prefix of the data or in a header. Parsed schemas are cached,
+and failed look-ups are remembered for a short time.
+
+Invariant: data that only looks like such a record costs the registry a bounded number of requests each second. The work
+for a page is in proportion to its bytes.
 """
 
 import json
@@ -42,50 +44,57 @@ BAD_DATA = (ValueError, TypeError, LookupError, OverflowError, RecursionError, R
 
 
 class Reader(NamedTuple):
-    """`steps` is the work of parsing its schema, and so a measure of its memory.  JSON has no `parsed`."""
+    """A schema, with the function that decodes its data."""
 
     kind: str
     read: Callable[[bytes], Any]
     steps: int
+    """The work of parsing the schema, which also serves as a measure of its memory."""
     source: Source
     parsed: AvroSchema | ProtoSchema | None
+    """The parsed schema, or None for JSON Schema."""
 
 
 class PageBudget:
-    """The budget of the records that one request shows.  Each adds `STEPS_PER_BYTE`, so a long search goes on."""
+    """The work budget for decoding the records that one request shows. Each record adds `STEPS_PER_BYTE` for each of
+    its bytes, so a long search can go on."""
 
     def __init__(self) -> None:
         self.steps_left = PAGE_STEPS
 
 
 class Decoded(NamedTuple):
-    """`id` is a string where the record has a guid.  `value` can be written as JSON."""
+    """A decoded key or value."""
 
     id: int | str
+    """The id of the schema, or its guid as a string."""
     kind: str
     value: Any
+    """The data, in a form that can be written as JSON."""
 
 
 class Undecodable(Exception):
-    """The record names a schema that cannot be had, or does not fit it.  The text is one line."""
+    """The record names a schema that is not available, or does not fit its schema. The text is one line."""
 
 
 class RegistryDown(Undecodable):
-    """The registry does not answer, or refuses the request: the record itself may be sound."""
+    """The registry does not respond, or rejects the request. The record itself may be valid."""
 
 
 Failure = tuple[type[Undecodable], str]
 
 
 class Decoder:
-    """Threads may share it."""
+    """A decoder of keys and values, with a cache of the registry's schemas. Threads may share it."""
 
     def __init__(self, client: RegistryClient) -> None:
         self.client = client
         self._lock, self._fetching = threading.Lock(), threading.Lock()
         self._readers: OrderedDict[int | str, Reader] = OrderedDict()
         self._misses: dict[int | str, Failure] = {}
+        """The schemas whose look-up has failed recently, with the error to raise again."""
         self._outage: Failure | None = None
+        """While this is set, no schema is looked up, and this error is raised instead."""
         self._forget_at = 0.0
 
     def decode(
@@ -95,7 +104,7 @@ class Decoder:
         key: bool = False,
         page: PageBudget | None = None,
     ) -> Decoded | None:
-        """A record's value or, with `key`, its key.  None if it names no schema.  Raises `Undecodable`."""
+        """Decode a record's value or, with `key`, its key. Return None if it names no schema. Raises `Undecodable`."""
         if data is None:
             return None
         data = (dict(headers).get(b"__key_schema_id" if key else b"__value_schema_id") or b"") + data
@@ -113,7 +122,7 @@ class Decoder:
         return self._reader(schema_id, PageBudget())
 
     def imports(self, source: Source) -> Imports:
-        """The schemas that one refers to.  Raises `RegistryError`."""
+        """Return the schemas that `source` refers to. Raises `RegistryError`."""
         return imports_of(source, "", self._referenced)
 
     def _decoded(self, schema_id: int | str, payload: bytes, page: PageBudget) -> Decoded:
@@ -133,11 +142,12 @@ class Decoder:
             page.steps_left -= min(budget.spent, budget.steps_max)
 
     def _reader(self, schema_id: int | str, page: PageBudget) -> Reader:
-        """A known schema does not wait for the fetch of another."""
-        if (found := self._known(schema_id)) is None:
+        """Return the reader of a schema, and fetch the schema if necessary. A cached schema does not wait for the fetch
+        of another."""
+        if (reader := self._known(schema_id)) is None:
             with self._fetching:
-                found = self._known(schema_id) or self._learned(schema_id, page)
-        return found
+                reader = self._known(schema_id) or self._learned(schema_id, page)
+        return reader
 
     def _known(self, schema_id: int | str) -> Reader | None:
         with self._lock:
@@ -153,16 +163,19 @@ class Decoder:
         budget = Budget()
         try:
             with budget.active():
-                found = self._fetched(schema_id)._replace(steps=budget.spent)
+                reader = self._fetched(schema_id)._replace(steps=budget.spent)
         except RegistryError as error:
             raise self._missed(schema_id, error) from None
         finally:
             page.steps_left -= budget.spent
         with self._lock:
-            self._readers[schema_id] = found
-            while len(self._readers) > SCHEMAS_MAX or sum(one.steps for one in self._readers.values()) > KEPT_STEPS_MAX:
+            self._readers[schema_id] = reader
+            while (
+                len(self._readers) > SCHEMAS_MAX
+                or sum(cached.steps for cached in self._readers.values()) > KEPT_STEPS_MAX
+            ):
                 self._readers.popitem(last=False)
-        return found
+        return reader
 
     def _missed(self, schema_id: int | str, error: RegistryError) -> Undecodable:
         kind = Undecodable if error.status in (404, 422) else RegistryDown
@@ -188,8 +201,8 @@ class Decoder:
         return Reader(source.kind, partial(proto_value, parsed), 0, source, parsed)
 
     def _referenced(self, reference: Reference, holder: str) -> tuple[str, Source]:
-        found = self.client.version(qualified(reference.subject, context_of(holder)), reference.version, deleted=True)
-        return found.subject, found.source
+        version = self.client.version(qualified(reference.subject, context_of(holder)), reference.version, deleted=True)
+        return version.subject, version.source
 
 
 def _finite(text: str) -> float | str:

@@ -1,8 +1,11 @@
-"""Where a request is decided: from this instance's state, by its writer, or by the leader.
+"""The dispatcher chooses where a request to the registry is handled.
 
-Knows: the leader, and whether the state may be behind.  Does not know: what any request means.
-Invariant: a request is forwarded once at most.  An instance that may be behind reads the topic to its end before it
-answers "not found", and before it answers anything but a GET.
+Every request is first decided on this instance's own state. If it changes nothing, that result is the response.
+Otherwise the request goes to this instance's writer if this instance is the leader, and is forwarded to the leader if
+not.
+
+Invariant: a request is forwarded at most once. An instance whose state may be behind reads the topic to its end before
+it responds with "not found", and before it responds to anything but a GET.
 """
 
 import asyncio
@@ -29,8 +32,9 @@ from odradek.io.web.registry.topic import Tail
 from odradek.io.web.registry.writer import Deposed, Writer
 
 ANSWER_S = 25.0
+"""The time after which a request fails with a timeout."""
 LEADER_WAIT_S = 15.0
-"""Longer than the group takes to replace a leader that was killed."""
+"""How long a change waits for a leader. This is longer than the group takes to replace a leader that was killed."""
 
 CATCH_UP_S = 3.0
 SLOW_THREADS = 4
@@ -40,7 +44,7 @@ FORWARDED, TOPIC = "x-forward", "x-odradek-topic"
 
 
 class Asked(NamedTuple):
-    """A request.  The names of headers are in lower case."""
+    """An HTTP request to the registry. The names of its headers are in lower case."""
 
     method: str
     target: str
@@ -49,7 +53,11 @@ class Asked(NamedTuple):
 
 
 class Dispatcher:
-    """`trust` checks the certificates of other instances.  `secure`: requests arrive over TLS."""
+    """The dispatcher of one registry instance. It runs blocking work in `Lane`s, which are queues with threads of their
+    own.
+
+    `trust` verifies the certificates of other instances. `secure` is True if requests arrive over TLS.
+    """
 
     def __init__(
         self,
@@ -79,7 +87,7 @@ class Dispatcher:
             lane.close()
 
     async def answer(self, asked: Asked) -> Reply:
-        """Raises `RegistryError`."""
+        """Handle a request, and return its response. Raises `RegistryError`."""
         own = self._tail.place.topic
         if asked.headers.get(TOPIC, own) != own:
             why = f"the leader has the topic {own}, not {brief(asked.headers[TOPIC])}"
@@ -116,7 +124,8 @@ class Dispatcher:
         return await self._deciding_slowly.run(decision.slowly)
 
     async def _catch_up(self) -> None:
-        """Requests that wait together share one question to the broker.  Without brokers, the state serves as it is."""
+        """Wait until the state has reached the end of the topic. Requests that wait together share one ListOffsets
+        request. If no broker can be reached, the state is used as it is."""
         arrived = time.monotonic()
 
         def job() -> None:
@@ -177,7 +186,8 @@ class Dispatcher:
         return reply
 
     async def _while_leading(self, url: str, job: Callable[[], Reply]) -> Reply:
-        """A leader that hangs is given up when it has a successor, which gets a lane of its own."""
+        """Run `job`, which forwards a request to the leader at `url`. A leader that hangs is given up as soon as it has
+        a successor, and the successor gets a lane of its own."""
         if url != self._forwarding_to:
             self._forwarding.close()
             self._forwarding, self._forwarding_to = Lane("forwarding"), url

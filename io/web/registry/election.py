@@ -1,7 +1,9 @@
-"""Which instance writes: chosen in a Kafka group with the protocol `sr`, as Confluent's instances do.
+"""This module elects the registry instance that writes to the topic.
 
-Knows: that protocol's JSON.  Does not know: the topic.
-Invariant: `term` is None while the group is being formed.
+The instances join a Kafka group with the protocol `sr`, as Confluent's instances do. The metadata of the members and
+their assignments are JSON.
+
+Invariant: `Election.term` is None while the group is rebalancing.
 """
 
 import json
@@ -21,15 +23,18 @@ HEARTBEAT_S = 1.0
 
 
 class Term(NamedTuple):
-    """The result of an election.  `own`: this instance is the leader."""
+    """The result of an election."""
 
     generation: int
     url: str
+    """The URL of the leader."""
     own: bool
+    """True if this instance is the leader."""
 
 
 class Election:
-    """`url` is where other instances reach this one."""
+    """The membership of this instance in the group that elects the leader. `url` is where other instances reach this
+    instance, and `say` logs a line."""
 
     def __init__(
         self, client: Client, group: str, url: str, *, eligible: bool, session_ms: int, say: Callable[[str], None]
@@ -40,6 +45,7 @@ class Election:
         self._say = say
         self._joined = False
         self._said = url
+        """The leader's URL or the reason for a vacancy, kept so that only changes are logged."""
         self.heartbeat_s = min(HEARTBEAT_S, session_ms / 6000)
         self._member = GroupMember(client, group, (), Role("sr", "v0", identity(url, eligible), elect, session_ms, 0))
 
@@ -59,9 +65,9 @@ class Election:
             self.vacancy = "no instance is eligible: start one without --follower"
         else:
             self.term = Term(generation, url, result.get("master") == own_id)
-        if (news := self.vacancy or str(url)) != self._said:
-            self._said = news
-            self._say(f"there is no leader: {news}" if self.vacancy else f"the leader is {news}")
+        if (status := self.vacancy or str(url)) != self._said:
+            self._said = status
+            self._say(f"there is no leader: {status}" if self.vacancy else f"the leader is {status}")
 
     def leave(self) -> None:
         self.term = None
@@ -69,7 +75,7 @@ class Election:
 
 
 def identity(url: str, eligible: bool) -> bytes:
-    """The metadata of a member."""
+    """Return the member metadata with which an instance joins the group."""
     parts = urlsplit(url)
     where = {"host": parts.hostname, "port": parts.port or (443 if parts.scheme == "https" else 80)}
     return encoded({**where, "master_eligibility": eligible, "scheme": parts.scheme, "version": 1, "leader": False})
@@ -78,7 +84,7 @@ def identity(url: str, eligible: bool) -> bytes:
 def elect(members: Mapping[str, bytes]) -> dict[str, bytes]:
     """The assignment of each member, from the metadata of all: the eligible member with the lowest URL leads."""
     identities = {member: _document(metadata) for member, metadata in members.items()}
-    urls = {member: url for member, one in identities.items() if (url := _url(one))}
+    urls = {member: url for member, document in identities.items() if (url := _url(document))}
     eligible = [member for member in urls if identities[member].get("master_eligibility")]
     leader = min(eligible, key=urls.__getitem__, default=None)
     error = DUPLICATE_URLS if len(set(urls.values())) < len(urls) else 0
@@ -88,8 +94,8 @@ def elect(members: Mapping[str, bytes]) -> dict[str, bytes]:
 
 def _document(data: bytes) -> dict[str, Any]:
     with suppress(ValueError, RecursionError):
-        if isinstance(found := json.loads(data), dict):
-            return found
+        if isinstance(document := json.loads(data), dict):
+            return document
     return {}
 
 

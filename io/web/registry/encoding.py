@@ -1,7 +1,7 @@
-"""Encodes keys and values as Confluent's serializers do: the inverse of `decoding`, with its schemas.
+"""This module encodes keys and values as Confluent's serializers do. It is the inverse of `decoding.py`, and gets its
+schemas from a `Decoder`.
 
-Knows: the prefix that names a schema, and which writer a format has.  Does not know: where a value comes from.
-Invariant: it registers nothing, and the work for one value is bounded.
+Invariant: it registers no schema, and the work for one value is bounded.
 """
 
 import json
@@ -27,18 +27,20 @@ class Unencodable(Exception):
 
 
 class Writer(NamedTuple):
-    """`write` gives the bytes after the prefix."""
+    """A schema, with the function that encodes its values."""
 
     id: int
     kind: str
     write: Callable[[Any], bytes]
+    """Returns the bytes that follow the prefix with the schema id."""
 
 
 class Encoder:
-    """For one thread.  It keeps the version that was the latest at its first use of a subject.
+    """An encoder of keys and values, for use by one thread. It keeps the version that was the latest at its first use
+    of a subject.
 
-    `schema` is a subject or an id; `message` names a Protobuf type other than the first of the file.  Methods raise
-    `Unencodable`, and `RegistryError` if the subject cannot be had.
+    In all methods, `schema` is a subject or an id, and `message` names a Protobuf type other than the first of the
+    file. They raise `Unencodable`, and `RegistryError` if the subject cannot be fetched.
     """
 
     def __init__(self, decoder: Decoder) -> None:
@@ -46,13 +48,14 @@ class Encoder:
         self._writers: dict[tuple[str | int, str | None], Writer] = {}
 
     def encode(self, schema: str | int, value: Any, message: str | None = None) -> bytes:
-        """`value` has the form that `Decoder.decode` gives."""
+        """Encode a value that has the form that `Decoder.decode` returns."""
         schema_id, kind, write = self.writer(schema, message)
         with _bounded(f"it does not fit the {kind} schema {schema_id}"):
             return b"\0" + schema_id.to_bytes(4, "big") + write(value)
 
     def encode_text(self, schema: str | int, text: bytes, message: str | None = None) -> bytes:
-        """`text` is JSON.  For a schema that takes a string, it may also be that string without quotes."""
+        """Encode a value that is given as JSON text. For a schema that takes a string, the text may also be that string
+        without quotes."""
         try:
             return self.encode(schema, _parsed(text), message)
         except Unencodable:
@@ -62,7 +65,7 @@ class Encoder:
             raise
 
     def writer(self, schema: str | int, message: str | None = None) -> Writer:
-        """Look the schema up, before there is a value for it."""
+        """Return the writer of a schema. Callers can use this to look the schema up before they have a value."""
         if (schema, message) not in self._writers:
             if isinstance(schema, str) and schema.startswith(":.") and split(schema)[0] != ".":
                 raise Unencodable(f"the subject {brief(schema)} is not in the default context")

@@ -1,8 +1,11 @@
-"""Copies all schemas from one registry to another, with their ids and versions.
+"""This module copies all schemas from one registry to another, with their ids and versions, through the mode IMPORT of
+Confluent's API.
 
-Knows: the mode IMPORT of Confluent's API.  Does not know: records, when a round is due.
-Invariant: from the first round until `open_registry`, the target gives out no id of its own.  An id that it has for
-another schema is named, and never overwritten.
+The copy proceeds in rounds, which the caller starts. Each round compares both registries and copies what the target
+lacks.
+
+Invariant: from the first round until `open_registry`, the target assigns no id of its own. An id that the target has
+for another schema is reported, and never overwritten.
 """
 
 from collections.abc import Iterator
@@ -20,20 +23,23 @@ CONFIGS_EVERY = 6
 """The configs of all subjects are compared once in so many rounds."""
 
 Versions = dict[tuple[str, int], dict[str, Any]]
+"""Schema versions as the API returns them, by subject and version number."""
 
 
 class SchemaCopier:
-    """`copied` counts the versions that it has imported."""
+    """A copier of schemas and configs from a source registry to a target registry."""
 
     def __init__(self, source: RegistryClient, target: RegistryClient) -> None:
         self.copied = 0
+        """The number of versions that have been imported."""
         self._source = source
         self._target = target
         self._rounds = 0
         self._closed: set[str] = set()
+        """The contexts of the target that have been put into the mode IMPORT."""
 
     def schemas(self) -> list[str]:
-        """One round; returns what was not copied.  Raises `Failed`."""
+        """Run one round, and return a message for each version that was not copied. Raises `Failed`."""
         with _failing():
             return self._round()
 
@@ -49,59 +55,64 @@ class SchemaCopier:
         ]
 
     def _round(self) -> list[str]:
-        live, there = _versions(self._source, False), _versions(self._source, True)
-        live_here, here = _versions(self._target, False), _versions(self._target, True)
-        for context in sorted({"", *(_context(subject) for subject, _ in there)} - self._closed):
+        source_live, source_all = _versions(self._source, False), _versions(self._source, True)
+        target_live, target_all = _versions(self._target, False), _versions(self._target, True)
+        for context in sorted({"", *(_context(subject) for subject, _ in source_all)} - self._closed):
             self._target.ask(dict, "PUT", f"{_path('mode', context)}?force=true", {"mode": "IMPORT"})
             self._closed.add(context)
         missing = {
-            key: one
-            for key, one in there.items()
-            if (live_here if key in live else here).get(key, {}).get("id") != one.get("id")
+            key: document
+            for key, document in source_all.items()
+            if (target_live if key in source_live else target_all).get(key, {}).get("id") != document.get("id")
         }
-        refused = self._import(missing)
-        imported = missing.keys() - refused.keys()
+        rejected = self._import(missing)
+        imported = missing.keys() - rejected.keys()
         gone = [
-            key for key in there if key not in live and key not in refused and (key in live_here or key in imported)
+            key
+            for key in source_all
+            if key not in source_live and key not in rejected and (key in target_live or key in imported)
         ]
-        for subject, version in sorted(gone, key=lambda key: -there[key]["id"]):
+        for subject, version in sorted(gone, key=lambda key: -source_all[key]["id"]):
             try:
                 self._target.delete(subject, version)
             except NoAnswer:
                 raise
             except RegistryError as error:
-                refused[subject, version] = f"it is deleted at the source: {error}"
-        subjects = live if self._rounds % CONFIGS_EVERY == 0 else imported & live.keys()
+                rejected[subject, version] = f"it is deleted at the source: {error}"
+        subjects = source_live if self._rounds % CONFIGS_EVERY == 0 else imported & source_live.keys()
         for scope in sorted({*self._closed, *(subject for subject, _ in subjects)}):
             self._copy_config(scope)
         self._rounds += 1
-        return [f"version {version} of subject {name} is not copied: {why}" for (name, version), why in refused.items()]
+        return [
+            f"version {version} of subject {name} is not copied: {why}" for (name, version), why in rejected.items()
+        ]
 
     def _import(self, missing: Versions) -> dict[tuple[str, int], str]:
-        """One that is refused may refer to one that comes later, so it is tried again while others succeed."""
-        refused = dict.fromkeys(sorted(missing, key=lambda key: (missing[key]["id"], key)), "")
-        before = len(refused) + 1
-        while 0 < len(refused) < before:
-            before = len(refused)
-            for key in list(refused):
+        """Import versions, and return the error of each that was rejected. A rejected version may refer to one that
+        comes later, so it is tried again as long as others succeed."""
+        rejected = dict.fromkeys(sorted(missing, key=lambda key: (missing[key]["id"], key)), "")
+        before = len(rejected) + 1
+        while 0 < len(rejected) < before:
+            before = len(rejected)
+            for key in list(rejected):
                 fields = {name: missing[key][name] for name in FIELDS if name in missing[key]}
                 try:
                     self._target.ask(dict, "POST", f"{_path('subjects', key[0])}/versions", fields)
                 except NoAnswer:
                     raise
                 except RegistryError as error:
-                    refused[key] = str(error)
+                    rejected[key] = str(error)
                 else:
-                    del refused[key]
+                    del rejected[key]
                     self.copied += 1
-        return refused
+        return rejected
 
     def _copy_config(self, scope: str) -> None:
-        there, here = _config(self._source, scope), _config(self._target, scope)
-        if there and not there.items() <= here.items():
-            there["compatibility"] = there.pop("compatibilityLevel", None)
-            self._target.ask(dict, "PUT", _path("config", scope), {k: v for k, v in there.items() if v is not None})
-        elif here and not there:
+        source, target = _config(self._source, scope), _config(self._target, scope)
+        if source and not source.items() <= target.items():
+            source["compatibility"] = source.pop("compatibilityLevel", None)
+            self._target.ask(dict, "PUT", _path("config", scope), {k: v for k, v in source.items() if v is not None})
+        elif target and not source:
             self._target.reset_config(scope)
 
 
@@ -122,15 +133,15 @@ def _failing() -> Iterator[None]:
 
 
 def _versions(client: RegistryClient, deleted: bool) -> Versions:
-    found: Versions = {}
+    versions: Versions = {}
     for offset in range(0, PAGE * PAGES_MAX, PAGE):
         query = f"subjectPrefix=:*:&deleted={str(deleted).lower()}&offset={offset}&limit={PAGE}"
-        for one in client.ask(list, "GET", f"/schemas?{query}"):
-            if member(one, "id", int) is not None:
-                found[member(one, "subject", str) or "", member(one, "version", int) or 0] = one
-        if len(found) != offset + PAGE:
+        for document in client.ask(list, "GET", f"/schemas?{query}"):
+            if member(document, "id", int) is not None:
+                versions[member(document, "subject", str) or "", member(document, "version", int) or 0] = document
+        if len(versions) != offset + PAGE:
             break
-    return found
+    return versions
 
 
 def _config(client: RegistryClient, scope: str) -> dict[str, Any]:
@@ -143,7 +154,8 @@ def _config(client: RegistryClient, scope: str) -> dict[str, Any]:
 
 
 def _context(subject: str) -> str:
-    """As the name of a scope; empty for the default context."""
+    """Return the context of a subject as the name of a scope (`:.name:`), or an empty string for the default
+    context."""
     return subject[: subject.find(":", 1) + 1] if subject.startswith(":.") else ""
 
 

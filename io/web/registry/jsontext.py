@@ -1,7 +1,5 @@
-"""JSON as schemas and requests use it: numbers keep their digits, depth is bounded, fields have types.
-
-Knows: JSON.  Does not know: what a document means.
-"""
+"""This module reads and writes the JSON of schemas and of registry requests. Numbers keep their digits, the depth is
+bounded, and the types of fields are checked."""
 
 import json
 from json.encoder import encode_basestring
@@ -26,7 +24,7 @@ class Digits(float):
 
 
 def read_json(text: str) -> Any:
-    """The value of a schema's text.  Raises `InvalidSchema`."""
+    """Parse the JSON text of a schema. Raises `InvalidSchema`."""
     spend(len(text) // 50 + text.count("{") + text.count("[") + text.count("."))
     try:
         return json.loads(text, parse_float=Digits, parse_constant=_no_constant)
@@ -48,15 +46,15 @@ def write_json(value: Any, *, sort: bool = False, indent: str = "", depth: int =
         return value.text if isinstance(value, Digits) else json.dumps(value)
     if depth >= DEPTH_MAX:
         raise InvalidSchema(f"it is nested deeper than {DEPTH_MAX} levels")
-    named = isinstance(value, dict)
+    is_object = isinstance(value, dict)
     line, colon = (f"\n{indent * depth}", ": ") if indent else ("", ":")
     spend(1 + len(value) * (2 + len(line) // 20) // 3)
     parts = []
-    for item in sorted(value) if named and sort else value:
-        text = write_json(value[item] if named else item, sort=sort, indent=indent, depth=depth + 1)
-        parts.append(line + indent + (encode_basestring(item) + colon + text if named else text))
+    for item in sorted(value) if is_object and sort else value:
+        text = write_json(value[item] if is_object else item, sort=sort, indent=indent, depth=depth + 1)
+        parts.append(line + indent + (encode_basestring(item) + colon + text if is_object else text))
     spend(sum(map(len, parts)) // 200)
-    return f"{{{','.join(parts)}{line}}}" if named else f"[{','.join(parts)}{line}]"
+    return f"{{{','.join(parts)}{line}}}" if is_object else f"[{','.join(parts)}{line}]"
 
 
 def member(document: Any, name: str, kind: type[T]) -> T | None:

@@ -1,8 +1,9 @@
-"""One instance of the registry, as threads of this process.
+"""This module starts and stops one instance of the schema registry, as threads of the current process.
 
-Knows: its parts, and the order in which they start and stop.  Does not know: the command line.
-Invariant: it answers only after it has read the whole topic; it waits for brokers that are away, and stops answering
-after an error that a retry cannot mend.
+The instance consists of a reader of the topic, a member of the election group, a dispatcher and a web server.
+
+Invariant: the instance serves requests only after it has read the whole topic. It waits for brokers that are
+unreachable, and stops serving after an error that is not retriable.
 """
 
 import sys
@@ -38,9 +39,11 @@ LEAVE_S = 2.0
 
 @define(eq=False)
 class SchemaRegistry:
-    """`with SchemaRegistry(lambda: Client(brokers)) as registry: registry.url`.  Raises `Failed` and `ClientError`.
+    """A schema registry that runs during a `with` block: `with SchemaRegistry(lambda: Client(brokers)) as registry:
+    registry.url`.
 
-    Without a `site` it listens on a free port of 127.0.0.1.  The other fields are the options of `odradek registry`.
+    Without a `site` it listens on a free port of 127.0.0.1. The other fields are the options of `odradek registry`.
+    Raises `Failed` and `ClientError`.
     """
 
     connect: Callable[[], Client]

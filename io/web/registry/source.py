@@ -1,6 +1,7 @@
-"""A schema as text, with the schemas that it refers to.
+"""A source is the text of a schema, together with its references to other schemas.
 
-Knows: the JSON form of both in the API and in the topic.  Does not know: the grammar of any format.
+This module converts sources to and from their JSON form in the API and in the topic, and follows references. The
+parsers of the formats are in `formats/`.
 """
 
 import re
@@ -14,42 +15,50 @@ from odradek.io.web.registry.jsontext import Document, filled, member, read_json
 AVRO, JSON, PROTOBUF = KINDS = ("AVRO", "JSON", "PROTOBUF")
 SCHEMA_BYTES_MAX = 1_000_000
 FULL_NAME_CHARS_MAX = 1024
-"""A scope is written once, and repeated in the full name of all that it has."""
+"""The limit on a full name. A namespace is written once in a schema, but repeated in the full name of everything that
+it contains."""
 
 IMPORTS_MAX = 500
 IMPORTS_CHARS_MAX = 4 * SCHEMA_BYTES_MAX
 PRETTY_STEPS_MAX = 500_000
 
 Imports = tuple[tuple[str, str], ...]
-"""(name, text) of all schemas that one refers to, also indirectly.  Each comes after those that it needs."""
+"""The (name, text) of all schemas that a schema refers to, also indirectly. Each comes after the schemas that it
+needs."""
 
 
 class Reference(NamedTuple):
-    """`name` is how the text names the other schema: an Avro type, a `$ref`, an imported file."""
+    """A reference from a schema to a version of a subject."""
 
     name: str
+    """The name by which the text refers to the other schema: an Avro type, a `$ref`, or an imported file."""
     subject: str
     version: int
 
 
 class Source(NamedTuple):
-    """`kind` is the API's `schemaType`."""
+    """The text of a schema, with its format and its references."""
 
     kind: str
+    """The format, which the API calls `schemaType`."""
     text: str
     references: tuple[Reference, ...] = ()
 
     def fields(self) -> Document:
         """Its fields in a request or a response."""
-        references = [one._asdict() for one in self.references]
+        references = [reference._asdict() for reference in self.references]
         return filled({"schemaType": self.kind, "references": references, "schema": self.text})
 
 
 def source_of(document: Any) -> Source:
     """The schema in a request, a response or a record.  Raises `RegistryError`."""
     references = []
-    for one in member(document, "references", list) or ():
-        name, subject, version = member(one, "name", str), member(one, "subject", str), member(one, "version", int)
+    for entry in member(document, "references", list) or ():
+        name, subject, version = (
+            member(entry, "name", str),
+            member(entry, "subject", str),
+            member(entry, "version", int),
+        )
         if not name or subject is None or version is None:
             raise InvalidSchema("each reference needs a name, a subject and a version")
         references.append(Reference(name, subject, version))
@@ -59,7 +68,7 @@ def source_of(document: Any) -> Source:
 def imports_of(source: Source, subject: str, find: Callable[[Reference, str], tuple[str, Source]]) -> Imports:
     """Follow the references.  `find` gets a reference and the subject that has it, and returns the subject and the
     schema that it names.  Of two references with one name, the first counts."""
-    found: list[tuple[str, str]] = []
+    imports: list[tuple[str, str]] = []
     seen: set[str] = set()
 
     def follow(holder: str, parent: Source) -> None:
@@ -71,16 +80,16 @@ def imports_of(source: Source, subject: str, find: Callable[[Reference, str], tu
                     raise InvalidSchema(f"it refers to more than {IMPORTS_MAX} schemas")
                 target, child = find(reference, holder)
                 follow(target, child)
-                found.append((reference.name, child.text))
+                imports.append((reference.name, child.text))
 
     follow(subject, source)
-    if sum(len(text) for _, text in found) > IMPORTS_CHARS_MAX:
+    if sum(len(text) for _, text in imports) > IMPORTS_CHARS_MAX:
         raise InvalidSchema(f"the schemas that it refers to have more than {IMPORTS_CHARS_MAX} characters")
-    return tuple(found)
+    return tuple(imports)
 
 
 def bounded_name(name: str) -> str:
-    """The full name of a type or an `$id`.  Raises `InvalidSchema` if it is too long."""
+    """Return the full name of a type or an `$id` unchanged. Raises `InvalidSchema` if it is too long."""
     spend(len(name) // 50)
     if len(name) > FULL_NAME_CHARS_MAX:
         raise InvalidSchema(f"the full name '{brief(name)}' has more than {FULL_NAME_CHARS_MAX} characters")

@@ -1,7 +1,6 @@
-"""The registry's topic, and the state that follows it.
+"""This module creates or checks the registry's topic, and applies its records to the registry's state.
 
-Knows: what the topic must be like; how far it was read.  Does not know: who writes to it.
-Invariant: the state changes only under both locks, so holding either is enough to read it.
+Invariant: the state changes only under both locks of `Tail`, so holding either lock is enough to read it.
 """
 
 import threading
@@ -44,14 +43,16 @@ def prepare(client: Client, name: str) -> None:
 
 
 class Tail:
-    """Reads the topic into the state.  `glancing` is the lock for short reads; `deciding` is for those that take
-    longer, which therefore do not delay the short ones."""
+    """The consumer that reads the registry's topic into the state. `say` logs a line."""
 
     def __init__(self, client: Client, name: str, state: State, say: Callable[[str], None]) -> None:
         self.place = TopicPartition(name, 0)
+        """The only partition of the topic."""
         self.state = state
         self.deciding = threading.Lock()
+        """The lock for reads of the state that take longer. It is separate so that they do not delay short reads."""
         self.glancing = threading.Condition()
+        """The lock for short reads of the state. It is notified when records have been applied."""
         self._client = client
         self._say = say
         self._position = offsets_at(client, {self.place: EARLIEST})[self.place]
@@ -66,7 +67,7 @@ class Tail:
             self.read()
 
     def end(self, client: Client) -> int:
-        """The offset after the last record, asked for through the caller's own client."""
+        """Return the offset after the last record. The request is sent through the caller's own client."""
         return offsets_at(client, {self.place: LATEST})[self.place]
 
     def read(self) -> None:
@@ -79,13 +80,16 @@ class Tail:
         self.check_intact(self._client)
         for chunk in chunks:
             with self.deciding, self.glancing:
-                whys = [(one.offset, self.state.apply(one.key, one.value, one.timestamp)) for one in chunk.records]
+                results = [
+                    (record.offset, self.state.apply(record.key, record.value, record.timestamp))
+                    for record in chunk.records
+                ]
                 self._position = chunk.next_offset
                 self.glancing.notify_all()
-            for offset, why in whys:
-                if why is not None and self._skips < SKIPS_REPORTED_MAX:
+            for offset, reason in results:
+                if reason is not None and self._skips < SKIPS_REPORTED_MAX:
                     self._skips += 1
-                    self._say(f"skipped the record at offset {offset} of {self.place.topic}: {why}")
+                    self._say(f"skipped the record at offset {offset} of {self.place.topic}: {reason}")
 
     def check_intact(self, client: Client) -> None:
         """Raises `ClientError` unless the topic that this client sees is the one that the state was read from."""

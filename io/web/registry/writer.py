@@ -1,10 +1,13 @@
-"""Appends decisions to the topic, such that two instances that both believe they lead cannot both succeed.
+"""The writer appends the registry's changes to its topic, such that two instances that both believe they lead cannot
+both succeed.
 
-An instance announces its producer id in the topic and reads up to there.  It then removes each earlier announcement,
-writing as that producer with the next epoch.  From then on the broker rejects that producer's own batches (KIP-98).
+An instance announces its producer id in the topic, and reads up to that record. It then removes each earlier
+announcement, writing as that producer with the next epoch. From then on the broker rejects that producer's own batches
+(KIP-98).
 
-Knows: producer ids and epochs.  Does not know: the election, which only keeps instances from fencing one another.
-Invariant: a decision that is appended was made from all decisions before it in the topic.
+Safety does not depend on the election, which only keeps instances from fencing one another.
+
+Invariant: a change that is appended was decided on a state that had all changes before it in the topic.
 """
 
 import time
@@ -28,7 +31,8 @@ FENCED = (
     ErrorCode.UNKNOWN_PRODUCER_ID,
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
 )
-"""The last two: the broker has forgotten a producer that was idle."""
+"""The errors after which this producer cannot write any more. The last two mean that the broker has forgotten a
+producer that was idle."""
 
 
 class Deposed(Exception):
@@ -36,7 +40,7 @@ class Deposed(Exception):
 
 
 class Writer:
-    """Only `is_current` may be called from another thread."""
+    """The producer of the leading instance. Only `is_current` may be called from another thread."""
 
     def __init__(self, client: Client, tail: Tail) -> None:
         self._client = client
@@ -45,6 +49,7 @@ class Writer:
         self._producer_id = -1
         self._generation = -1
         self._end: int | None = None
+        """The offset after the last acknowledged batch, or None if it is not known."""
 
     def is_current(self, generation: int) -> bool:
         """Whether this instance has written in this generation of the group, and no other has since, as far as is
@@ -53,7 +58,8 @@ class Writer:
         return self._producer is not None and self._generation == generation and announced
 
     def commit(self, decide: Callable[[], Change], generation: int) -> object:
-        """Decide, append, and return the answer once the state has the change.  Raises `RegistryError`, `Deposed`."""
+        """Call `decide`, append its records, and return its response once the state has the change. Raises
+        `RegistryError` and `Deposed`."""
         try:
             if not self.is_current(generation):
                 self._take_over(generation)
@@ -73,25 +79,26 @@ class Writer:
 
     def _take_over(self, generation: int) -> None:
         self._producer = None
-        own, _ = self._client.retry(Producer(self._client, told=self._delivered).new_identity)
-        producer = self._producing_as(own, FIRST_EPOCH)
-        self._append(producer, [writer_entry(own, self._tail.state.protoc_order)])
+        own_id, _ = self._client.retry(Producer(self._client, told=self._delivered).new_identity)
+        producer = self._producing_as(own_id, FIRST_EPOCH)
+        self._append(producer, [writer_entry(own_id, self._tail.state.protoc_order)])
         with self._tail.glancing:
             writers = list(self._tail.state.writers)
-        if own not in writers:
+        if own_id not in writers:
             raise Deposed
-        for earlier in writers[: writers.index(own)]:
-            removal = [Entry(writer_entry(earlier).key)]
+        for earlier_id in writers[: writers.index(own_id)]:
+            removal = [Entry(writer_entry(earlier_id).key)]
             try:
-                self._append(self._producing_as(earlier, FENCING_EPOCH), removal)
+                self._append(self._producing_as(earlier_id, FENCING_EPOCH), removal)
             except ServerError as error:
                 if error.code not in FENCED:
                     raise
                 self._append(producer, removal)  # The broker does not accept that producer's batches anyway.
-        self._producer, self._producer_id, self._generation = producer, own, generation
+        self._producer, self._producer_id, self._generation = producer, own_id, generation
 
     def _append(self, producer: Producer, entries: list[Entry]) -> None:
-        """After a failure the batch may still arrive, so the next decision waits until this producer is fenced."""
+        """Append records, and wait until the state has them. After a failure the batch may still arrive, so the next
+        decision waits until this producer is fenced."""
         try:
             for entry in entries:
                 producer.put(*self._tail.place, Record(0, time.time_ns() // 1_000_000, entry.key, entry.value))
@@ -106,5 +113,5 @@ class Writer:
         return Producer(self._client, identity=(producer_id, epoch), told=self._delivered)
 
     def _delivered(self, delivery: Delivery) -> None:
-        """A broker may acknowledge a duplicate without its offset."""
+        """Remember where an acknowledged batch ends. A broker may acknowledge a duplicate without its offset."""
         self._end = delivery.base_offset + len(delivery.records) if delivery.base_offset >= 0 else None

@@ -1,7 +1,8 @@
-"""The pages that show messages: a list, its live tail, its download, one message, its bytes.
+"""These pages show messages: a list, its live tail, its download, a single message, and the bytes of a key or value.
 
-Knows: how a query names a search.  Does not know: how a search reads.
-Invariant: the query is all the state of a search, so its link can be sent on.  No reader joins a group.
+This module turns the query of a URL into a search; `console/search.py` reads the records.
+
+Invariant: the query holds all the state of a search, so its link can be shared. No reader joins a consumer group.
 """
 
 import json
@@ -36,15 +37,18 @@ POSITION = re.compile(r"([0-9]{1,10})\.([0-9]{1,19})")
 
 
 class Plan(NamedTuple):
-    """`whole` are the offsets of the whole search, `ahead` those that earlier pages have left.  `offline`: partitions
-    that cannot be read.  `at` is the start as a link names it: a time is not relative to now."""
+    """The search that the query of a URL describes, with the offsets that it covers."""
 
     read: Callable[..., Windows]
     search: Search
     whole: dict[int, range]
+    """The offsets of the whole search, by partition."""
     ahead: dict[int, range]
+    """The offsets that earlier pages have not read, by partition."""
     offline: list[int]
+    """The partitions that cannot be read because they have no leader."""
     at: str
+    """The start of the search, for use in links. A time that was relative to now has been made absolute."""
 
 
 def browse(visit: Visit) -> Response:
@@ -78,8 +82,10 @@ def tail(visit: Visit) -> Response:
 
 
 def download(visit: Visit) -> Response:
-    """One page, or all matches up to the ends that the logs have now.  A failure on the way breaks the connection, so
-    the browser does not take a part for the whole."""
+    """Stream one page, or all matches up to the current ends of the logs, as a file.
+
+    A failure on the way breaks the connection, so the browser does not take a partial file for a complete one.
+    """
     topic = topic_of(visit)
     suffix = visit.choice("format", FORMATS)
     everything = visit.choice("scope", ("page", "all")) == "all"
@@ -133,14 +139,14 @@ def message_of(visit: Visit, topic: Topic, lens: Lens) -> tuple[Message, range]:
         messages = outcomes.mark(client, find(read, ranges, Search(lens, near == "before", 1)).messages)
     log = logs[number]
     if not messages:
-        why = f"it has offsets {log.start} to {log.stop - 1}" if log else "it is empty"
-        why = "compaction removed it, or the offset marks the end of a transaction" if offset in log else why
-        raise Rejected(f"Partition {number} of {topic.name} has no message at offset {offset}: {why}.", 404)
+        reason = f"it has offsets {log.start} to {log.stop - 1}" if log else "it is empty"
+        reason = "compaction removed it, or the offset marks the end of a transaction" if offset in log else reason
+        raise Rejected(f"Partition {number} of {topic.name} has no message at offset {offset}: {reason}.", 404)
     return messages[0], log
 
 
 def _marked(visit: Visit, topic: Topic, plan: Plan, ranges: Ranges) -> Found:
-    """One page, with the outcomes of its transactions."""
+    """Read one page of messages, and mark each with the outcome of its transaction."""
     if visit.text("isolation") == "committed":
         return find(plan.read, ranges, plan.search)
     outcomes = Outcomes(topic.name)
@@ -154,11 +160,11 @@ def _plan(visit: Visit, topic: Topic) -> Plan:
     committed = visit.choice("isolation", ISOLATIONS) == "committed"
     only = visit.number("partition", 0, len(topic.partitions) - 1, -1)
     limit = visit.number("limit", 1, LIMIT_MAX, LIMIT, label="Page size")
-    row = visit.backend.watch.latest.topics.get(topic.name)
-    record_bytes = row.size // row.records if row and row.size and row.records else INT32_MAX
+    summary = visit.backend.watch.latest.topics.get(topic.name)
+    record_bytes = summary.size // summary.records if summary and summary.size and summary.records else INT32_MAX
     search = Search(_lens(visit), origin == "newest", limit, compiled(visit.text("q")), record_bytes)
-    chosen = [one for one in topic.partitions if only in (-1, one.number)]
-    places = [TopicPartition(topic.name, one.number) for one in chosen if one.leader >= 0]
+    chosen = [partition for partition in topic.partitions if only in (-1, partition.number)]
+    partitions = [TopicPartition(topic.name, partition.number) for partition in chosen if partition.leader >= 0]
 
     def read(wanted: Ranges, backward: bool, note: Callable[[int, Header], None] | None = None) -> Windows:
         with visit.client() as client:
@@ -166,31 +172,33 @@ def _plan(visit: Visit, topic: Topic) -> Plan:
 
     start = visit.text("at")
     with visit.client() as client:
-        whole = _logs(client, places, committed)
+        whole = _logs(client, partitions, committed)
         if origin == "offset":
             whole = _from(whole, dict.fromkeys(whole, visit.number("at", 0, INT64_MAX, label="Offset")), False)
         elif origin == "time":
             ms = visit.time_ms("at")
             start = str(ms) if start.strip().startswith(("-", "now")) else start
-            starts = offsets_at(client, dict.fromkeys(places, ms))
-            whole = _from(whole, {one.partition: INT64_MAX if at < 0 else at for one, at in starts.items()}, False)
+            starts = offsets_at(client, dict.fromkeys(partitions, ms))
+            whole = _from(
+                whole, {partition.partition: INT64_MAX if at < 0 else at for partition, at in starts.items()}, False
+            )
     ahead = _from(whole, _positions(visit), search.backward)
-    return Plan(read, search, whole, ahead, [one.number for one in chosen if one.leader < 0], start)
+    return Plan(read, search, whole, ahead, [partition.number for partition in chosen if partition.leader < 0], start)
 
 
 def _logs(client: Client, places: list[TopicPartition], committed: bool) -> dict[int, range]:
     starts = offsets_at(client, dict.fromkeys(places, EARLIEST))
     ends = offsets_at(client, dict.fromkeys(places, LATEST), committed=committed)
-    return {place.partition: range(starts[place], ends[place]) for place in places}
+    return {partition.partition: range(starts[partition], ends[partition]) for partition in places}
 
 
 def _from(ranges: Ranges, positions: Mapping[int, int], backward: bool) -> dict[int, range]:
-    """What a reader at these positions has not read yet."""
-    found = dict(ranges)
+    """Return the parts of `ranges` that a reader at `positions` has not read yet."""
+    unread = dict(ranges)
     for number in positions.keys() & ranges.keys():
         index = max(0, positions[number] - ranges[number].start)
-        found[number] = ranges[number][:index] if backward else ranges[number][index:]
-    return found
+        unread[number] = ranges[number][:index] if backward else ranges[number][index:]
+    return unread
 
 
 def _count(ranges: Ranges) -> int:
@@ -206,10 +214,10 @@ def _written(positions: Mapping[int, int]) -> str:
 
 
 def _positions(visit: Visit, name: str = "cursor") -> dict[int, int]:
-    found = [POSITION.fullmatch(part) for part in visit.text(name).split("_") if part]
-    if not all(found):
+    matches = [POSITION.fullmatch(part) for part in visit.text(name).split("_") if part]
+    if not all(matches):
         raise Rejected("The position in this link is damaged: start the search again.")
-    return {int(one[1]): int(one[2]) for one in found if one}
+    return {int(position[1]): int(position[2]) for position in matches if position}
 
 
 def _lens(visit: Visit) -> Lens:
@@ -222,10 +230,10 @@ def _decoded(
     decoder: Decoder, page: PageBudget, data: bytes, headers: tuple[RecordHeader, ...], key: bool
 ) -> Decoded | None:
     try:
-        found = decoder.decode(data, headers, key=key, page=page)
+        decoded = decoder.decode(data, headers, key=key, page=page)
     except Undecodable as error:
         return Decoded(note=f"The data seems to name a schema, but was not decoded: {error}.")
-    return found and Decoded(json.dumps(found.value, ensure_ascii=False), KINDS[found.kind], found.id)
+    return decoded and Decoded(json.dumps(decoded.value, ensure_ascii=False), KINDS[decoded.kind], decoded.id)
 
 
 def _saved_as(name: str) -> dict[str, str]:

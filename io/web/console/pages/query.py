@@ -1,7 +1,7 @@
-"""The page that answers one SQL query about topics.
+"""This page runs one SQL query over topics, with limits on its time, its memory and its rows.
 
-Knows: the bounds of a query.  Does not know: SQL.
-Invariant: with masks, the engine gets a record only through `Lens`, so no query can compute with a masked value.
+Invariant: if masks are configured, the SQL engine gets a record only through `Lens`, so no query can compute with a
+masked value.
 """
 
 import json
@@ -28,7 +28,7 @@ CELL_CHARS_MAX = 1000
 MODULES = ("arro3", "duckdb", "numpy")
 
 _running = BoundedSemaphore(2)
-"""Each query may take `MEMORY_BYTES` of this process."""
+"""Limits the number of concurrent queries, because each may take `MEMORY_BYTES` of this process."""
 
 
 def query(visit: Visit) -> Response:
@@ -63,9 +63,9 @@ def _answer(visit: Visit, text: str) -> "Answer":
 
 
 def _masked(lens: Lens, _topic: str, record: Record) -> Record:
-    seen = lens.message(0, record)
-    headers = tuple((name.data or b"", value.data) for name, value in seen.headers)
-    return Record(record.offset, record.timestamp, seen.key.data, seen.value.data, headers)
+    message = lens.message(0, record)
+    headers = tuple((name.data or b"", value.data) for name, value in message.headers)
+    return Record(record.offset, record.timestamp, message.key.data, message.value.data, headers)
 
 
 def _cell(value: object) -> str:

@@ -1,6 +1,7 @@
-"""Whether one Avro schema can read what another wrote: "Schema Resolution" of the Avro specification.
+"""This module checks whether one Avro schema can read what another wrote, by "Schema Resolution" in the Avro
+specification.
 
-Knows: two types.  Does not know: which of them is newer.
+It compares a reader with a writer. The caller decides which of them is the newer schema.
 """
 
 from collections.abc import Iterator
@@ -17,10 +18,12 @@ ALSO_READS = {
     "string": ("bytes",),
     "bytes": ("string",),
 }
+"""The promotions of the specification: for each type of a reader, the other types of a writer that it can read."""
 
 
 class AvroRules:
-    """One check.  In paths, `[]` is an item of an array and `{}` a value of a map."""
+    """One compatibility check of two Avro schemas. In the paths of its findings, `[]` is an item of an array and `{}`
+    is a value of a map."""
 
     def __init__(self, sides: Sides) -> None:
         self.compare = Comparison(self._types)

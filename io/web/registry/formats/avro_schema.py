@@ -1,6 +1,6 @@
-"""An Avro schema: its canonical texts, and what a new one must satisfy.
+"""This module produces the canonical texts of an Avro schema, and validates a new schema.
 
-Knows: the order in which Avro's Java library writes a schema, which decides about guids.  Does not know: the registry.
+Attributes are written in the order in which Avro's Java library writes them, because the text determines the guid.
 """
 
 import re
@@ -27,7 +27,7 @@ JSON_TYPES = {"null": type(None), "boolean": bool, "string": str, "bytes": str, 
 
 
 class AvroSchema:
-    """See `parsing.Parsed`."""
+    """A parsed Avro schema. Its methods are documented in the protocol `parsing.Parsed`."""
 
     displaced, compiled = (), False
 
@@ -81,8 +81,12 @@ class AvroSchema:
 
 
 class AvroWriter:
-    """Declares each named type where it is first used, unless it is `known`.  `sort`: order what has no order.
-    `verbatim`: keep the attributes that Java drops or respells."""
+    """A writer that turns Avro types back into JSON. It declares each named type where it is first used, unless its
+    name is in `known`.
+
+    With `sort`, it sorts aliases and custom attributes, whose order has no meaning. With `verbatim`, it keeps the
+    attributes that Java drops or respells.
+    """
 
     def __init__(self, known: set[str], sort: bool, verbatim: bool = False) -> None:
         self._verbatim = verbatim
@@ -97,35 +101,35 @@ class AvroWriter:
             return [self.json(part, space) for part in type.parts]
         if type.name:
             return _relative(type.name, space) if type.name in self._known else self._declaration(type, space)
-        found: Document = {"type": type.kind}
+        document: Document = {"type": type.kind}
         if type.parts:
-            found[ELEMENT[type.kind]] = self.json(type.parts[0], space)
-        found |= self._others(type.json, *found, *self._dropped)
-        return found if len(found) > 1 else type.kind
+            document[ELEMENT[type.kind]] = self.json(type.parts[0], space)
+        document |= self._others(type.json, *document, *self._dropped)
+        return document if len(document) > 1 else type.kind
 
     def _declaration(self, type: AvroType, outer: str) -> Document:
         self._known.add(type.name)
         space = type.name.rpartition(".")[0]
-        found = {"type": type.json["type"], "name": type.short_name}
+        document = {"type": type.json["type"], "name": type.short_name}
         if space != outer:
-            found["namespace"] = space
-        found |= {key: type.json[key] for key in BODY[type.kind] if self._has(type.json, key)}
+            document["namespace"] = space
+        document |= {key: type.json[key] for key in BODY[type.kind] if self._has(type.json, key)}
         if type.kind == "record":
-            found["fields"] = [self._field(field, space) for field in type.fields]
-        found |= self._others(type.json, "type", "name", "namespace", "aliases", *BODY[type.kind], *self._dropped)
+            document["fields"] = [self._field(field, space) for field in type.fields]
+        document |= self._others(type.json, "type", "name", "namespace", "aliases", *BODY[type.kind], *self._dropped)
         aliases = [f".{alias}" if space and "." not in alias else _relative(alias, space) for alias in type.aliases]
-        return found | self._aliases(aliases)
+        return document | self._aliases(aliases)
 
     def _field(self, field: AvroField, space: str) -> Document:
-        found = {"name": field.name, "type": self.json(field.type, space)}
+        document = {"name": field.name, "type": self.json(field.type, space)}
         if self._has(field.json, "doc"):
-            found["doc"] = field.json["doc"]
+            document["doc"] = field.json["doc"]
         if "default" in field.json:
-            found["default"] = field.json["default"] if self._verbatim else _default(field)
+            document["default"] = field.json["default"] if self._verbatim else _default(field)
         order = field.json.get("order", "ascending")
         if (order := order if self._verbatim else str(order).lower()) != "ascending":
-            found["order"] = order
-        return found | self._aliases(field.aliases) | self._others(field.json, *found, "doc", "order", "aliases")
+            document["order"] = order
+        return document | self._aliases(field.aliases) | self._others(field.json, *document, "doc", "order", "aliases")
 
     def _has(self, json: Document, key: str) -> bool:
         if key in ("doc", "default") and not self._verbatim:
@@ -137,8 +141,8 @@ class AvroWriter:
         return {"aliases": sorted(aliases) if self._sort else aliases} if aliases else {}
 
     def _others(self, json: Document, *written: str) -> Document:
-        found = {key: value for key, value in json.items() if key not in written}
-        return read_json(write_json(found, sort=True)) if found and self._sort else found
+        others = {key: value for key, value in json.items() if key not in written}
+        return read_json(write_json(others, sort=True)) if others and self._sort else others
 
 
 def _without_comments(text: str) -> str:
@@ -152,16 +156,16 @@ def _without_comments(text: str) -> str:
 
 
 def _relative(name: str, space: str) -> str:
-    own, _, short = name.rpartition(".")
+    namespace, _, short = name.rpartition(".")
     return (
         short
-        if own == space and short not in (*JSON_TYPES, *BITS, *BODY, *ELEMENT, "float", "double", "error")
+        if namespace == space and short not in (*JSON_TYPES, *BITS, *BODY, *ELEMENT, "float", "double", "error")
         else name
     )
 
 
 def _check_names(named: AvroType, strict: bool) -> None:
-    """Readers in all languages accept the strict names."""
+    """Check the names in a named type. With `strict`, only names that readers in all languages accept are allowed."""
     names = [named.short_name, *(field.name for field in named.fields)]
     names += named.json["symbols"] if named.kind == "enum" else []
     if strict:

@@ -1,7 +1,10 @@
-"""Turns ordinary Avro data into JSON text, several times faster than `avro_values` and an encoder do.
+"""This module is a fast path that turns ordinary Avro data directly into JSON text.
 
-Knows: Avro's binary encoding.  Does not know: why data is bad; `avro_values` reads what is refused here.
-Invariant: the text is that of the value of `avro_value`.  Its size and the work are in proportion to the data.
+It compiles a schema into nested functions, and is several times faster than `avro_values` followed by a JSON encoder.
+It reports no errors: data that it declines is left to `avro_values`.
+
+Invariant: the text is the JSON of the value that `avro_value` returns. Its size and the work are in proportion to the
+data.
 """
 
 import json
@@ -19,12 +22,13 @@ DEPTH_MAX = 30
 NAME_CHARACTERS_MAX = 200
 DATA_BYTES_MAX = 64 * 1024
 CHARACTERS_PER_BYTE = 200
-"""Of an item of an array or a map: one that takes no bytes could be announced without end."""
+"""The most text that one byte of an item of an array or a map may produce. Without this limit, data could announce any
+number of items that take no bytes."""
 
 FLOATS = {"float": Struct("<f"), "double": Struct("<d")}
 
 Read = Callable[[bytes, int], tuple[str, int]]
-"""From data and a position to the text of the value there, and the position after it."""
+"""A function that takes data and a position, and returns the text of the value there and the position after it."""
 
 TextReader = Callable[[bytes, int], bytes | None]
 
@@ -34,8 +38,11 @@ class _Unusual(ValueError):
 
 
 def text_reader(declared: AvroType) -> TextReader | None:
-    """A function for the value from a position to the end of the data; it returns None for bad or unusual data.  None
-    for a schema that is recursive or very large."""
+    """Compile a function that returns the JSON of the value from a position to the end of the data, or None for bad or
+    unusual data.
+
+    No function is returned for a schema that is recursive, very large, or just `bytes`.
+    """
     if declared.kind == "bytes":  # Serializers write these without a length.
         return None
     try:

@@ -1,7 +1,7 @@
-"""The types of an Avro schema, from its JSON.
+"""This module builds the types of an Avro schema from its JSON, by the specification's rules for declarations and
+names.
 
-Knows: the Avro specification's declarations and names.  Does not know: data, other versions.
-Invariant: a named type is one object, however often it is used; nothing that the JSON says about it is lost.
+Invariant: a named type is one object, however often it is used. Nothing that the JSON says about it is lost.
 """
 
 from typing import Any, NamedTuple
@@ -29,13 +29,16 @@ class AvroField(NamedTuple):
 
 @define(eq=False, repr=False)
 class AvroType:
-    """`name` and `aliases` are full names.  `parts` are the branches of a union, or the element of an array or map."""
+    """One type of an Avro schema."""
 
     kind: str
     json: Document = Factory(dict)
     name: str = ""
+    """The full name of a named type, or empty."""
     aliases: list[str] = Factory(list)
+    """The full names of its aliases."""
     parts: list["AvroType"] = Factory(list)
+    """The branches of a union, or the element type of an array or a map."""
     fields: list[AvroField] = Factory(list)
 
     @property
@@ -49,15 +52,18 @@ class AvroType:
 
 
 class Declarations:
-    """Reads one document.  `own` gets the named types that it declares; it may also use the `imported` ones."""
+    """The reader of the declarations in one schema document, which may also use the `imported` types."""
 
     def __init__(self, imported: dict[str, AvroType]) -> None:
         self.own: dict[str, AvroType] = {}
+        """The named types that the document declares, by full name."""
         self._imported = imported
         self._awaited: dict[str, tuple[AvroType, str]] = {}
+        """The types that were used and are not declared yet, each with the location of its first use."""
 
     def document(self, json: Any) -> AvroType:
-        """As in Java, a type may be used before its declaration.  Raises `InvalidSchema`."""
+        """Read a whole document, and return its root type. As in Java, a type may be used before its declaration.
+        Raises `InvalidSchema`."""
         root = self.read(json, "", "the top level")
         for awaited, where in self._awaited.values():
             why = "declare it, or add a reference"
@@ -78,8 +84,8 @@ class Declarations:
         if kind in NAMED:
             return self._named(json, space, where)
         for name in (_full(kind, space), kind):
-            if found := self.own.get(name) or self._imported.get(name):
-                return found
+            if known := self.own.get(name) or self._imported.get(name):
+                return known
         name = _full(kind, space)
         return self._awaited.setdefault(name, (AvroType("awaited", name=name), where))[0]
 
@@ -99,27 +105,27 @@ class Declarations:
         if not name or name in self.own or name in PRIMITIVES:
             raise InvalidSchema(f"{where}: the name '{brief(name)}' is empty, or names another type already")
         space, _, where = name.rpartition(".")
-        found = self.own[name] = self._awaited.pop(name)[0] if name in self._awaited else AvroType("", name=name)
-        found.kind, found.json = "record" if json["type"] == "error" else json["type"], json
-        found.aliases = [_full(alias, space) for alias in _names(json, "aliases", where)]
-        if found.kind == "enum":
+        named = self.own[name] = self._awaited.pop(name)[0] if name in self._awaited else AvroType("", name=name)
+        named.kind, named.json = "record" if json["type"] == "error" else json["type"], json
+        named.aliases = [_full(alias, space) for alias in _names(json, "aliases", where)]
+        if named.kind == "enum":
             _needed(json, "symbols", list, where)
             _check_unique(_names(json, "symbols", where), "symbol", where)
-        elif found.kind == "fixed":
+        elif named.kind == "fixed":
             if type(json.get("size")) is not int or json["size"] < 0:
                 raise InvalidSchema(f"{where}: 'size' must be a number of bytes")
         else:
             for field in _needed(json, "fields", list, where):
-                at = f"{where}.{_needed(field, 'name', str, f'a field of {where}')}"
-                declared = self.read(_needed(field, "type", object, at), space, at)
-                found.fields.append(AvroField(field["name"], declared, _names(field, "aliases", at), field))
-            _check_unique([field.name for field in found.fields], "field", where)
-        return found
+                location = f"{where}.{_needed(field, 'name', str, f'a field of {where}')}"
+                declared = self.read(_needed(field, "type", object, location), space, location)
+                named.fields.append(AvroField(field["name"], declared, _names(field, "aliases", location), field))
+            _check_unique([field.name for field in named.fields], "field", where)
+        return named
 
 
 def _same(first: Document, second: Document) -> bool:
     """A declaration may be repeated, as files that were pasted together do."""
-    texts = [write_json(one | dict.fromkeys(("name", "namespace", "doc")), sort=True) for one in (first, second)]
+    texts = [write_json(json | dict.fromkeys(("name", "namespace", "doc")), sort=True) for json in (first, second)]
     return texts[0] == texts[1]
 
 

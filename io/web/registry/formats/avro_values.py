@@ -1,6 +1,5 @@
-"""Avro data as values that JSON can hold, for people to read.
+"""This module decodes Avro data into values that JSON can hold, with logical types in a form that people can read.
 
-Knows: how values are composed, and logical types.  Does not know: where the schema comes from.
 Invariant: the work is bounded, although a few bytes can announce any number of values that take no bytes.
 """
 
@@ -30,7 +29,8 @@ T = TypeVar("T")
 
 
 def avro_value(declared: AvroType, data: bytes) -> Any:
-    """Bytes become base64, times ISO 8601, decimals text.  Raises ValueError and `avro.errors.AvroException`."""
+    """Decode one Avro value. Bytes become base64, times become ISO 8601, and decimals become text. Raises ValueError
+    and `avro.errors.AvroException`."""
     if declared.kind == "bytes" and "logicalType" not in declared.json:  # Serializers write these without a length.
         return readable(declared, data)
     stream = BytesIO(data)
@@ -41,7 +41,7 @@ def avro_value(declared: AvroType, data: bytes) -> Any:
 
 
 class ValueReader:
-    """Reads `values_max` values at most."""
+    """A reader of Avro's binary encoding that reads at most `values_max` values."""
 
     def __init__(self, decoder: BinaryDecoder, values_max: int) -> None:
         self._decoder = decoder

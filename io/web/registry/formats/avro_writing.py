@@ -1,6 +1,6 @@
-"""Avro data from values that JSON can hold: the inverse of `avro_values`.
+"""This module encodes values that JSON can hold as Avro data, with logical types and defaults. It is the inverse of
+`avro_values`.
 
-Knows: how values are composed, logical types, defaults.  Does not know: where the schema comes from.
 Invariant: no field is dropped, and no decimal, time or integer is rounded to fit its type.
 """
 
@@ -26,11 +26,12 @@ from odradek.io.web.registry.jsontext import Digits
 
 NOT_FINITE = ("nan", "inf", "-inf", "NaN", "Infinity", "-Infinity")
 LAST_CHOICES = {"double": 1, "float": 2, "bytes": 3, "fixed": 3}
-"""These branches of a union also take the values of others, which they would round or read as base64."""
+"""The branches of a union that are tried last, with their rank. They also accept the values of other branches, which
+they would round or read as base64."""
 
 
 def avro_data(declared: AvroType, value: Any) -> bytes:
-    """Raises `Misfit`."""
+    """Encode a value as the Avro type `declared`. Raises `Misfit` if it does not fit."""
     writer = ValueWriter()
     if declared.kind == "bytes" and "logicalType" not in declared.json:  # Serializers write these without a length.
         with _fitting(declared, value, ()):
@@ -40,7 +41,11 @@ def avro_data(declared: AvroType, value: Any) -> bytes:
 
 
 class ValueWriter:
-    """In the `default` of a field, bytes are Latin-1 and not base64."""
+    """A writer of Avro's binary encoding.
+
+    The flag `default` of its methods says that the value is the default of a field, where bytes are Latin-1 and not
+    base64.
+    """
 
     def __init__(self) -> None:
         self.stream = BytesIO()
@@ -82,9 +87,10 @@ class ValueWriter:
                 raise Misfit((*path, field.name), "it is missing, and has no default")
 
     def _union(self, declared: AvroType, value: Any, path: Path, default: bool) -> None:
-        """The first branch that fits; else the one that is named as in Avro's JSON encoding: {"string": "a"}."""
+        """Write the first branch that fits the value. If none fits, write the branch that the value names as in Avro's
+        JSON encoding: {"string": "a"}."""
         spend(len(declared.parts))
-        branches = sorted(enumerate(declared.parts), key=lambda one: LAST_CHOICES.get(one[1].kind, 0))
+        branches = sorted(enumerate(declared.parts), key=lambda branch: LAST_CHOICES.get(branch[1].kind, 0))
         attempts = [(index, part, value) for index, part in branches if (part.kind == "null") == (value is None)]
         if isinstance(value, dict) and len(value) == 1:
             attempts += [(i, part, value[name]) for i, part in branches if (name := part.name or part.kind) in value]

@@ -1,6 +1,10 @@
-"""The frame of a compatibility check: what it finds, and how it ends on schemas that contain themselves.
+"""This module is the framework of a compatibility check: its findings, its limit on work, and its handling of recursive
+schemas. The rules are in the module of each format.
 
-Knows: pairs of types.  Does not know: any rule.
+A pair of types is assumed to be compatible while it is being compared, so the check of a recursive schema ends. If that
+assumption was used and the pair turns out to be incompatible, the positive results that were reached meanwhile are
+discarded.
+
 Invariant: a check takes a bounded number of steps, and no result rests on an assumption that turned out wrong.
 """
 
@@ -36,7 +40,8 @@ class Finding(NamedTuple):
 
 
 class Steps:
-    """A bound on the work of one check, which can grow faster than a schema's size.  The request pays for it too."""
+    """A limit on the work of one check, which can grow faster than the size of a schema. The steps are also charged to
+    the budget of the request."""
 
     def __init__(self) -> None:
         self._left = STEPS_MAX
@@ -50,16 +55,20 @@ class Steps:
 
 
 class Comparison(Generic[T]):
-    """Applies `rules` once to each pair (reader, writer).  A pair counts as compatible while it is being compared."""
+    """A memoized comparison that applies `rules` to pairs (reader, writer). A pair counts as compatible while it is
+    being compared."""
 
     def __init__(self, rules: Callable[[T, T], Iterable[Finding]]) -> None:
         self.steps = Steps()
         self._rules = rules
         self._broken: dict[tuple[T, T], list[Finding]] = {}
+        """The findings of each pair that is incompatible."""
         self._relied_on: dict[tuple[T, T], bool] = {}
+        """The pairs that are compatible or still being compared. The value is True if another comparison has relied on
+        the pair."""
 
     def at(self, path: str, reader: T, writer: T) -> list[Finding]:
-        """The findings of a pair, with `path` before their own paths."""
+        """Compare a pair and return its findings, with `path` before their own paths."""
         pair = reader, writer
         self.steps.take(1 + len(self._broken.get(pair, ())))
         if pair in self._relied_on:
@@ -67,8 +76,8 @@ class Comparison(Generic[T]):
         elif pair not in self._broken:
             before = len(self._relied_on)
             self._relied_on[pair] = False
-            if found := list(islice(self._rules(reader, writer), FINDINGS_MAX)):
-                self._broken[pair] = found
+            if findings := list(islice(self._rules(reader, writer), FINDINGS_MAX)):
+                self._broken[pair] = findings
                 if self._relied_on.pop(pair):
                     while len(self._relied_on) > before:
                         self._relied_on.popitem()

@@ -1,9 +1,8 @@
-"""What a new JSON Schema must satisfy: what the libraries of Confluent's registry need in order to load it.
+"""This module validates the keywords of a new JSON Schema, so that the libraries of Confluent's registry can load it.
 
-Those are everit for the drafts 4 to 7 and json-sKema for later ones.  Neither applies a meta-schema: they read the
-keywords that they know, in the schemas that they reach.
-
-Knows: the form of each keyword's value.  Does not know: what a keyword demands of a record.
+Those libraries are everit for the drafts 4 to 7, and json-sKema for later drafts. Neither applies a meta-schema: they
+read the keywords that they know, in the schemas that they reach. This module likewise checks only the form of each
+keyword's value.
 """
 
 import re
@@ -21,11 +20,14 @@ NOT_IN_URI = re.compile(r'[\x00-\x20"<>\\^`{|}]|%(?![0-9A-Fa-f]{2})')
 
 
 class Form(NamedTuple):
-    """`holds` says where the value has schemas: it is "one", has "many", or is "either" as it is an array or not."""
+    """The form that the value of a keyword must have."""
 
     name: str
+    """The description of the form in error messages."""
     fits: Callable[[Any], bool]
     holds: str = ""
+    """Whether the value contains schemas: "one" if it is a schema, "many" if it is an array or object of schemas, and
+    "either" if it is a schema or an array of them."""
 
 
 def _is_schema(value: Any) -> bool:
@@ -118,7 +120,7 @@ BESIDE_REF = ("$ref", "$id", "id", "title", "description", "readOnly", "writeOnl
 
 
 def check_keywords(root: Any, documents: Documents) -> None:
-    """Raises `InvalidSchema`."""
+    """Check the keywords of all schemas that can be reached from `root`. Raises `InvalidSchema`."""
     waiting: list[tuple[str, Any]] = [("#", root)]
     if isinstance(root, dict):
         _check("#", "$schema", root.get("$schema", ""), TEXT)

@@ -1,7 +1,8 @@
-"""Finds the schema that a `$ref` names.
+"""This module resolves a `$ref` of a JSON Schema, by means of `$id`, anchors and JSON pointers.
 
-Knows: `$id`, anchors and JSON pointers.  Does not know: any other keyword, so a malformed one is no obstacle.
-Invariant: a `$ref` is resolved among the given documents and the meta-schemas only: nothing is fetched.
+It reads no other keyword, so a malformed keyword does not prevent resolution.
+
+Invariant: a `$ref` is resolved only among the given documents and the meta-schemas. Nothing is fetched.
 """
 
 import re
@@ -21,7 +22,7 @@ HOMES_MAX = 20
 
 
 class Home(NamedTuple):
-    """Where an object stands: its base URI, the nearest object with an `$id`, and its document."""
+    """The location of a JSON object: its base URI, the nearest enclosing object with an `$id`, and its document."""
 
     base: str
     resource: Any
@@ -29,17 +30,19 @@ class Home(NamedTuple):
 
 
 class Documents:
-    """A schema and its references.  A reference is found under its name, also relative to the `$id` of another."""
+    """An index of a schema and the schemas that it refers to. A referenced schema is found under the name of its
+    reference, also relative to the `$id` of another document."""
 
     def __init__(self, root: Any, imports: Imports) -> None:
         self.draft = draft_of(root)
         self._homes: dict[int, Home] = {}
         self._found: dict[tuple[str, str], Any] = {}
+        """The schemas that have a name, by URI and anchor."""
         self._add("", root)
         named = {name: read_json(text) for name, text in imports}
         for name, document in named.items():
             self._add(name, document)
-        homes = dict.fromkeys(_joined(self._base(one, ""), "_") for one in (root, *named.values()))
+        homes = dict.fromkeys(_joined(self._base(schema, ""), "_") for schema in (root, *named.values()))
         for home in [*homes][:HOMES_MAX]:
             for name, document in named.items():
                 self._found.setdefault((_joined(home, name).partition("#")[0], ""), document)
@@ -55,19 +58,19 @@ class Documents:
             self._add_meta_schema(uri)
         if (uri, "") not in self._found and address:
             uri = address.removeprefix("./")
-        found = self._found.get((uri, "")) if address else home.resource  # Copied files may share an `$id`.
+        schema = self._found.get((uri, "")) if address else home.resource  # Copied files may share an `$id`.
         if fragment.startswith("/"):
-            found = _pointed_at(found, unquote(fragment))
-            if found is None and not address:  # Generators give each property an `$id`, and mean the document.
-                found = _pointed_at(home.document, unquote(fragment))
+            schema = _pointed_at(schema, unquote(fragment))
+            if schema is None and not address:  # Generators give each property an `$id`, and mean the document.
+                schema = _pointed_at(home.document, unquote(fragment))
         elif fragment:
-            found = self._found.get((self._base(found, uri), fragment))
-        if found is None:
+            schema = self._found.get((self._base(schema, uri), fragment))
+        if schema is None:
             why = "it is not in this schema or in its references, and URLs are never fetched"
             raise InvalidSchema(f"the $ref '{brief(reference, 200)}' cannot be resolved: {why}")
-        if not isinstance(found, dict | bool):
+        if not isinstance(schema, dict | bool):
             raise InvalidSchema(f"the $ref '{brief(reference, 200)}' does not name a schema")
-        return found
+        return schema
 
     def _base(self, json: Any, otherwise: str) -> str:
         return self._homes[id(json)].base if id(json) in self._homes else otherwise
@@ -82,10 +85,10 @@ class Documents:
             waiting += [(inner, value) for value in values if value and isinstance(value, dict | list)]
 
     def _named(self, home: Home, json: Document) -> Home:
-        """Note the names of an object, and return its own home."""
-        own = json.get("id" if self.draft == 4 else "$id")
-        if isinstance(own, str) and (json is home.document or self.draft > 7 or "$ref" not in json):
-            address, _, anchor = own.partition("#")
+        """Index an object under its id and its anchors, and return its own `Home`."""
+        own_id = json.get("id" if self.draft == 4 else "$id")
+        if isinstance(own_id, str) and (json is home.document or self.draft > 7 or "$ref" not in json):
+            address, _, anchor = own_id.partition("#")
             if address:
                 home = Home(bounded_name(_joined(home.base, address)), json, home.document)
             self._found.setdefault((home.base, anchor), json)
@@ -105,7 +108,7 @@ class Documents:
 
 
 def draft_of(root: Any) -> int:
-    """4, 6, 7, 2019 or 2020."""
+    """Return the draft that a schema names in `$schema`: 4, 6, 7, 2019 or 2020. The default is 7."""
     named = root.get("$schema") if isinstance(root, dict) else None
     return next((draft for name, draft in DRAFTS.items() if isinstance(named, str) and name in named), 7)
 
@@ -124,8 +127,8 @@ def _pointed_at(document: Any, pointer: str) -> Any:
     steps = [step.replace("~1", "/").replace("~0", "~") for step in pointer.split("/")[1:]]
     for first in (steps[0], "definitions") if steps[0] == "$defs" else steps[:1]:
         with suppress(LookupError, TypeError, ValueError):
-            found = document
+            value = document
             for step in (first, *steps[1:]):
-                found = found[int(step) if isinstance(found, list) and step.isdigit() else step]
-            return found
+                value = value[int(step) if isinstance(value, list) and step.isdigit() else step]
+            return value
     return None

@@ -1,6 +1,7 @@
-"""Whether one JSON Schema accepts what another accepts, judged keyword by keyword as Confluent's registry does.
+"""This module checks whether one JSON Schema (the reader) accepts everything that another (the writer) accepts.
 
-Knows: two shapes.  Does not know: which of them is newer.
+It compares their shapes (`json_shapes.py`) keyword by keyword, as Confluent's registry does. The caller decides which
+of them is the newer schema.
 """
 
 from collections.abc import Iterator
@@ -25,7 +26,8 @@ PATTERN_STEPS = 500
 
 
 class JsonRules:
-    """One check.  `lenient`: assume that records have only the properties that their schema declares."""
+    """One compatibility check of two JSON Schemas. With `lenient`, it assumes that records have only the properties
+    that their schema declares."""
 
     def __init__(self, sides: Sides, lenient: bool) -> None:
         self.compare = Comparison(self._shapes)
@@ -84,7 +86,8 @@ class JsonRules:
     # -- allOf, anyOf, oneOf
 
     def _any(self, pairs: list[tuple[Shape, Shape]], otherwise: Finding) -> list[Finding]:
-        """Nothing if one pair is compatible; else the findings of the closest pair of one kind, if there is any."""
+        """Return no findings if any pair is compatible. Otherwise return the findings of the closest pair whose shapes
+        have the same kind, or `otherwise` if there is no such pair."""
         if not all(self.compare.at("", *pair) for pair in pairs):
             return []
         alike = [self.compare.at("", *pair) for pair in pairs if pair[0].kind == pair[1].kind]
@@ -98,13 +101,13 @@ class JsonRules:
             yield self._mismatch(reader, writer)
         elif reader.kind == "allOf" or (writer.kind == "allOf" and len(wanted) < len(given)):
             text = f"{self._reader} demands more than {self._writer}:"
-            rows = [[(one, other) for other in given] for one in wanted]
+            rows = [[(reader_part, writer_part) for writer_part in given] for reader_part in wanted]
             for n in self._unmatched(rows):
                 lacking = Finding("PRODUCT_TYPE_EXTENDED", f"{text} {wanted[n]}")
                 yield from _below(reader, n, self._any(rows[n], lacking) or [lacking])
         else:
             text = f"{self._reader} has no branch for this case of {self._writer}:"
-            rows = [[(one, other) for one in wanted] for other in given]
+            rows = [[(reader_part, writer_part) for reader_part in wanted] for writer_part in given]
             for n in self._unmatched(rows):
                 lacking = Finding("SUM_TYPE_NARROWED", f"{text} {given[n]}")
                 yield from _below(writer, n, self._any(rows[n], lacking) or [lacking])
@@ -195,7 +198,7 @@ class JsonRules:
             yield finding._replace(rule=f"{_constant(word)}_{change}") if change else finding
 
     def _items(self, reader: Shape, writer: Shape) -> Iterator[Finding]:
-        """A schema for all items is never compared with a tuple."""
+        """Compare the items of two arrays. A schema for all items is never compared with a tuple."""
         (wanted_all, wanted, wanted_rest), (given_all, given, given_rest) = _items(reader), _items(writer)
         for finding in self.compare.at("/items", wanted_all, given_all):
             yield finding._replace(rule="SCHEMA_ADDED") if given_all is ANYTHING else finding
@@ -245,8 +248,11 @@ def _implied(word: str, wanted: Any, given: Any) -> bool:
 
 def _values(shape: Shape) -> set[str]:
     values = shape.json["enum"] if shape.kind == "enum" else [shape.json["const"]]
-    spend(sum(len(one) for one in values if isinstance(one, str)) // 200)
-    return {write_json(int(one) if isinstance(one, float) and one.is_integer() else one, sort=True) for one in values}
+    spend(sum(len(value) for value in values if isinstance(value, str)) // 200)
+    return {
+        write_json(int(value) if isinstance(value, float) and value.is_integer() else value, sort=True)
+        for value in values
+    }
 
 
 def _below(shape: Shape, n: int, findings: list[Finding]) -> list[Finding]:
@@ -262,7 +268,9 @@ def _first(shape: Shape, *words: str) -> Shape:
 def _dependencies(shape: Shape) -> dict[tuple[str, bool], Any]:
     words = ("dependencies", "dependentRequired", "dependentSchemas")
     spend(sum(len(shape.json.get(word, ())) for word in words) // 4)
-    return {(name, isinstance(one, list)): one for word in words for name, one in shape.json.get(word, {}).items()}
+    return {
+        (name, isinstance(value, list)): value for word in words for name, value in shape.json.get(word, {}).items()
+    }
 
 
 def _items(shape: Shape) -> tuple[Shape, list[Any], Shape]:

@@ -1,6 +1,6 @@
-"""A JSON Schema: its canonical texts, and what a new one must satisfy.
+"""This module produces the canonical texts of a JSON Schema, and validates a new schema.
 
-Knows: drafts 4, 6, 7 (the default), 2019-09 and 2020-12.  Does not know: the registry.
+It supports the drafts 4, 6, 7 (the default), 2019-09 and 2020-12.
 """
 
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ from odradek.io.web.registry.source import Imports
 
 
 class JsonSchema:
-    """See `parsing.Parsed`."""
+    """A parsed JSON Schema. Its methods are documented in the protocol `parsing.Parsed`."""
 
     displaced, compiled = (), False
 
@@ -65,7 +65,8 @@ class JsonSchema:
 
 @contextmanager
 def _malformed() -> Iterator[None]:
-    """Stored schemas are not checked, and neither are keywords that the draft does not have."""
+    """Turn the errors that a malformed keyword causes into `InvalidSchema`. Such keywords can reach a comparison,
+    because stored schemas are not validated, and neither are keywords that the draft does not have."""
     try:
         yield
     except (TypeError, AttributeError, ValueError, LookupError, ArithmeticError) as error:

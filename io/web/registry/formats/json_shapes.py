@@ -1,6 +1,7 @@
-"""Converts a JSON Schema to shapes.  A shape has one kind of constraint; a schema with several is their `allOf`.
+"""This module converts a JSON Schema to shapes, the form in which compatibility is checked.
 
-Knows: which keywords belong to which type, and `$ref`.  Does not know: other versions.
+A shape has one kind of constraint. A schema with several kinds becomes the `allOf` of their shapes. Each `$ref` is
+replaced by the shape of its target.
 """
 
 from collections.abc import Iterator
@@ -28,9 +29,10 @@ TYPE_WORDS = {
 
 @define(eq=False, repr=False)
 class Shape:
-    """`kind` is a type's name, one of `COMBINED`, or enum, const, not, if, anything, nothing."""
+    """One kind of constraint of a JSON Schema."""
 
     kind: str
+    """The name of a type, one of `COMBINED`, or "enum", "const", "not", "if", "anything" or "nothing"."""
     json: Document = Factory(dict)
     shapes: "Shapes | None" = None
     parts: list["Shape"] = Factory(list)
@@ -48,7 +50,8 @@ ANYTHING, NOTHING = Shape("anything"), Shape("nothing")
 
 
 class Shapes:
-    """The shapes of one schema, for one check.  Keywords beside a `$ref` count since draft 2019-09."""
+    """The converter and cache of the shapes of one schema, for one check. Keywords beside a `$ref` count since draft
+    2019-09."""
 
     def __init__(self, documents: Documents) -> None:
         self.modern = documents.draft > 7

@@ -1,7 +1,9 @@
-"""JSON that is checked against a JSON Schema.
+"""This module validates a value against a JSON Schema, and serializes it.
 
-Knows: which keywords the validator must not run in its own way.  Does not know: where the schema comes from.
-Invariant: each keyword is paid from the budget, patterns run only in RE2, and no `$ref` is fetched.
+It uses the library `jsonschema`, but replaces the keywords for which that library would run patterns or resolve
+references itself.
+
+Invariant: each keyword is charged to the budget, patterns run only in RE2, and no `$ref` is fetched.
 """
 
 from collections.abc import Callable, Iterator
@@ -28,13 +30,13 @@ VALIDATORS: dict[int, Any] = {
     2020: jsonschema.Draft202012Validator,
 }
 UNCHECKED = ("unevaluatedProperties", "unevaluatedItems")
-"""For these the library resolves references and runs patterns itself."""
+"""These keywords are not checked, because the library would resolve references and run patterns for them itself."""
 
 Errors = Iterator[ValidationError]
 
 
 class JsonWriter:
-    """Raises `InvalidSchema`."""
+    """A validating serializer for one JSON Schema. The constructor raises `InvalidSchema`."""
 
     def __init__(self, text: str, imports: Imports) -> None:
         root = read_json(text)
@@ -42,20 +44,20 @@ class JsonWriter:
         self._compiled = cache(compiled)
         self._targets: dict[int, Any] = {}
         base = VALIDATORS[self._documents.draft]
-        own = {
+        overrides = {
             "$ref": self._reference,
             "pattern": self._pattern,
             "patternProperties": self._pattern_properties,
             "additionalProperties": self._additional_properties,
             "multipleOf": _multiple_of,
         }
-        checks = base.VALIDATORS | own | dict.fromkeys(UNCHECKED, lambda *_: ())
+        checks = base.VALIDATORS | overrides | dict.fromkeys(UNCHECKED, lambda *_: ())
         paid = {word: partial(_paid, word, check) for word, check in checks.items()}
         extend: Any = jsonschema.validators.extend
         self._validator = extend(base, paid)(_without_drafts(root), registry=Registry())
 
     def data(self, value: Any) -> bytes:
-        """Raises `Misfit`."""
+        """Return the value as JSON. Raises `Misfit` if it does not fit the schema."""
         if (error := best_match(self._validator.iter_errors(value))) is not None:
             raise Misfit(tuple(error.absolute_path), error.message)
         return write_json(value).encode()
@@ -82,7 +84,7 @@ class JsonWriter:
     def _additional_properties(self, validator: Any, others: Any, value: Any, schema: Any) -> Errors:
         for name in value if isinstance(value, dict) else ():
             patterns = schema.get("patternProperties", ())
-            if name in schema.get("properties", ()) or any(self._matches(one, name) for one in patterns):
+            if name in schema.get("properties", ()) or any(self._matches(pattern, name) for pattern in patterns):
                 continue
             if others is False:
                 yield ValidationError(f"the schema has no property {quoted(name)}")
@@ -91,13 +93,13 @@ class JsonWriter:
 
 
 def _multiple_of(validator: Any, unit: Any, value: Any, _: Any) -> Errors:
-    """In decimal digits: as floats, 0.07 is no multiple of 0.01."""
+    """Check `multipleOf` in decimal arithmetic: as floats, 0.07 is no multiple of 0.01."""
     if validator.is_type(value, "number") and Fraction(str(value)) % Fraction(str(unit)):
         yield ValidationError(f"{quoted(value)} is not a multiple of {quoted(unit)}")
 
 
 def _paid(word: str, check: Callable[..., Any], validator: Any, argument: Any, value: Any, schema: Any) -> Errors:
-    sizes = [len(one) if isinstance(one, dict | list) else 0 for one in (argument, value)]
+    sizes = [len(operand) if isinstance(operand, dict | list) else 0 for operand in (argument, value)]
     spend(5 + sum(sizes) + (sizes[1] ** 2 // 10 if word == "uniqueItems" else 0))
     for error in check(validator, argument, value, schema) or ():
         spend(5 + len(error.message) // 20)
@@ -105,11 +107,12 @@ def _paid(word: str, check: Callable[..., Any], validator: Any, argument: Any, v
 
 
 def _without_drafts(schema: Any) -> Any:
-    """Removes each `$schema`: there the library would go on with its own keywords."""
+    """Remove each `$schema` in place. At such a keyword the library would switch back to its own implementation of all
+    keywords."""
     waiting = [schema]
-    for one in waiting:
+    for node in waiting:
         spend()
-        if isinstance(one, dict) and isinstance(one.get("$schema"), str):
-            del one["$schema"]
-        waiting += one.values() if isinstance(one, dict) else one if isinstance(one, list) else ()
+        if isinstance(node, dict) and isinstance(node.get("$schema"), str):
+            del node["$schema"]
+        waiting += node.values() if isinstance(node, dict) else node if isinstance(node, list) else ()
     return schema

@@ -1,7 +1,6 @@
-"""The three formats behind one interface, and the levels of compatibility.
+"""This module puts Avro, JSON Schema and Protobuf behind one interface, and applies the compatibility levels.
 
-Knows: which module has which format.  Does not know: subjects, ids.
-Invariant: the libraries of a format are imported when its first schema is parsed.
+Invariant: the libraries of a format are not imported until its first schema is parsed.
 """
 
 from collections.abc import Iterator
@@ -23,18 +22,19 @@ NEW = "the new schema"
 
 
 class Parsed(Protocol):
-    """A schema that could be read.  `text` is its canonical text, which is stored.  Methods raise `InvalidSchema`.
-
-    `displaced` and `compiled` are set only for Protobuf: see `proto_positions` and `ProtoSchema`.
-    Threads may share it.
-    """
+    """The interface of a parsed schema of any format. Its methods raise `InvalidSchema`. Threads may share it."""
 
     text: str
+    """The canonical text, which is stored."""
     displaced: tuple[str, ...]
+    """For Protobuf only: the name and position of each message that follows the entry message of a map (see
+    `proto_positions.py`)."""
     compiled: bool
+    """For Protobuf only: whether the schema was given as a descriptor from protoc."""
 
     def validate(self, new: bool = True, fields: bool = False) -> None:
-        """Check what a stored schema need not satisfy.  The flags are `validateNewSchemas` and `validateFields`."""
+        """Run the checks that parsing omits, because stored schemas need not pass them. `new` is the setting
+        `validateNewSchemas`, and `fields` is `validateFields`."""
 
     def normalized(self) -> str:
         """The text that is stored with `normalize`."""
@@ -56,7 +56,8 @@ class Parsed(Protocol):
 
 
 def parse(kind: str, text: str, imports: Imports = (), protoc_order: bool = False) -> Parsed:
-    """`protoc_order` is for Protobuf: see `parse_proto`.  Raises `InvalidSchema`."""
+    """Parse a schema of the format `kind`. `protoc_order` applies to Protobuf: see `parse_proto`. Raises
+    `InvalidSchema`."""
     if kind not in CLASSES:
         raise InvalidSchema(f"the schema type '{brief(kind)}' is unknown: use one of {', '.join(KINDS)}")
     if not text.strip():
@@ -78,18 +79,19 @@ def incompatibilities(level: str, new: Parsed, old: Parsed, old_name: str, *, le
         return []
     if type(new) is not type(old):
         return [str(Finding("SCHEMA_TYPE_CHANGED", f"{NEW} has another format than {old_name}", "schemaType"))]
-    found = []
+    findings = []
     with bounded_depth():
         if not level.startswith("FORWARD"):
-            found += new.findings(old, Sides(NEW, old_name), lenient)
+            findings += new.findings(old, Sides(NEW, old_name), lenient)
         if not level.startswith("BACKWARD"):
-            found += old.findings(new, Sides(old_name, NEW), lenient)
-    return list(dict.fromkeys(map(str, found)))
+            findings += old.findings(new, Sides(old_name, NEW), lenient)
+    return list(dict.fromkeys(map(str, findings)))
 
 
 @contextmanager
 def bounded_depth() -> Iterator[None]:
-    """Types can form a long chain through their names, however flat the text is."""
+    """Turn a RecursionError into `InvalidSchema`. Types can form a long chain through their names, however flat the
+    text is."""
     try:
         yield
     except RecursionError:

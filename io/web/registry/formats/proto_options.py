@@ -1,7 +1,9 @@
-"""The options in a Protobuf descriptor, in their two forms: written as in a file, or set as fields.
+"""This module converts the options in a Protobuf descriptor between their two forms.
 
-Knows: Protobuf's text format, the scopes of names.  Does not know: what any option means.
-Invariant: an option that cannot be set stays written, so that the text of a schema loses nothing.
+A "written" option is a name and a value as a .proto file has them, and is kept in `uninterpreted_option`. A "set"
+option is a field of the descriptor's options message. The conversion uses Protobuf's text format.
+
+Invariant: an option that cannot be set stays written, so the text of a schema loses nothing.
 """
 
 import re
@@ -45,15 +47,15 @@ def meanings(name: str, scope: str) -> Iterator[str]:
 
 
 def add_written(element: Any, name: str, value: str) -> None:
-    """Add an option as a file has it."""
+    """Add an option to an element, with its name and value as a .proto file has them."""
     element.options.uninterpreted_option.add(aggregate_value=value).name.add(name_part=name, is_extension=False)
 
 
 def written(element: Any) -> list[tuple[str, str]]:
-    """(name, value) of the options that are written."""
+    """Return the (name, value) of each written option of an element."""
     if not element.HasField("options"):
         return []
-    return [(one.name[0].name_part, one.aggregate_value) for one in element.options.uninterpreted_option]
+    return [(option.name[0].name_part, option.aggregate_value) for option in element.options.uninterpreted_option]
 
 
 def set_options(file: FileDescriptorProto, pool: Any) -> None:
@@ -72,7 +74,7 @@ def set_options(file: FileDescriptorProto, pool: Any) -> None:
 
 
 def write_options(file: FileDescriptorProto, pool: Any) -> None:
-    """The reverse of `set_options`."""
+    """Convert the options that are set as fields to written options. This is the inverse of `set_options`."""
     for _, element in elements(file):
         if not element.HasField("options"):
             continue

@@ -1,6 +1,7 @@
-"""Reads a .proto file (proto2, proto3, edition 2023) into a FileDescriptorProto.
+"""This module parses a .proto file (proto2, proto3, edition 2023) into a FileDescriptorProto.
 
-Knows: the grammar.  Does not know: other files, so type names and options stay as they are written.
+It reads no imported file, so type names and options stay as they are written.
+
 Invariant: declared messages keep their order, because records name their type by position.
 """
 
@@ -26,7 +27,8 @@ NESTING_MAX = 32
 
 
 def parse_proto(text: str, protoc_order: bool = False) -> FileDescriptorProto:
-    """The entry of a `map<>` is last; with `protoc_order` it stands where its field does.  Raises `InvalidSchema`."""
+    """Parse a .proto file. The entry message of a `map<>` comes after the declared messages; with `protoc_order` it
+    stands where its field does. Raises `InvalidSchema`."""
     return ProtoParser(text, protoc_order).read()
 
 
@@ -41,7 +43,8 @@ def entry_name(field_name: str) -> str:
 
 
 class ProtoParser:
-    """Each method reads one statement, after its first word."""
+    """A recursive-descent parser of one .proto file. A method that reads a statement is called after the statement's
+    first word has been taken."""
 
     def __init__(self, text: str, protoc_order: bool) -> None:
         self._tokens = Tokens(text)
@@ -80,7 +83,8 @@ class ProtoParser:
         self._tokens.expect(";")
 
     def _block(self, owner: Any) -> Iterator[None]:
-        """Stops before each statement between braces, other than the options of `owner`."""
+        """Read a block in braces, and yield before each of its statements. The options of `owner` are read here,
+        without a yield."""
         self._tokens.expect("{")
         self._depth += 1
         if self._depth > NESTING_MAX:
@@ -108,8 +112,8 @@ class ProtoParser:
 
     def _message(self, message: DescriptorProto) -> None:
         tokens = self._tokens
-        last = DescriptorProto().nested_type
-        entries = message.nested_type if self._protoc_order else last
+        map_entries = DescriptorProto().nested_type
+        entries = message.nested_type if self._protoc_order else map_entries
         for _ in self._block(message):
             if tokens.skip("oneof"):
                 for _ in self._block(message.oneof_decl.add(name=tokens.name())):
@@ -126,7 +130,7 @@ class ProtoParser:
                 tokens.expect(";")
             elif not self._declaration(message, message.nested_type):
                 self._field(message.field.add(), message.nested_type, entries)
-        message.nested_type.extend(last)
+        message.nested_type.extend(map_entries)
         _add_synthetic_oneofs(message)
 
     def _field(self, field: Field, messages: Any, entries: Any = None) -> None:
@@ -197,7 +201,8 @@ class ProtoParser:
                     tokens.lacks("an option")
 
     def _reserved(self, owner: Any, low: int, high: int, past: int) -> None:
-        """A range of a message ends one `past` its last number; that of an enum does not."""
+        """Read a `reserved` statement. `past` is added to the end of each range: the end is exclusive in a message (1),
+        and inclusive in an enum (0)."""
         tokens = self._tokens
         if INTEGER.fullmatch(tokens.next):
             for first, last in self._ranges(low, high):
@@ -207,13 +212,13 @@ class ProtoParser:
         tokens.expect(";")
 
     def _ranges(self, low: int, high: int) -> list[tuple[int, int]]:
-        found = []
+        ranges = []
         for _ in self._list():
             first = last = self._tokens.integer(low, high)
             if self._tokens.skip("to"):
                 last = high if self._tokens.skip("max") else self._tokens.integer(first, high)
-            found.append((first, last))
-        return found
+            ranges.append((first, last))
+        return ranges
 
     def _list(self) -> Iterator[None]:
         yield

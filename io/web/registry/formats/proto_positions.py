@@ -1,10 +1,9 @@
-"""The positions by which a record names its message type.
+"""This module keeps consistent the positions (Confluent's message indexes) by which a record names its Protobuf message
+type.
 
-A reader of the text counts the messages that the text declares; a reader of the descriptor also counts the entry
-message of each map.  They agree because the entry of a `map<>` is last in the descriptor, and an entry that a
-descriptor has elsewhere is declared in the text.
-
-Knows: the order of nested messages.  Does not know: records.
+A reader of the text counts the messages that the text declares. A reader of the descriptor also counts the entry
+message of each map. They agree because the entry of a `map<>` is last in the descriptor, and because an entry that a
+descriptor has elsewhere is declared as a message in the text.
 """
 
 from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
@@ -15,7 +14,7 @@ MAP_ENTRY = "map_entry"
 
 
 def declare_entry(entry: DescriptorProto) -> None:
-    """Let the text declare an entry as a message."""
+    """Mark the entry message of a map, so that the text declares it as a message."""
     entry.options.map_entry = True
     add_written(entry, MAP_ENTRY, "true")
 
@@ -25,20 +24,20 @@ def is_declared(entry: DescriptorProto) -> bool:
 
 
 def declare_entries(file: FileDescriptorProto) -> None:
-    """Let the text declare all entries."""
+    """Mark the entry messages of all maps, so that the text declares them as messages."""
     for _, element in elements(file):
         if isinstance(element, DescriptorProto) and element.options.map_entry:
             declare_entry(element)
 
 
 def displaced(file: FileDescriptorProto) -> tuple[str, ...]:
-    """The name and position of each message that follows an entry."""
-    found = []
+    """Return the name and position of each message that follows the entry message of a map."""
+    positions = []
     for scope, element in elements(file):
         after_entry = False
         for position, inner in enumerate(element.nested_type if isinstance(element, DescriptorProto) else ()):
             if inner.options.map_entry:
                 after_entry = True
             elif after_entry:
-                found.append(f"{scope}.{element.name}.{inner.name}={position}")
-    return tuple(found)
+                positions.append(f"{scope}.{element.name}.{inner.name}={position}")
+    return tuple(positions)

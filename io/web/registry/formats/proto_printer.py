@@ -1,7 +1,7 @@
-"""Writes a FileDescriptorProto, whose options are written, as a .proto file.
+"""This module prints a FileDescriptorProto as a .proto file. The options of the descriptor must be in their written
+form (see `proto_options.py`).
 
-Knows: the grammar.  Does not know: other files.
-Invariant: reading the text gives each declared message its old position, because records name their type by position.
+Invariant: parsing the text gives each declared message its old position, because records name their type by position.
 """
 
 from collections import deque
@@ -39,11 +39,13 @@ def label_of(field: Field, file: FileDescriptorProto) -> str:
 
 
 class InnerMessages:
-    """The messages of one scope.  Those of groups and of `map<>` are `implied`: their fields declare them."""
+    """The messages of one scope that remain to be printed, in their order."""
 
     def __init__(self, messages: Iterable[DescriptorProto], fields: Iterable[Field]) -> None:
         named = {message.name: message for message in messages}
         self.implied: dict[str, DescriptorProto] = {}
+        """The messages of groups and of `map<>` fields, by the name of the field. The field itself declares such a
+        message."""
         self._groups: set[str] = set()
         entries: set[str] = set()
         for field in fields:
@@ -55,15 +57,15 @@ class InnerMessages:
 
     def before(self, fields: Iterable[Field]) -> list[DescriptorProto]:
         """Take the messages that must be declared before the groups among these fields."""
-        found = []
+        messages = []
         count = sum(field.name in self.implied and field.type == Field.TYPE_GROUP for field in fields)
         while count and self._waiting:
             message = self._waiting.popleft()
             if message.name in self._groups:
                 count -= 1
             else:
-                found.append(message)
-        return found
+                messages.append(message)
+        return messages
 
     def rest(self) -> list[DescriptorProto]:
         """The messages that were not taken."""
@@ -71,7 +73,7 @@ class InnerMessages:
 
 
 class ProtoPrinter:
-    """`sort`: order imports, options, fields and reserved numbers."""
+    """A printer of one .proto file. With `sort`, it sorts imports, options, fields and reserved numbers."""
 
     def __init__(self, file: FileDescriptorProto, *, sort: bool = False) -> None:
         self._file = file
@@ -87,7 +89,7 @@ class ProtoPrinter:
             head.append(f"package {file.package};")
         ways = dict.fromkeys(file.public_dependency, "public ") | dict.fromkeys(file.weak_dependency, "weak ")
         imports = [(ways.get(n, ""), name) for n, name in enumerate(file.dependency)]
-        imports.sort(key=lambda one: one if self._sort else one[:1])
+        imports.sort(key=lambda entry: entry if self._sort else entry[:1])
         inner = InnerMessages(file.message_type, file.extension)
         lines = _spaced(
             head,
@@ -123,8 +125,8 @@ class ProtoPrinter:
                 oneof = message.oneof_decl[index]
                 oneofs += self._field_block(f"oneof {oneof.name}", self._statements(oneof), group, inner)
         ranges = [
-            f"extensions {_range(one.start, one.end - 1, NUMBER_MAX)}{_bracketed(self._options(one))};"
-            for one in message.extension_range
+            f"extensions {_range(span.start, span.end - 1, NUMBER_MAX)}{_bracketed(self._options(span))};"
+            for span in message.extension_range
         ]
         options = ["option map_entry = true;"] * (message.options.map_entry and not is_declared(message))
         options += self._statements(message)
@@ -152,7 +154,7 @@ class ProtoPrinter:
         return [f"map<{', '.join(map(type_of, implied.field))}> {field.name} {tail};"]
 
     def _enum(self, enum: Any) -> Lines:
-        """The first value is the default, so it stays the first."""
+        """Print an enum. Its first value is the default, so it stays first when the others are sorted."""
         values = [*enum.value[:1], *self._ordered(enum.value[1:], lambda value: value.number)]
         lines = [f"{value.name} = {value.number}{_bracketed(self._options(value))};" for value in values]
         return _block(f"enum {enum.name}", self._reserved(enum, INT_MAX, past=0), self._statements(enum) + lines)
@@ -160,16 +162,16 @@ class ProtoPrinter:
     def _service(self, service: Any) -> Lines:
         lines: Lines = []
         for method in service.method:
-            asked, answered = "stream " * method.client_streaming, "stream " * method.server_streaming
-            head = f"rpc {method.name} ({asked}{method.input_type}) returns ({answered}{method.output_type})"
+            input_mode, output_mode = "stream " * method.client_streaming, "stream " * method.server_streaming
+            head = f"rpc {method.name} ({input_mode}{method.input_type}) returns ({output_mode}{method.output_type})"
             lines += _block(head, self._statements(method)) if written(method) else [f"{head};"]
         return _block(f"service {service.name}", self._statements(service), lines)
 
     def _reserved(self, owner: Any, high: int, past: int) -> Lines:
-        ranges = self._ordered(owner.reserved_range, lambda one: one.start)
+        ranges = self._ordered(owner.reserved_range, lambda span: span.start)
         names = self._ordered(owner.reserved_name, str)
         bare = self._file.syntax == "editions"
-        parts = [_range(one.start, one.end - past, high) for one in ranges]
+        parts = [_range(span.start, span.end - past, high) for span in ranges]
         parts += [name if bare and name.isidentifier() and name.isascii() else _quoted(name) for name in names]
         return [f"reserved {part};" for part in parts]
 
@@ -188,7 +190,7 @@ def _is_map(field: Field, entry: DescriptorProto) -> bool:
     if not entry.options.map_entry or field.label != Field.LABEL_REPEATED or entry.name != entry_name(field.name):
         return False
     spend(len(entry.field) + len(entry.options.uninterpreted_option))
-    return [one.number for one in entry.field] == [1, 2] and not is_declared(entry)
+    return [member.number for member in entry.field] == [1, 2] and not is_declared(entry)
 
 
 def _spaced(*sections: Lines) -> Lines:

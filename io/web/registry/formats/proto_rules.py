@@ -1,6 +1,7 @@
-"""Whether one Protobuf file can read what another wrote, as Confluent's registry judges it.
+"""This module checks whether one Protobuf file can read what another wrote, as Confluent's registry judges it.
 
-Knows: two files with their imports; which types share an encoding.  Does not know: which file is newer.
+It compares a reader with a writer, each with its imports. The caller decides which of them is the newer schema.
+
 Invariant: each pair of messages is compared once.
 """
 
@@ -24,14 +25,16 @@ ENCODED_AS = {
     Field.TYPE_SFIXED64: Field.TYPE_FIXED64,
     Field.TYPE_BYTES: Field.TYPE_STRING,
 }
+"""Types that share an encoding on the wire, each mapped to one representative."""
 MESSAGES = (Field.TYPE_MESSAGE, Field.TYPE_GROUP)
 
 
 class Linked(NamedTuple):
-    """A file; and by full name each type that it can use, with the file that declares it."""
+    """A Protobuf file together with the types that it can use."""
 
     file: FileDescriptorProto
     types: dict[str, tuple[Any, FileDescriptorProto]]
+    """Each type and the file that declares it, by the full name of the type."""
 
     def local(self, name: str) -> str:
         """A type's name without its package."""
@@ -53,7 +56,7 @@ class Linked(NamedTuple):
 
 
 class ProtoRules:
-    """One check."""
+    """One compatibility check of two Protobuf files."""
 
     def __init__(self, reader: Linked, writer: Linked, sides: Sides) -> None:
         self._reading, self._writing = reader, writer
@@ -118,7 +121,7 @@ class ProtoRules:
             self._pairs.append((path if is_map else types[0], reader.type_name, writer.type_name))
 
     def _lost_cases(self, path: str, reader: DescriptorProto, writer: DescriptorProto) -> Iterator[Finding]:
-        """A oneof may be removed as a whole."""
+        """Report the fields of the writer's oneofs that the reader lacks. A oneof may be removed as a whole."""
         numbers, names = {field.number for field in reader.field}, _oneofs(reader)
         for name, fields in _oneofs(writer).items():
             lost = [field for field in fields if field.number not in numbers]
@@ -136,8 +139,8 @@ class ProtoRules:
 
 
 def _oneofs(message: DescriptorProto) -> dict[str, list[Field]]:
-    found: dict[str, list[Field]] = {}
+    oneofs: dict[str, list[Field]] = {}
     for field in message.field:
         if (index := oneof_of(field)) is not None:
-            found.setdefault(message.oneof_decl[index].name, []).append(field)
-    return found
+            oneofs.setdefault(message.oneof_decl[index].name, []).append(field)
+    return oneofs

@@ -1,7 +1,7 @@
-"""A Protobuf schema, given as a .proto file or as a descriptor in base64, linked with the files that it imports.
+"""This module parses a Protobuf schema, and resolves its type names in the files that it imports. The schema is given
+as a .proto file, or as a descriptor in base64.
 
-Knows: how names find their types.  Does not know: the registry.
-Invariant: its text and its descriptor give each message the same position.
+Invariant: the text and the descriptor of a schema give each message the same position.
 """
 
 import re
@@ -50,9 +50,9 @@ TYPE_NAMES: dict[type, tuple[str, ...]] = {
 
 
 class ProtoSchema:
-    """See `parsing.Parsed`.  A stored schema may have names that lead nowhere: it can still be compared.
+    """A parsed Protobuf schema. Most of its methods are documented in the protocol `parsing.Parsed`.
 
-    `compiled`: it is a descriptor from protoc.  A client that sends one counts entries also when it normalizes.
+    A stored schema may have type names that cannot be resolved. It can still be compared.
     """
 
     def __init__(self, text: str, imports: Imports, protoc_order: bool = False) -> None:
@@ -60,11 +60,15 @@ class ProtoSchema:
         self._imported: list[FileDescriptorProto] = []
         self._types: dict[str, tuple[Any, FileDescriptorProto]] = {}
         self._flaws: list[str] = []
+        """An error message for each type name that cannot be resolved."""
         self._missing: dict[str, None] = {}
+        """The imported files that are neither references nor built in."""
         self._unimported: list[str] = []
         self._seen: set[str] = set()
         file = _read(text, protoc_order)
         self.compiled = file.name not in ("", OWN_NAME)
+        """True if the schema was given as a descriptor from protoc. A client that sends such a descriptor counts the
+        entry messages of maps in its positions, also when it normalizes."""
         self._import(file)
         if BASE64.fullmatch(text):
             file = parse_proto(self._text_of_descriptor(file))
@@ -128,7 +132,7 @@ class ProtoSchema:
 
     def message_class(self, path: list[int]) -> Any:
         """The class of the message at these positions, from the outermost.  Raises LookupError and `InvalidSchema`."""
-        file, named = self._file, {one.name: one for one in self._imported}
+        file, named = self._file, {imported.name: imported for imported in self._imported}
         while not file.message_type and len(file.public_dependency) == 1:  # The file only passes on another.
             file = named.pop(file.dependency[file.public_dependency[0]])
         name, messages = file.package, file.message_type
@@ -178,7 +182,8 @@ class ProtoSchema:
 
     @once
     def _uniform(self) -> FileDescriptorProto:
-        """With full names, and options written in one way: the same for a file and for its descriptor."""
+        """The descriptor with full names, and with options written in one way. It is the same for a .proto file and for
+        its descriptor."""
         file = self._complete()
         del file.dependency[len(file.dependency) - len(self._unimported) :]
         write_options(file, self._options_pool)
@@ -221,7 +226,9 @@ class ProtoSchema:
             for attribute in TYPE_NAMES.get(type(element), ())
             if getattr(element, attribute)
         ]
-        if name == OWN_NAME and not all(self._full(getattr(one, at), scope) for one, at, scope in uses):
+        if name == OWN_NAME and not all(
+            self._full(getattr(user, name_field), scope) for user, name_field, scope in uses
+        ):
             self._import_references(file)
         for use in uses:
             self._resolve(*use)
@@ -234,7 +241,7 @@ class ProtoSchema:
         self._import(file)
 
     def _full(self, name: str, scope: str) -> str | None:
-        return next((one for one in meanings(name, scope) if one in self._types), None)
+        return next((full_name for full_name in meanings(name, scope) if full_name in self._types), None)
 
     def _resolve(self, element: Any, attribute: str, scope: str) -> None:
         name = getattr(element, attribute)
@@ -262,7 +269,8 @@ def _read(text: str, protoc_order: bool = False) -> FileDescriptorProto:
 
 
 def _pairs(file: FileDescriptorProto) -> int:
-    """The runtime compares each enum value with each reservation, and each extension with each range."""
+    """Count the comparisons that loading the file costs. The runtime compares each enum value with each reservation,
+    and each extension with each range."""
     count = extensions = ranges = 0
     for _, element in elements(file):
         if isinstance(element, EnumDescriptorProto):
@@ -278,21 +286,22 @@ def _check_unique(where: str, members: Any, aliases: bool = False) -> None:
     """No runtime can load a message that has a number or a name twice."""
     named: dict[int, str] = {}
     names = set()
-    for one in members:
-        if one.number in named and not aliases:
-            raise InvalidSchema(f"{where}.{one.name}: the number {one.number} belongs to {named[one.number]}")
-        if one.name in names:
-            raise InvalidSchema(f"{where}.{one.name}: this name is a duplicate")
-        named[one.number] = one.name
-        names.add(one.name)
+    for member in members:
+        if member.number in named and not aliases:
+            raise InvalidSchema(f"{where}.{member.name}: the number {member.number} belongs to {named[member.number]}")
+        if member.name in names:
+            raise InvalidSchema(f"{where}.{member.name}: this name is a duplicate")
+        named[member.number] = member.name
+        names.add(member.name)
 
 
 def _check_members(where: str, owner: Any) -> None:
-    """What protoc rejects and the runtime does not, or without saying where."""
+    """Check the fields or enum values for errors that protoc rejects, and that the runtime accepts or reports without a
+    location."""
     members, past = (owner.field, 1) if isinstance(owner, DescriptorProto) else (owner.value, 0)
     _check_unique(where, members, getattr(owner.options, "allow_alias", False))
-    named = {one.number: one.name for one in members}
-    for name in sorted({one.name for one in members}.intersection(owner.reserved_name)):
+    named = {member.number: member.name for member in members}
+    for name in sorted({member.name for member in members}.intersection(owner.reserved_name)):
         raise InvalidSchema(f"{where}.{name}: this name is reserved")
     numbers = sorted(named)
     for span in owner.reserved_range:

@@ -1,6 +1,5 @@
-"""The words of a .proto file.
+"""This module is the tokenizer of .proto files. It reads names, numbers and strings, and skips comments.
 
-Knows: names, numbers, strings, comments.  Does not know: statements.
 Invariant: every error names a line and a column.
 """
 
@@ -26,21 +25,22 @@ NAME_CHARS_MAX = 512
 
 
 class Tokens:
-    """`next` is the token that was not taken yet; it is empty at the end."""
+    """The tokens of one .proto file, with one token of look-ahead."""
 
     def __init__(self, text: str) -> None:
         self.next = ""
+        """The next token, which has not been taken yet. It is empty at the end of the text."""
         self._text = text
         self._start = self._end = 0
         self.take()
 
     def take(self) -> str:
-        """The next token, whatever it is."""
-        found = TOKEN.match(self._text, self._end)
-        assert found is not None
-        taken, self.next = self.next, found[1]
-        spend(1 + (found.end() - self._end) // 50)
-        self._start, self._end = found.span(1)
+        """Take and return the next token, whatever it is."""
+        token_match = TOKEN.match(self._text, self._end)
+        assert token_match is not None
+        taken, self.next = self.next, token_match[1]
+        spend(1 + (token_match.end() - self._end) // 50)
+        self._start, self._end = token_match.span(1)
         if self.next in ("/*", '"', "'"):
             self.fail("this comment or string does not end")
         return taken
@@ -74,8 +74,8 @@ class Tokens:
 
     def integer(self, low: int, high: int) -> int:
         """A decimal, octal or hexadecimal number in a range."""
-        found = INTEGER.fullmatch(self.next)
-        if found is None or not low <= (number := int(self.next, 8 if found[2] else 0)) <= high:
+        literal = INTEGER.fullmatch(self.next)
+        if literal is None or not low <= (number := int(self.next, 8 if literal[2] else 0)) <= high:
             self.lacks(f"a number from {low} to {high}")
         self.take()
         return number
@@ -93,7 +93,7 @@ class Tokens:
         return b"".join(parts)
 
     def string(self) -> str:
-        """The same as text."""
+        """Take one or more adjacent strings, and return them as text."""
         return self.data().decode(errors="replace")
 
     def lacks(self, what: str) -> NoReturn:

@@ -1,7 +1,9 @@
-"""Protobuf data as values that JSON can hold, for people to read.
+"""This module decodes Protobuf data into values that JSON can hold, for people to read.
 
-Knows: the wire format, as far as the cost of a record needs it.  Does not know: where the schema comes from.
-Invariant: the budget pays before the runtime reads: two bytes can stand for a message with thousands of fields.
+The Protobuf runtime does the decoding. Before that, this module scans the wire format to estimate the cost.
+
+Invariant: the budget is charged before the runtime reads the data, because two bytes can stand for a message with
+thousands of fields.
 """
 
 from contextlib import suppress
@@ -19,7 +21,8 @@ ANY = "google.protobuf.Any"
 
 
 def proto_value(schema: ProtoSchema, payload: bytes) -> Any:
-    """The payload begins with the positions of its message type.  Raises ValueError, LookupError and the runtime's."""
+    """Decode a payload that begins with the positions of its message type. Raises ValueError, LookupError and the
+    errors of the Protobuf runtime."""
     wire = Wire(payload, schema.pool)
     count = wire.zigzag()
     path = [wire.zigzag() for _ in range(min(count, NESTING_MAX))] or [0]
@@ -36,10 +39,11 @@ def proto_value(schema: ProtoSchema, payload: bytes) -> Any:
 
 
 class Wire:
-    """One record.  `at` is the next byte."""
+    """A scanner of the wire format of one record, which charges the cost of decoding it to the budget."""
 
     def __init__(self, data: bytes, pool: Any) -> None:
         self.at = 0
+        """The index of the next byte."""
         self._data = data
         self._pool = pool
         self._costs: dict[Any, int] = {}
@@ -55,27 +59,27 @@ class Wire:
         spend(self._cost(message))
         sized: dict[int, tuple[int, int]] = {}
         while self.at < end:
-            number, way = divmod(self._varint(), 8)
+            number, wire_type = divmod(self._varint(), 8)
             field = self._field(message, number)
             inner = field and field.message_type
-            each = 1 + (self._cost(field.enum_type) + len(field.full_name) // 100 if field else 0)
-            spend(each)
-            if way == GROUP_END:
+            steps = 1 + (self._cost(field.enum_type) + len(field.full_name) // 100 if field else 0)
+            spend(steps)
+            if wire_type == GROUP_END:
                 break
-            if way == GROUP:
+            if wire_type == GROUP:
                 self.charge(inner, end, depth + 1)
-            elif way == SIZED:
+            elif wire_type == SIZED:
                 size = self._varint()
                 sized[number] = _, stop = self.at, min(end, self.at + size)
                 if inner is not None:
                     self.charge(inner, stop, depth + 1)
                 elif field is not None and field.cpp_type != field.CPPTYPE_STRING:
-                    spend((stop - self.at) * each // 2)
+                    spend((stop - self.at) * steps // 2)
                 self.at = stop
-            elif way == VARINT:
+            elif wire_type == VARINT:
                 self._varint()
             else:
-                self.at += 8 if way == FIXED64 else 4
+                self.at += 8 if wire_type == FIXED64 else 4
         if message is not None and message.full_name == ANY and 1 in sized:
             self._charge_packed(sized[1], sized.get(2, (0, 0)), depth)
 
@@ -90,10 +94,10 @@ class Wire:
     def _field(self, message: Any, number: int) -> Any:
         if message is None or not 0 < number < 2**29:
             return None
-        if (found := message.fields_by_number.get(number)) is None and message.is_extendable:
+        if (field := message.fields_by_number.get(number)) is None and message.is_extendable:
             with suppress(KeyError):
                 return self._pool.FindExtensionByNumber(message, number)
-        return found
+        return field
 
     def _cost(self, declared: Any) -> int:
         """The steps for showing one value of a message or an enum."""
@@ -101,12 +105,12 @@ class Wire:
             return 0
         if declared not in self._costs:
             if hasattr(declared, "fields"):
-                shown = sum(len(one.name) + len(str(one.default_value)) for one in declared.fields)
+                shown = sum(len(member.name) + len(str(member.default_value)) for member in declared.fields)
                 cost = 2 + len(declared.fields) // 2 + shown // 100
-                cost += sum(self._cost(one.enum_type) for one in declared.fields)
+                cost += sum(self._cost(member.enum_type) for member in declared.fields)
             else:
                 spend(len(declared.values) // 10)
-                cost = max(len(one.name) for one in declared.values) // 100
+                cost = max(len(member.name) for member in declared.values) // 100
             self._costs[declared] = cost
         return self._costs[declared]
 

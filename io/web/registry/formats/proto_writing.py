@@ -1,7 +1,6 @@
-"""Protobuf data from Protobuf's JSON mapping: the inverse of `proto_values`.
+"""This module encodes a value in Protobuf's JSON mapping as Protobuf data. It is the inverse of `proto_values`.
 
-Knows: how a record names its message type.  Does not know: where the schema comes from.
-Invariant: the budget pays before the runtime reads.
+Invariant: the budget is charged before the Protobuf runtime reads the value.
 """
 
 import re
@@ -20,7 +19,8 @@ STEP = re.compile(r"Failed to parse (\w+) field: ")
 
 
 class ProtoWriter:
-    """Writes the message type `name`, full or short; without one, the first of the file.  Raises `Misfit`."""
+    """An encoder for one message type. `name` is the full or short name of the type; None selects the first type of the
+    file. Raises `Misfit` if there is no such type."""
 
     def __init__(self, schema: ProtoSchema, name: str | None) -> None:
         self._pool = schema.pool
@@ -32,7 +32,7 @@ class ProtoWriter:
         raise Misfit((), "it has no message type" + (f" {quoted(name)}" if name else ""))
 
     def data(self, value: Any) -> bytes:
-        """The positions of the type, and the message.  Raises `Misfit`."""
+        """Return the positions of the message type, followed by the encoded message. Raises `Misfit`."""
         if not isinstance(value, dict) and self._kind.DESCRIPTOR.file.package != "google.protobuf":
             raise Misfit((), f"{quoted(value)} is not an object")
         _charge(value)
@@ -44,7 +44,7 @@ class ProtoWriter:
 
 
 def _messages(schema: ProtoSchema) -> Iterator[tuple[list[int], Any]]:
-    """Outer types come first."""
+    """Yield the positions and the class of each message type of the schema, outer types first."""
     parents: list[list[int]] = [[]]
     for parent in parents:
         for index in count():
@@ -59,9 +59,9 @@ def _messages(schema: ProtoSchema) -> Iterator[tuple[list[int], Any]]:
 
 def _charge(value: Any) -> None:
     waiting = [value]
-    for one in waiting:
-        spend(20 if isinstance(one, dict) else 3)
-        waiting += one.values() if isinstance(one, dict) else one if isinstance(one, list) else ()
+    for node in waiting:
+        spend(20 if isinstance(node, dict) else 3)
+        waiting += node.values() if isinstance(node, dict) else node if isinstance(node, list) else ()
 
 
 def _zigzag(number: int) -> bytes:

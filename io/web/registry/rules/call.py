@@ -1,6 +1,6 @@
-"""One request as its handler sees it, and what a handler can return.
+"""This module defines what a handler of the registry's API receives (`Call`) and what it can return (`Change`).
 
-Knows: the parameters that many paths share.  Does not know: which path this is.
+`Call` also parses the parameters that many paths share, such as the subject, the version, `offset` and `limit`.
 """
 
 import json
@@ -22,15 +22,19 @@ Around = Callable[[], AbstractContextManager[object]]
 
 
 class Change(NamedTuple):
-    """`answer` holds once `entries` are in the topic.  A string is sent as it is, None as 204, the rest as JSON."""
+    """The result of a handler: the records to append to the topic, and the response."""
 
     entries: list[Entry]
     answer: object
+    """The response, which is valid once `entries` are in the topic. A string is sent as it is, None as status 204, and
+    anything else as JSON."""
 
 
 class Call:
-    """`path` has the variable parts of the path; `context` is that of a prefix /contexts/NAME, else empty.
-    `around` is entered for each job of `computed`."""
+    """One HTTP request to the registry, as its handler sees it.
+
+    The argument `context` is the context of a path prefix /contexts/NAME, or empty if the path has no such prefix.
+    """
 
     def __init__(
         self, library: Library, context: str, path: dict[str, str], query: dict[str, list[str]], body: bytes
@@ -39,14 +43,19 @@ class Call:
         self.state = library.state
         self.prefixed, self.context = bool(context), context or DEFAULT
         self.path = path
+        """The variable parts of the path, by name."""
         self.query = query
         self.around: Around = nullcontext
+        """A context manager that is entered around each job of `computed`."""
         self._body = body
         self._results: dict[Hashable, Any] = {}
 
     def computed(self, key: Hashable, job: Callable[[], T]) -> T:
-        """The result of a job that works on schemas and does not read the state, which may change meanwhile.  It runs
-        once for its key, however often the request is decided.  Raises `InvalidSchema`."""
+        """Return the result of a job that works on schemas. The job runs once for its key, however often the request is
+        decided.
+
+        The job must not read the state, which may change while it runs. Raises `InvalidSchema`.
+        """
         spend()
         if key not in self._results:
             with self.around():
@@ -54,9 +63,9 @@ class Call:
                     self._results[key] = job()
                 except InvalidSchema as error:
                     self._results[key] = InvalidSchema(error.why)  # Without a traceback, which would keep the schema.
-        if isinstance(found := self._results[key], InvalidSchema):
-            raise InvalidSchema(found.why)
-        return found  # type: ignore[no-any-return]
+        if isinstance(result := self._results[key], InvalidSchema):
+            raise InvalidSchema(result.why)
+        return result  # type: ignore[no-any-return]
 
     @cached_property
     def body(self) -> Document:
@@ -64,12 +73,12 @@ class Call:
             raise RegistryError(Code.NO_BODY, "The request needs a JSON object as its body")
         spend(len(self._body) // 100)
         try:
-            found = json.loads(self._body)
+            document = json.loads(self._body)
         except (ValueError, RecursionError) as error:
             raise RegistryError(Code.BAD_REQUEST, f"The body is not JSON: {error}") from None
-        if not isinstance(found, dict):
+        if not isinstance(document, dict):
             raise RegistryError(Code.BAD_REQUEST, "The body must be a JSON object")
-        return found
+        return document
 
     @property
     def scope(self) -> str:
@@ -86,7 +95,7 @@ class Call:
         return qualified(alias, context_of(subject)) if alias else subject
 
     def namesakes(self, subject: str) -> list[str]:
-        """Where a read looks: a subject without a context may be in any."""
+        """Return the subjects in which a read looks. A subject without a context may be in any context."""
         others = sorted(self.state.contexts) if context_of(subject) == DEFAULT else []
         return [subject, *(qualified(subject, context) for context in others)]
 
@@ -97,7 +106,7 @@ class Call:
         return self.text(name).lower() == "true"
 
     def page(self, items: list[T], limit_max: int = INT_MAX) -> list[T]:
-        """The part that `offset` and `limit` select."""
+        """Return the part of `items` that the parameters `offset` and `limit` select."""
         offset, limit = integer(self.text("offset") or "0"), integer(self.text("limit") or "-1")
         if offset is None or limit is None or offset < 0:
             raise RegistryError(Code.BAD_REQUEST, "The parameters offset and limit must be numbers, offset from 0")
@@ -123,13 +132,14 @@ class Call:
         raise no_version(number)
 
     def existing(self, subject: str, deleted: bool) -> list[Stored]:
-        """The versions of a subject that must have some."""
-        if found := self.state.versions(subject, deleted):
-            return found
+        """Return the versions of a subject. Raises `RegistryError` if it has none."""
+        if versions := self.state.versions(subject, deleted):
+            return versions
         raise no_subject(subject)
 
     def shown(self, stored: Stored) -> Document:
-        """The schema object, as `format` and `referenceFormat` ask for it."""
+        """Return the schema object of the API, in the form that the parameters `format` and `referenceFormat`
+        request."""
         fields, source = stored.fields(), stored.content.source
         if name := self.text("format").strip().lower():
             unit = self.library.unit_of(stored)
@@ -146,7 +156,7 @@ class Call:
 
 
 def integer(text: str) -> int | None:
-    """None unless the text is a number of 32 bits."""
+    """Parse a 32-bit integer. Return None if the text is not one."""
     return int(text) if re.fullmatch(r"-?[0-9]{1,10}", text) and abs(int(text)) <= INT_MAX else None
 
 

@@ -1,6 +1,8 @@
-"""The schema of a request, as a subject would store it.
+"""A candidate is the schema of a request, in the form in which a subject would store it.
 
-Knows: when two schemas are the same, and what a config demands of a new one.  Does not know: ids, modes.
+This module decides whether a candidate is the same schema as a stored version, and whether it meets what the subject's
+config demands of a new version. Ids and modes are left to the callers.
+
 Invariant: all work on schemas goes through `Call.computed`.
 """
 
@@ -24,54 +26,66 @@ T = TypeVar("T")
 
 
 class Candidate:
-    """`given` has the canonical text; `content` also has what it inherits.  Raises `RegistryError`."""
+    """The schema of a request, parsed and prepared for one subject. The constructor raises `RegistryError` if the
+    schema is too large or cannot be parsed."""
 
     def __init__(self, call: Call, subject: str, given: Content) -> None:
         if len(given.source.text.encode(errors="replace")) > SCHEMA_BYTES_MAX:
             raise RegistryError(Code.TOO_LARGE, f"The schema is too large: the limit is {SCHEMA_BYTES_MAX} bytes")
         self.config = call.state.config(subject)
         self.live = call.state.versions(subject)
+        """The versions of the subject that are not deleted."""
         self._call, self._library = call, call.library
         self._normalize = call.flag("normalize") or self.config.get("normalize", False)
         self._unit = call.library.unit(given.source, subject)
-        self._targets = [call.library.target(one, subject) for one in given.source.references]
+        self._targets = [call.library.target(reference, subject) for reference in given.source.references]
         self._parsed: Parsed = self._computed("parsed", partial(call.library.parsed, self._unit))
         pinned = [
-            one._replace(version=to.version) for one, to in zip(given.source.references, self._targets, strict=True)
+            reference._replace(version=target.version)
+            for reference, target in zip(given.source.references, self._targets, strict=True)
         ]
         source = given.source._replace(text=self._parsed.text, references=tuple(pinned))
         if self._normalize:
             text = self._computed("normalized", self._parsed.normalized)
             source = source._replace(text=text, references=tuple(sorted(set(pinned))))
         self.given = given._replace(source=source)
+        """The content of the request, with the canonical text of the schema."""
         self.content = completed(self.given, self.live[-1].content if self.live else Content(source), self.config)
+        """`given`, completed with the metadata and rules that it inherits from the previous version and from the
+        config."""
 
     def spellings(self) -> list[Content]:
-        """The contents under which it may have an id: that of an earlier release first, if one wrote the topic."""
+        """Return the contents under which this schema may already have an id. If an earlier release wrote to the topic,
+        that release's spelling comes first."""
         if not self._call.state.protoc_order or self._parsed.displaced:
             return [self.content]
         text = self._computed("former", partial(self._parsed.former_text, self._normalize))
         return [self.content._replace(source=self.content.source._replace(text=text)), self.content]
 
     def among(self, versions: list[Stored]) -> Stored | None:
-        """The newest of these versions that is this schema.  A live one goes first, then one with the same text."""
+        """Return the newest of these versions that is this schema, or None. A live version is preferred, and then a
+        version with the same text."""
         alike = [stored for stored in reversed(versions) if self._same_but_for_text(stored.content)]
         wanted = [content.source for content in self.spellings()] if alike else []
-        for stored in sorted(alike, key=lambda one: (one.deleted, *(one.content.source != to for to in wanted))):
+        for stored in sorted(
+            alike, key=lambda version: (version.deleted, *(version.content.source != source for source in wanted))
+        ):
             same = stored.content.source in wanted and not self._call.state.in_protoc_order(stored)
             if same or self._respells(stored):
                 return stored
         return None
 
     def may_share_id(self, stored: Stored) -> bool:
-        """For a version with one of its `spellings`: false if the same text is served with other positions."""
+        """Return whether this schema may have the id of `stored`, a version with one of its `spellings`. It may not if
+        that text is served with other positions of its Protobuf messages."""
         try:
             return not self._call.state.in_protoc_order(stored) or not self._fingerprint(stored).positions
         except InvalidSchema:
             return False
 
     def validate(self, new: bool = True) -> None:
-        """Raises `RegistryError` unless it can be stored as a new schema; without `new`, unless it can be looked up."""
+        """Raise `RegistryError` unless the schema can be stored as a new one or, without `new`, unless it can be looked
+        up."""
         if new:
             check_rules(self.content.rules)
         new = new and self.config.get("validateNewSchemas", True)
@@ -82,18 +96,21 @@ class Candidate:
         self._computed(("valid", new, fields), partial(self._parsed.validate, new, fields))
 
     def objections(self, versions: list[Stored]) -> list[str]:
-        """Why it cannot follow these versions: the reasons from the newest one that has any, then details."""
+        """Return why the schema is incompatible with these versions: the reasons from the newest version that has any,
+        followed by details. The list is empty if the schema is compatible."""
         level, fields = self.config[LEVEL], self.config.get("validateFields", False)
-        found = self._reservations(versions[-1:]) if fields else []
+        messages = self._reservations(versions[-1:]) if fields else []
         if group := self.config.get("compatibilityGroup"):
-            versions = [one for one in versions if one.content.property(group) == self.content.property(group)]
+            versions = [
+                version for version in versions if version.content.property(group) == self.content.property(group)
+            ]
         for stored in reversed(versions if level.endswith("TRANSITIVE") else [] if level == "NONE" else versions[-1:]):
             if reasons := self._against(stored):
                 text = stored.content.source.text
                 quoted = f"'{text}'" if len(text) <= QUOTED_CHARS_MAX else f"<truncated> '{text[:QUOTED_CHARS_MAX]}...'"
-                found += [*reasons, f"{{oldSchemaVersion: {stored.version}}}", f"{{oldSchema: {quoted}}}"]
+                messages += [*reasons, f"{{oldSchemaVersion: {stored.version}}}", f"{{oldSchema: {quoted}}}"]
                 break
-        return found and [*found, f"{{validateFields: '{str(fields).lower()}', compatibility: '{level}'}}"]
+        return messages and [*messages, f"{{validateFields: '{str(fields).lower()}', compatibility: '{level}'}}"]
 
     def _against(self, stored: Stored) -> list[str]:
         level, lenient = self.config[LEVEL], self.config.get("compatibilityPolicy") == "LENIENT"
@@ -116,11 +133,12 @@ class Candidate:
         return self._computed(("against", unit, name, level, lenient), partial(compare, unit))
 
     def _reservations(self, previous: list[Stored]) -> list[str]:
-        """A name in the property `confluent:reserved` stays there, and no field has it."""
-        own = _reserved(self.content)
-        dropped = sorted(name for stored in previous for name in _reserved(stored.content) - own)
+        """Return the violations of the property `confluent:reserved`. A reserved name must stay reserved, and no field
+        may have it."""
+        reserved = _reserved(self.content)
+        dropped = sorted(name for stored in previous for name in _reserved(stored.content) - reserved)
         where = "from its metadata which is present in the old schema's metadata"
-        used = sorted(own & self._computed("fields", self._parsed.top_fields))
+        used = sorted(reserved & self._computed("fields", self._parsed.top_fields))
         return [
             *(f"The new schema has reserved field {brief(name)} removed {where}." for name in dropped[:50]),
             *(f"The new schema has field that conflicts with the reserved field {brief(name)}." for name in used[:50]),
@@ -147,7 +165,11 @@ class Candidate:
         return self._call.computed(("fingerprint", unit, self._normalize), job)
 
     def _same_but_for_text(self, other: Content) -> bool:
-        """Serializers send no metadata, and Avro's send the referenced types in place of the references."""
+        """Return whether `other` matches this schema in everything except its text.
+
+        The match is lenient, because serializers send no metadata, and Avro serializers send the referenced types in
+        place of the references.
+        """
         spend(1 + len(other.source.references) // 4)
         kind, _, references = self.given.source
         theirs = tuple(sorted(set(other.source.references))) if self._normalize else other.source.references

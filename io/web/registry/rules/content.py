@@ -1,7 +1,9 @@
-"""What an id stands for: a schema with its metadata and its rule set.
+"""The content of a schema version is what its id stands for: the schema, its metadata and its rule set.
 
-Knows: their JSON forms, and how Confluent's registry hashes them.  Does not know: what rules do; clients run them.
-Invariant: equal metadata and equal rule sets have one form.
+This module has their JSON forms, and hashes them as Confluent's registry does. The registry only stores rules; clients
+run them.
+
+Invariant: equal metadata and equal rule sets have a single canonical form.
 """
 
 import hashlib
@@ -20,7 +22,10 @@ RULE_MODES = {
 
 
 class Content(NamedTuple):
-    """None is not the same as empty metadata: a new version without metadata inherits it."""
+    """A schema with its metadata and its rule set.
+
+    None is not the same as empty metadata: a new version without metadata inherits that of the previous version.
+    """
 
     source: Source
     metadata: Document | None = None
@@ -28,19 +33,19 @@ class Content(NamedTuple):
 
     def fields(self) -> Document:
         """Its fields in a response or a record."""
-        found = self.source.fields()
-        extras = {"metadata": self.metadata, "ruleSet": self.rules, "schema": found.pop("schema", "")}
-        return found | {name: value for name, value in extras.items() if value is not None}
+        source_fields = self.source.fields()
+        extras = {"metadata": self.metadata, "ruleSet": self.rules, "schema": source_fields.pop("schema", "")}
+        return source_fields | {name: value for name, value in extras.items() if value is not None}
 
     def digest(self) -> bytes:
         """The 16 bytes of its guid."""
-        found = hashlib.md5(self.source.text.encode(errors="replace"), usedforsecurity=False)
+        md5 = hashlib.md5(self.source.text.encode(errors="replace"), usedforsecurity=False)
         for name, subject, version in self.source.references:
-            found.update((name + subject).encode(errors="replace") + version.to_bytes(4, "big", signed=True))
+            md5.update((name + subject).encode(errors="replace") + version.to_bytes(4, "big", signed=True))
         for part in (self.metadata, self.rules):
             if part is not None:
-                found.update("".join(["\x01", *_hashed(part)]).encode(errors="replace"))
-        return found.digest()
+                md5.update("".join(["\x01", *_hashed(part)]).encode(errors="replace"))
+        return md5.digest()
 
     def property(self, name: str) -> str | None:
         """A property of its metadata."""
@@ -54,7 +59,7 @@ def content_of(document: Any) -> Content:
 
 
 def metadata_of(document: Any, name: str) -> Document | None:
-    """The metadata in a field."""
+    """Return the metadata in the field `name` of a document, in canonical form, or None if the field is absent."""
     given = member(document, name, dict)
     if given is None:
         return None
@@ -64,7 +69,7 @@ def metadata_of(document: Any, name: str) -> Document | None:
 
 
 def rules_of(document: Any, name: str) -> Document | None:
-    """The rule set in a field."""
+    """Return the rule set in the field `name` of a document, in canonical form, or None if the field is absent."""
     given = member(document, name, dict)
     if given is None:
         return None
@@ -84,7 +89,8 @@ def check_rules(rules: Document | None) -> None:
 
 
 def completed(content: Content, previous: Content, config: Document) -> Content:
-    """With what it inherits from the previous version, and with the defaults and overrides of the config."""
+    """Return `content` with what it inherits from the previous version, and with the defaults and overrides of the
+    config."""
     metadata = previous.metadata if content.metadata is None else content.metadata
     rules = previous.rules if content.rules is None else content.rules
     merged = {
@@ -95,23 +101,23 @@ def completed(content: Content, previous: Content, config: Document) -> Content:
 
 
 def _merged(*layers: Document | None) -> Document | None:
-    found: Document = {}
+    merged: Document = {}
     for layer in layers:
         for name, value in (layer or {}).items():
             if name in RULE_MODES:
-                value = list({rule.get("name"): rule for rule in (*found.get(name, ()), *value)}.values())
-            elif name in found and name != "enableAt":
-                value = found[name] + value if name == "sensitive" else found[name] | value
-            found[name] = value
-    return None if all(layer is None for layer in layers) else found
+                value = list({rule.get("name"): rule for rule in (*merged.get(name, ()), *value)}.values())
+            elif name in merged and name != "enableAt":
+                value = merged[name] + value if name == "sensitive" else merged[name] | value
+            merged[name] = value
+    return None if all(layer is None for layer in layers) else merged
 
 
 def _rule(given: Any) -> Document:
-    found: Document = {name: member(given, name, str) for name in ("name", "doc", "kind", "mode", "type")}
-    found |= {"kind": found["kind"] or "TRANSFORM", "mode": found["mode"] or "WRITEREAD"}
-    found |= {"tags": _words(given, "tags"), "params": _table(given, "params")}
-    found |= {name: member(given, name, str) for name in ("expr", "onSuccess", "onFailure")}
-    return filled(found | {"disabled": bool(member(given, "disabled", bool))})
+    rule: Document = {name: member(given, name, str) for name in ("name", "doc", "kind", "mode", "type")}
+    rule |= {"kind": rule["kind"] or "TRANSFORM", "mode": rule["mode"] or "WRITEREAD"}
+    rule |= {"tags": _words(given, "tags"), "params": _table(given, "params")}
+    rule |= {name: member(given, name, str) for name in ("expr", "onSuccess", "onFailure")}
+    return filled(rule | {"disabled": bool(member(given, "disabled", bool))})
 
 
 def _words(document: Any, name: str) -> list[str]:
@@ -129,7 +135,8 @@ def _table(document: Any, name: str) -> dict[str, str]:
 
 
 def _hashed(value: Any, keyed: bool = False) -> Iterator[str]:
-    """The names of fields are not hashed; the keys of the tables in them are."""
+    """Yield the texts that enter the hash. The names of the outermost fields are not hashed; the keys of the objects
+    inside them are."""
     if isinstance(value, dict):
         for key, item in value.items():
             yield key * keyed

@@ -1,7 +1,7 @@
-"""The state with its schemas in parsed form.
+"""The library gives handlers the schemas of the state in parsed form. It resolves references, and caches parsed schemas
+and their fingerprints.
 
-Knows: how references are resolved.  Does not know: requests.
-Invariant: a cache's key has all texts that its entry was made from, so no entry can be stale.
+Invariant: the key of a cache contains all texts from which its entry was made, so no entry can be stale.
 """
 
 import hashlib
@@ -23,7 +23,8 @@ LATEST = -1
 
 
 class Unit(NamedTuple):
-    """All that parsing a schema needs."""
+    """Everything that is needed to parse a schema: its format, its text, and the texts of the schemas that it refers
+    to."""
 
     kind: str
     text: str
@@ -32,33 +33,38 @@ class Unit(NamedTuple):
 
 
 class Fingerprint(NamedTuple):
-    """`identity` is equal for two spellings of one schema, such as this registry's and that of the registry that wrote
-    the topic.  `positions` is empty unless the entry of a Protobuf map stands before a message."""
+    """The hashes by which two schemas are compared."""
 
     identity: bytes
+    """A hash that is equal for two spellings of one schema, such as this registry's and that of the registry that wrote
+    the topic."""
     positions: bytes
+    """A hash of the positions of the Protobuf messages that follow the entry message of a map. It is empty if there are
+    none."""
 
 
 class Library:
-    """`about` has the constant answers under /v1/metadata.  `fingerprint` does not read the state."""
+    """The state of the registry, together with caches of its parsed schemas."""
 
     def __init__(self, state: State) -> None:
         self.state = state
         self.about: dict[str, object] = {}
+        """The constant responses of the paths under /v1/metadata."""
         self._parse = lru_cache(PARSED_MAX)(parse)
         self.fingerprint = lru_cache(FINGERPRINTS_MAX)(self._fingerprint_of)
+        """Returns the cached fingerprint of a unit. It does not read the state."""
 
     def unit(self, source: Source, subject: str) -> Unit:
-        """A schema that `subject` is asked to have.  Raises `InvalidSchema`."""
+        """Resolve the references of a schema that a request gives for `subject`. Raises `InvalidSchema`."""
         return Unit(source.kind, source.text, imports_of(source, subject, self._source))
 
     def unit_of(self, stored: Stored) -> Unit:
-        """Raises `InvalidSchema`."""
+        """Resolve the references of a stored version. Raises `InvalidSchema`."""
         unit = self.unit(stored.content.source, stored.subject)
         return unit._replace(protoc_order=self.state.in_protoc_order(stored))
 
     def parsed(self, unit: Unit) -> Parsed:
-        """Does not read the state.  Raises `InvalidSchema`."""
+        """Parse a unit, through the cache if it is small. This does not read the state. Raises `InvalidSchema`."""
         small = len(unit.text) + sum(len(other) for _, other in unit.imports) <= CACHED_CHARS_MAX
         return self._parse(*unit) if small else parse(*unit)
 
@@ -68,14 +74,14 @@ class Library:
         spend(1 + (len(self.state.subjects.get(subject, ())) // 10 if reference.version == LATEST else 0))
         if reference.version == LATEST and (live := self.state.versions(subject)):
             return live[-1]
-        if found := self.state.subjects.get(subject, {}).get(reference.version):
-            return found
-        place = f'subject "{brief(subject)}" and version {reference.version}'
-        raise InvalidSchema(f"No schema reference found for {place}, which '{brief(reference.name)}' names")
+        if stored := self.state.subjects.get(subject, {}).get(reference.version):
+            return stored
+        description = f'subject "{brief(subject)}" and version {reference.version}'
+        raise InvalidSchema(f"No schema reference found for {description}, which '{brief(reference.name)}' names")
 
     def _source(self, reference: Reference, holder: str) -> tuple[str, Source]:
-        found = self.target(reference, holder)
-        return found.subject, found.content.source
+        stored = self.target(reference, holder)
+        return stored.subject, stored.content.source
 
     def _fingerprint_of(self, unit: Unit, normalize: bool) -> Fingerprint:
         return fingerprint(self.parsed(unit), normalize)

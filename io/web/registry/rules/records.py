@@ -1,7 +1,8 @@
-"""The records of the topic `_schemas`, in the format of Confluent's registry.
+"""This module defines the records of the topic `_schemas`, in the format of Confluent's registry.
 
-Knows: the fields of keys and values, and their order: compaction compares keys as bytes.  Does not know: the state.
-Invariant: what only this registry needs is in NOOP records or in a field that other registries ignore.
+The order of the fields in a key matters, because compaction compares keys as bytes.
+
+Invariant: data that only this registry needs is in NOOP records, or in a field that other registries ignore.
 """
 
 import json
@@ -34,25 +35,24 @@ ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 
 
 class Entry(NamedTuple):
-    """A record.  Without a value it removes its key."""
+    """A record for the topic. Without a value it is a tombstone, which removes its key."""
 
     key: bytes
     value: bytes | None = None
 
 
 class Stored(NamedTuple):
-    """One version of a subject.  `deleted`: it is hidden, and its id still resolves.
-
-    `maps_last` is set in a topic with `State.protoc_order`, on the schemas that it does not apply to.
-    """
+    """One stored version of a subject."""
 
     subject: str
     version: int
     id: int
     content: Content
     deleted: bool = False
+    """True if the version is soft-deleted: it is hidden, but its id still resolves."""
     timestamp_ms: int | None = None
     maps_last: bool = False
+    """Set in a topic with `State.protoc_order`, on the schemas to which that order does not apply."""
 
     def fields(self) -> Document:
         """The schema object of the API."""
@@ -72,13 +72,13 @@ def encoded(document: object) -> bytes:
 
 
 def schema_entry(stored: Stored) -> Entry:
-    place = {"subject": stored.subject, "version": stored.version}
-    value = {**place, "id": stored.id, **stored.content.fields(), "deleted": stored.deleted}
+    key_fields = {"subject": stored.subject, "version": stored.version}
+    value = {**key_fields, "id": stored.id, **stored.content.fields(), "deleted": stored.deleted}
     if value["schemaType"] == AVRO:
         del value["schemaType"]
     if stored.maps_last:
         value[MAPS_LAST] = True
-    return Entry(key_of("SCHEMA", **place), encoded(value))
+    return Entry(key_of("SCHEMA", **key_fields), encoded(value))
 
 
 def subject_entry(keytype: str, subject: str, fields: Document) -> Entry:
@@ -92,24 +92,25 @@ def context_entry(context: str) -> Entry:
 
 
 def highest_id_entry(context: str, highest: int) -> Entry:
-    """Outlives the record of the schema with that id, so that the id is not given again."""
+    """Return the record of the highest id of a context. It outlives the record of the schema with that id, so that the
+    id is not assigned again."""
     return Entry(key_of("NOOP", **{HIGHEST_ID: context}), encoded({"id": highest}))
 
 
 def writer_entry(producer_id: int, protoc_order: bool = False) -> Entry:
-    """Announces that an instance writes with this producer id.  It passes on `State.protoc_order`, because the
-    earlier announcements are removed."""
+    """Return the record that announces that an instance writes with this producer id. It carries `State.protoc_order`
+    forward, because the earlier announcements are removed."""
     return Entry(key_of("NOOP", **{WRITER: str(producer_id)}), encoded({PROTOC_ORDER: protoc_order}))
 
 
 def config_of(document: Document) -> Document:
     """The settings in a request or a record.  Raises `RegistryError`."""
-    found: Document = {name: member(document, name, kind) for name, kind in CONFIG_FIELDS.items()}
-    found |= {name: metadata_of(document, name) for name in ("defaultMetadata", "overrideMetadata")}
-    found |= {name: rules_of(document, name) for name in ("defaultRuleSet", "overrideRuleSet")}
+    config: Document = {name: member(document, name, kind) for name, kind in CONFIG_FIELDS.items()}
+    config |= {name: metadata_of(document, name) for name in ("defaultMetadata", "overrideMetadata")}
+    config |= {name: rules_of(document, name) for name in ("defaultRuleSet", "overrideRuleSet")}
     for name, choices in CHOICES.items():
-        if found[name] is not None:
-            if found[name].upper() not in choices:
-                raise RegistryError(Code.BAD_LEVEL, f"{INVALID[name]}, not '{brief(found[name])}'")
-            found[name] = found[name].upper()
-    return filled(found)
+        if config[name] is not None:
+            if config[name].upper() not in choices:
+                raise RegistryError(Code.BAD_LEVEL, f"{INVALID[name]}, not '{brief(config[name])}'")
+            config[name] = config[name].upper()
+    return filled(config)

@@ -1,7 +1,6 @@
-"""The paths of the API, each with its handler.
+"""This module maps the paths and methods of the registry's REST API to their handlers.
 
-Knows: URLs.  Does not know: sockets, the topic, other instances.
-Invariant: a path is split before it is decoded, because a subject may contain a slash.
+Invariant: a path is split before it is percent-decoded, because a subject may contain a slash.
 """
 
 from collections.abc import Callable
@@ -55,22 +54,25 @@ PATTERNS = [(path.split("/"), methods) for path, methods in ROUTES.items()]
 
 
 class Routed(NamedTuple):
-    """A request with its handler.  `quick`: it parses no schema, answers with one at most, and changes nothing."""
+    """A request together with its handler."""
 
     handler: Handler
     call: Call
     quick: bool
+    """True if the request parses no schema, returns at most one schema, and changes nothing."""
 
     def decide(self, around: Around = nullcontext) -> Change:
-        """What the request leads to in the present state, which stays as it is.  Raises `RegistryError`."""
+        """Run the handler on the current state, without changing that state. Return the records to append and the
+        response. Raises `RegistryError`."""
         self.call.around = around
         with bounded_depth():
-            found = self.handler(self.call)
-        return found if isinstance(found, Change) else Change([], found)
+            result = self.handler(self.call)
+        return result if isinstance(result, Change) else Change([], result)
 
 
 def route(library: Library, method: str, target: str, body: bytes) -> Routed:
-    """`target` is the path with its query, as it was sent.  Does not read the state.  Raises `RegistryError`."""
+    """Find the handler of a request, without reading the state. `target` is the path with its query, as it was sent.
+    Raises `RegistryError`."""
     path, _, query_text = target.partition("?")
     try:
         steps = [unquote(step, errors="strict") for step in path.strip("/").split("/")]

@@ -1,7 +1,9 @@
-"""All that the registry knows, built from the records of its topic.
+"""This module holds the state of the registry (versions, ids, configs and modes), which is built from the records of
+its topic.
 
-Knows: versions, ids, configs, modes.  Does not know: requests, or the grammar of a schema: nothing is parsed here.
-Invariant: only `apply` changes it; the highest id of a context never falls, and an id has one text.
+Schemas are kept as text: nothing is parsed here.
+
+Invariant: only `apply` changes the state. The highest id of a context never falls, and an id has only one text.
 """
 
 import json
@@ -35,33 +37,36 @@ INHERITED = (
 K = TypeVar("K")
 T = TypeVar("T")
 Place = tuple[str, int]
+"""A subject and a version number."""
 Index = dict[K, dict[Place, None]]
 
 
 class State:
-    """`level` holds where no config names one.  `writers` are the producer ids that are not fenced, oldest first.
-
-    `protoc_order`: an earlier release has written to the topic.  It served the entry of a `map<>` where protoc has it,
-    records count on that, and so the schemas without `maps_last` are still served that way.
-    """
+    """The state of the registry after the records that have been applied so far."""
 
     def __init__(self, level: str = "BACKWARD") -> None:
         self.level = level
+        """The compatibility level that holds where no config names one."""
         self.subjects: dict[str, dict[int, Stored]] = {}
         self.configs: dict[str, Document] = {}
         self.modes: dict[str, str] = {}
         self.contexts: dict[str, bool] = {}
         self.highest_ids: dict[str, int] = {}
         self.writers: dict[int, bool] = {}
+        """The producer ids that are announced and not fenced, oldest first."""
         self.protoc_order = False
+        """True if an earlier release has written to the topic. That release served the entry message of a `map<>` at
+        the position where protoc has it. Records depend on those positions, so the schemas without `maps_last` are
+        still served that way."""
         self.size_bytes = 0
         self._by_id: Index[tuple[str, int]] = {}
         self._by_digest: Index[bytes] = {}
         self._by_target: Index[Place] = {}
         self._spellings: dict[bytes, dict[bytes, None]] = {}
+        """For each key as this registry writes it, the other spellings of that key that the topic has."""
 
     def apply(self, key: bytes | None, value: bytes | None, timestamp_ms: int) -> str | None:
-        """Take in the next record.  One that cannot be used is skipped: the result says why."""
+        """Apply the next record of the topic. A record that cannot be used is skipped, and the reason is returned."""
         try:
             self._apply(key or b"", json.loads(key or b""), None if value is None else json.loads(value), timestamp_ms)
         except (RegistryError, ValueError, RecursionError) as error:
@@ -71,8 +76,8 @@ class State:
     # -- questions
 
     def versions(self, subject: str, deleted: bool = False) -> list[Stored]:
-        """Oldest first.  `deleted`: also the soft-deleted ones."""
-        return [one for _, one in sorted(self.subjects.get(subject, {}).items()) if deleted or not one.deleted]
+        """Return the versions of a subject, oldest first. With `deleted`, soft-deleted versions are included."""
+        return [stored for _, stored in sorted(self.subjects.get(subject, {}).items()) if deleted or not stored.deleted]
 
     def with_id(self, context: str, schema_id: int) -> list[Stored]:
         return self._found(self._by_id, (context, schema_id))
@@ -87,12 +92,15 @@ class State:
         """All versions of a subject, of a context, or of all contexts."""
         context, name = split(scope)
         names = (
-            [scope] if name else [one for one in self.subjects if scope == ALL_CONTEXTS or context_of(one) == context]
+            [scope]
+            if name
+            else [subject for subject in self.subjects if scope == ALL_CONTEXTS or context_of(subject) == context]
         )
-        return [stored for one in names for stored in self.versions(one, deleted=True)]
+        return [stored for subject in names for stored in self.versions(subject, deleted=True)]
 
     def config(self, subject: str) -> Document:
-        """The config that holds for a subject: the nearest one.  Its own is completed from that of the registry."""
+        """Return the config that holds for a subject: that of the nearest scope that has one. A subject's own config
+        inherits the settings in `INHERITED` from the registry's config."""
         above = self.configs.get("", {}) if subject in self.configs else {}
         inherited = {name: above[name] for name in INHERITED if name in above}
         return {LEVEL: self.level} | inherited | _nearest(self.configs, subject, {})
@@ -106,9 +114,10 @@ class State:
         return "READONLY_OVERRIDE" if overridden else _nearest(self.modes, subject, "READWRITE")
 
     def removal(self, keytype: str, **fields: object) -> list[Entry]:
-        """The records that remove a key, also as other registries have spelled it: compaction would keep those."""
+        """Return the tombstones that remove a key. They also cover other registries' spellings of the key, which
+        compaction would otherwise keep."""
         key = key_of(keytype, **fields)
-        return [Entry(one) for one in (*self._spellings.get(key, ()), key)]
+        return [Entry(spelling) for spelling in (*self._spellings.get(key, ()), key)]
 
     def _found(self, index: Index[K], key: K) -> list[Stored]:
         return [self.subjects[subject][version] for subject, version in index.get(key, ())]
@@ -182,7 +191,10 @@ class State:
 
     def _indexed(self, stored: Stored) -> list[tuple[Index[Any], object]]:
         context = context_of(stored.subject)
-        targets = {(qualified(one.subject, context), one.version): None for one in stored.content.source.references}
+        targets = {
+            (qualified(reference.subject, context), reference.version): None
+            for reference in stored.content.source.references
+        }
         return [
             (self._by_id, (context, stored.id)),
             (self._by_digest, stored.content.digest()),
@@ -194,7 +206,7 @@ class State:
 
 
 def size_of(stored: Stored) -> int:
-    """About what a version takes in memory."""
+    """Estimate the bytes that a version takes in memory."""
     source, metadata, rules = stored.content
     return VERSION_BYTES + len(source.text) + len(str([source.references, metadata, rules]))
 
