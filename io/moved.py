@@ -1,8 +1,8 @@
-"""Keeps the import paths of release 0.2.0 for the modules that stand elsewhere now.
+"""This module keeps the import paths of release 0.2.0 working for the modules that have moved since.
 
-Knows: each old name and its new one.  Does not know: what the modules contain.
-Invariant: an old name gives the very module of the new name, never a second copy.  The finder is the last one, so only
-an import that would fail reaches it.
+Its finder is the last in `sys.meta_path`, so only an import that would otherwise fail reaches it.
+
+Invariant: an old name gives the same module object as the new name, never a second copy.
 """
 
 import sys
@@ -58,7 +58,7 @@ def present_name(old: str) -> str | None:
 
 
 class MovedModules:
-    """An entry of `sys.meta_path`."""
+    """A finder for `sys.meta_path` that resolves the old name of a module to its present name."""
 
     def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
         present = present_name(name)

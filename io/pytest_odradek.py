@@ -1,7 +1,7 @@
-"""Fixtures for tests that need a broker: `kafka_broker`, `kafka_topic` and `schema_registry`; and `kafka_seeds`.
+"""This module is a pytest plugin with the fixtures `kafka_broker`, `kafka_topic`, `schema_registry` and `kafka_seeds`.
 
-Knows: pytest.  Does not know: other modules, until a test uses a fixture.
-Invariant: a test run that uses none of them imports only this file.
+Invariant: a test run that uses none of the fixtures imports only this file. So each fixture imports what it needs when
+it is called.
 """
 
 from __future__ import annotations
@@ -21,8 +21,10 @@ SEEDS = 50
 
 
 class Seeds(list[int]):
-    """The seeds for `odradek.sim.testing.simulate`, with the options of this run of pytest.  `chosen`: they were named
-    with `--kafka-seed`."""
+    """The seeds for `odradek.sim.testing.simulate`, with the options of this run of pytest.
+
+    `chosen` is true if the seeds were named with `--kafka-seed`.
+    """
 
     test = ""
     chosen = shrink = keep = False

@@ -1,14 +1,13 @@
-"""The command `odradek format`: formats the data directory of a node before its first start.
+"""This module implements `odradek format`, which formats the data directory of a node before its first start.
 
-Knows: the behaviour of Kafka's `kafka-storage.sh format`, and the first voters of a quorum.  Does not know: how a node
-runs.
-Invariant: a formatted directory is never changed.
-
-If the voters may change (KIP-853), the first voters are in a snapshot that ends where the log begins; it is the same on
-every node.  If they never change, the settings name them, and the directory has only its ids.
+It behaves like Kafka's `kafka-storage.sh format`. If the voters may change (KIP-853), the first voters are in a
+snapshot that ends where the log begins; it is the same on every node. If they never change, the settings name them, and
+the directory has only its ids.
 
 The snapshot has no feature levels, because this command cannot know whether the cluster is new: the disk may replace
-that of a voter in a cluster with lower levels.  The first active controller of a new cluster writes them to the log.
+that of a voter in a cluster with lower levels. The first active controller of a new cluster writes them to the log.
+
+Invariant: a formatted directory is never changed.
 """
 
 import argparse
@@ -90,13 +89,13 @@ def _options(argv: list[str]) -> argparse.Namespace:
 
 def with_id_attached(argv: list[str]) -> list[str]:
     """A cluster id may begin with a dash; as an argument of its own it would look like an option."""
-    found: list[str] = []
+    words: list[str] = []
     for word in argv:
-        if found[-1:] in (["-t"], ["--cluster-id"]) and re.fullmatch(r"-[\w-]{21}", word):
-            found[-1] = f"--cluster-id={word}"
+        if words[-1:] in (["-t"], ["--cluster-id"]) and re.fullmatch(r"-[\w-]{21}", word):
+            words[-1] = f"--cluster-id={word}"
         else:
-            found.append(word)
-    return found
+            words.append(word)
+    return words
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -207,19 +206,19 @@ def _voters(chosen: argparse.Namespace, config: BrokerConfig, identity: Identity
 
 
 def _initial(text: str, listener: str) -> VoterSet:
-    found: dict[int, Voter] = {}
-    for one in text.split(","):
-        number, _, rest = one.strip().partition("@")
+    voters: dict[int, Voter] = {}
+    for entry in text.split(","):
+        number, _, rest = entry.strip().partition("@")
         address, _, directory = rest.rpartition(":")
         parsed = parse_address(address)
         directory_id = id_bytes(directory)
         if not (_whole(number, 2**31 - 1) and parsed and parsed.host and directory_id is not None):
-            raise Usage(f"--initial-controllers: {one[:80]!r} is not ID@HOST:PORT:DIRECTORY")
-        if int(number) in found:
+            raise Usage(f"--initial-controllers: {entry[:80]!r} is not ID@HOST:PORT:DIRECTORY")
+        if int(number) in voters:
             raise Usage(f"--initial-controllers: node {number} is named twice")
         endpoint = Endpoint(listener, *parsed)
-        found[int(number)] = Voter(ReplicaKey(NodeId(int(number)), directory_id), (endpoint,))
-    return voter_set(*found.values())
+        voters[int(number)] = Voter(ReplicaKey(NodeId(int(number)), directory_id), (endpoint,))
+    return voter_set(*voters.values())
 
 
 def _whole(text: str, most: int) -> bool:

@@ -1,6 +1,7 @@
-"""The command `odradek partition`: list, reassign, elect, losses.
+"""This module implements `odradek partition`, with the verbs list, reassign, elect and losses.
 
-Knows: its options, Kafka's messages for the result and its JSON format of a reassignment.  Does not know: the protocol.
+It reports results in the words of Kafka's tools, and reads their JSON format of a reassignment.
+
 Invariant: the exit code is 0 exactly if all named partitions are in the requested state.
 """
 
@@ -79,12 +80,12 @@ def listing(argv: list[str]) -> int:
             moves, gaps = {}, [error]
     rows = []
     for name in sorted(topics):
-        for one in topics[name].partitions:
-            move = moves.get(TopicPartition(name, one.number), Move((), (), ()))
-            if (places is None or TopicPartition(name, one.number) in places) and _wanted(chosen, one, move):
+        for info in topics[name].partitions:
+            move = moves.get(TopicPartition(name, info.number), Move((), (), ()))
+            if (places is None or TopicPartition(name, info.number) in places) and _wanted(chosen, info, move):
                 moving = (None, None) if gaps else (list(move.adding), list(move.removing))
-                leader = one.leader if one.leader >= 0 else None
-                rows.append((name, one.number, leader, list(one.replicas), list(one.isr), *moving))
+                leader = info.leader if info.leader >= 0 else None
+                rows.append((name, info.number, leader, list(info.replicas), list(info.isr), *moving))
     show_rows(chosen.output, COLUMNS, rows)
     return show_gaps("reassignments", gaps)
 
@@ -171,17 +172,17 @@ def _move(text: str) -> tuple[TopicPartition, tuple[int, ...]]:
     where, equals, replicas = text.partition("=")
     topic, colon, number = where.rpartition(":")
     nodes = replicas.split(",")
-    if not (topic and colon and equals and all(one.isascii() and one.isdecimal() for one in (number, *nodes))):
+    if not (topic and colon and equals and all(digits.isascii() and digits.isdecimal() for digits in (number, *nodes))):
         raise Usage(f"{text[:80]!r} is not TOPIC:N=ID,ID…")
     return TopicPartition(topic, int(number)), tuple(map(int, nodes))
 
 
 def reassignment_file(path: str) -> dict[TopicPartition, tuple[int, ...]]:
     """The replicas that a file for Kafka's tool names."""
-    found = dict(json_rows(path, "partitions", '{"topic": "events", "partition": 0, "replicas": [1, 2]}', _target))
-    if not found:
+    targets = dict(json_rows(path, "partitions", '{"topic": "events", "partition": 0, "replicas": [1, 2]}', _target))
+    if not targets:
         raise Failed(f"{path} names no partition")
-    return found
+    return targets
 
 
 def _target(row: Mapping[str, Any]) -> tuple[TopicPartition, tuple[int, ...]]:
@@ -214,7 +215,7 @@ def _wait(connected: Client, targets: Iterable[TopicPartition], throttled: bool,
 
 def _watch(connected: Client, targets: Iterable[TopicPartition], output: str) -> None:
     waiting = sorted(targets)
-    told = monotonic()
+    reported_at = monotonic()
     while waiting:
         moves = reassignments(connected)
         for place in [place for place in waiting if place not in moves]:
@@ -222,8 +223,8 @@ def _watch(connected: Client, targets: Iterable[TopicPartition], output: str) ->
             show_result(
                 output, f"Reassignment of partition {place} is completed.", **place._asdict(), result="completed"
             )
-        if waiting and monotonic() - told > 10:
-            told = monotonic()
+        if waiting and monotonic() - reported_at > 10:
+            reported_at = monotonic()
             print(f"{len(waiting)} partitions are still being copied.", file=sys.stderr)
         if waiting:
             sleep(LOOK_S)

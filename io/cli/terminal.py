@@ -1,7 +1,7 @@
-"""The common parts of all subcommands: the parser, the address of the brokers, errors as one line, an orderly end.
+"""This module has the parts that all subcommands share: the parser, the connection options, one-line errors, and the
+handling of signals.
 
-Knows: argparse, the environment, exit codes.  Does not know: any subcommand.
-Invariant: the user never sees a traceback.  Exit code 2 is for an invalid command line, 1 for every later error.
+Invariant: the user never sees a traceback. Exit code 2 is for an invalid command line, 1 for every later error.
 """
 
 import argparse
@@ -51,8 +51,11 @@ class _DefaultBrokers(str):
 
 
 class Parser(argparse.ArgumentParser):
-    """Errors are one line, help keeps the line breaks of its examples, options cannot be abbreviated and may be
-    anywhere.  An option that takes one value and is given different ones gets a warning."""
+    """The argument parser of all subcommands.
+
+    Errors are one line, and the help keeps the line breaks of its examples. Options cannot be abbreviated, and may
+    stand anywhere. An option that takes one value and is given different values causes a warning.
+    """
 
     def __init__(self, prog: str, summary: str, examples: str) -> None:
         super().__init__(
@@ -78,7 +81,8 @@ class Parser(argparse.ArgumentParser):
 
 
 def _apply_profile(chosen: argparse.Namespace) -> None:
-    """Only `--profile` sends the credentials of a profile to brokers that are named in another way."""
+    """Load the profile that applies. If `-b` or the environment names the brokers, only an explicit `--profile`
+    applies, so that credentials are not sent to another cluster by accident."""
     unnamed = isinstance(chosen.brokers, _DefaultBrokers)
     name = chosen.profile
     if name is None and unnamed and not os.environ.get(BROKERS_VARIABLE):
@@ -162,15 +166,15 @@ def _client_property(settings: tuple[str, ...], text: str) -> tuple[str, str]:
 def security(chosen: argparse.Namespace) -> dict[str, str]:
     """The properties for TLS and SASL: of the profile, the file, the environment and -X, a later one wins."""
     try:
-        found = read_properties(chosen.command_config) if chosen.command_config else {}
+        properties = read_properties(chosen.command_config) if chosen.command_config else {}
     except BadProperties as error:
         raise Failed(str(error)) from None
-    found = getattr(chosen, "profile_properties", {}) | found
+    properties = getattr(chosen, "profile_properties", {}) | properties
     for variable, value in os.environ.items():
         if variable.startswith("ODRADEK_") and value:
-            found[variable.removeprefix("ODRADEK_").lower().replace("_", ".")] = value
-    found.update(chosen.client_properties)
-    return {name: value for name, value in found.items() if name.startswith(SECURITY)}
+            properties[variable.removeprefix("ODRADEK_").lower().replace("_", ".")] = value
+    properties.update(chosen.client_properties)
+    return {name: value for name, value in properties.items() if name.startswith(SECURITY)}
 
 
 def client(chosen: argparse.Namespace) -> Client:
@@ -219,7 +223,7 @@ def with_connection(message: str) -> str:
 
 def _cause() -> str:
     """If the command's client ran out of time: what is wrong with the quorum and the nodes.  Empty if nothing is."""
-    late = [one for one in tuple(_clients) if one.deadline.ran_out and one.has_connected]
+    late = [recent for recent in tuple(_clients) if recent.deadline.ran_out and recent.has_connected]
     if not late:
         return ""
     from odradek.io.tools.health.cause import cause  # noqa: PLC0415 - start-up time
@@ -230,12 +234,12 @@ def _cause() -> str:
 def positive(text: str) -> float:
     """A number of seconds above 0."""
     try:
-        found = float(text)
+        seconds = float(text)
     except ValueError:
-        found = 0.0
-    if not 0 < found < 1e6:
+        seconds = 0.0
+    if not 0 < seconds < 1e6:
         raise argparse.ArgumentTypeError(f"{text!r} is not a number of seconds")
-    return found
+    return seconds
 
 
 def counted(low: int, high: int) -> Callable[[str], int]:

@@ -1,6 +1,7 @@
-"""The command `odradek cluster upgrade`: the last step of an upgrade, when every node runs the new release.
+"""This module implements `odradek cluster upgrade`, which raises the feature levels once every node runs the new
+release.
 
-Knows: its options, the messages of `kafka-features upgrade`.  Does not know: the protocol, what a level means.
+Its messages are those of `kafka-features upgrade`.
 """
 
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE

@@ -1,14 +1,15 @@
-"""Makes a surviving controller the only voter of a quorum that has lost its majority for good.
+"""This module makes a surviving controller the only voter of a quorum that has lost its majority for good.
 
-Knows: the metadata on one disk.  Does not know: what the lost voters committed after that.
-Invariant: the change is one new snapshot, so it is made wholly or not at all.
+It has only the metadata on one disk, and cannot know what the lost voters committed after that. The change is one new
+snapshot, so it is made wholly or not at all.
 
-The snapshot is far ahead of all that the old quorum can have reached.  So every node that meets this one follows it,
-and replaces its own metadata by the snapshot, whether that was older or newer: a lost voter returns as an observer.
-Leader epochs and producer ids jump too, because the lost decisions may have used the next ones.
+The snapshot is far ahead of all that the old quorum can have reached. So every node that meets this one follows it, and
+replaces its own metadata by the snapshot, whether that was older or newer: a lost voter returns as an observer. Leader
+epochs and producer ids jump too, because the lost decisions may have used the next ones.
 
-In the snapshot every broker is fenced, and the in-sync replicas are eligible replicas (KIP-966).  So the first of them
-that shows up leads.  If the lost brokers still counted as alive, a survivor that restarts would leave the ISR to them.
+In the snapshot every broker is fenced, and the in-sync replicas are eligible replicas (KIP-966). So the first of them
+that registers becomes the leader. If the lost brokers still counted as alive, a survivor that restarts would leave the
+ISR to them.
 """
 
 from collections.abc import Iterator
@@ -34,8 +35,10 @@ from odradek.io.tools.offline.survey import Survey
 
 
 class QuorumRecovery:
-    """The plan for one data directory: `rows` describe it.  `config` is needed where the voters are static, because the
-    log does not name them then.  Raises `Unusable` or OSError."""
+    """The plan for the recovery of the quorum from one data directory. Raises `Unusable` or OSError.
+
+    `config` is needed if the voters are static, because the log does not name them then.
+    """
 
     def __init__(self, survey: Survey, config: BrokerConfig | None) -> None:
         self._survey = survey
@@ -58,6 +61,7 @@ class QuorumRecovery:
                 "voters": voter_ids,
             }
         ]
+        """The plan as the user sees it: the metadata on this disk, what is lost, and the partitions at risk."""
         if not known.complete:
             self.rows.append({"kind": "lost", "first_offset": known.last.end, "why": "the metadata log is damaged"})
         lost = self._lost = frozenset(voter_ids) - {survey.node_id}
