@@ -1,14 +1,16 @@
-"""Planted bugs that need several nodes: in the metadata quorum (Q rows) and in replication (R rows).
+"""This module plants the bugs that need several nodes: those of the metadata quorum (the Q rows of the table of known
+bugs) and those of replication (the R rows). The bugs of a quorum with changing voters (Q4, Q8, Q10, Q13) are in
+`voters.py`.
 
-Knows: which function implements which safeguard.  Does not know: how a planted bug is searched for.
+Whole nodes meet the conditions of four bugs too rarely. These are planted only in smaller simulations, which reorder
+and duplicate messages freely:
+
+* Q9 (`tests/core/raft`): a request reaches a new leader just before its first commit.
+* Q18 (`tests/core/raft`): a stale log is longer than the new leader's.
+* R13 and R15 (`tests/core/quorum`): a leader's ISR change is in flight while the partition changes, or while a replica
+  dies and registers again. Other checks nearly always reject such a change.
+
 Invariant: nothing here is reachable from production code.
-
-The bugs of a quorum with changing voters (Q4, Q8, Q10, Q13) are in `voters`.
-
-Whole nodes meet the conditions of four rows too rarely, so these are planted only in smaller simulations that reorder
-and duplicate messages freely.  Q9 and Q18 (`tests/core/raft`): a request reaches a new leader just before its first
-commit; a stale log is longer than the new leader's.  R13 and R15 (`tests/core/quorum`): a leader's ISR change is in
-flight while the partition changes, or while a replica dies and registers again; other checks nearly always reject it.
 """
 
 from typing import Any

@@ -1,7 +1,4 @@
-"""Known bugs of compaction, each as a small patch of the core.
-
-Knows: the safeguard that each removes.  Does not know: how it is found.
-"""
+"""This module plants known bugs of compaction. Each is a small patch of the core that removes one safeguard."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -38,7 +35,7 @@ def _markers_have_keys() -> list[Patch]:
 
 
 def _index_dropped_to_the_end() -> list[Patch]:
-    """KAFKA-13727."""
+    """Forget aborted transactions up to the end of the copies that a pass swaps in (KAFKA-13727)."""
     whole = swap.replace
 
     def replace(log: Log, revision: int, copies: Any, *more: Any) -> None:
@@ -49,7 +46,7 @@ def _index_dropped_to_the_end() -> list[Patch]:
 
 
 def _unbounded() -> list[Patch]:
-    """KAFKA-13194."""
+    """Let the cleaner compact every segment but the last, even if its records are not stable (KAFKA-13194)."""
     return [Patch(choice, "cleanable", lambda replica, config, now: replica.log.segments[:-1])]
 
 
@@ -72,7 +69,7 @@ def _deletions_missed() -> list[Patch]:
 
 
 def _eager(map_bytes: int = 1 << 20) -> Callable[[Plan], Plan]:
-    """Passes as often as possible, judged by the specification."""
+    """Return a shape in which cleaning passes run as often as possible, and are checked against the specification."""
     settings = {"backoff.ms": 20, "min.cleanable.ratio": 0, "dedupe.buffer.size": map_bytes}
     config = {f"log.cleaner.{name}": str(value) for name, value in settings.items()}
 
@@ -89,11 +86,13 @@ def _eager(map_bytes: int = 1 << 20) -> Callable[[Plan], Plan]:
 def _long_away(plan: Plan) -> Plan:
     """Many keys are written and deleted while one node is down, and nothing else happens."""
     brief = {"delete.retention.ms": "0", "min.compaction.lag.ms": "0", "min.cleanable.dirty.ratio": "0"}
-    topics = [attrs.evolve(one, config=one.config | brief) if one.name == TABLE[0] else one for one in plan.topics]
+    topics = [
+        attrs.evolve(topic, config=topic.config | brief) if topic.name == TABLE[0] else topic for topic in plan.topics
+    ]
     clients = [
-        attrs.evolve(one, gap_ms=60, options=one.options | {"keys": 80, "deletes": 0.5})
-        for one in plan.clients
-        if one.kind == "table-keeper"
+        attrs.evolve(client, gap_ms=60, options=client.options | {"keys": 80, "deletes": 0.5})
+        for client in plan.clients
+        if client.kind == "table-keeper"
     ]
     away = FaultPlan(at_ms=6000, kind="kill", on="n3", options={"down_ms": 6000, "pending": 0, "lag_us": 0, "mood": 0})
     plan = attrs.evolve(_eager()(plan), topics=tuple(topics), clients=tuple(clients), faults=(away,), tied=False)

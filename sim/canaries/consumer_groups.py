@@ -1,7 +1,5 @@
-"""Known bugs of consumer groups (KIP-848), each as a small patch of the core.
-
-Knows: the safeguard that each removes.  Does not know: how it is found.
-"""
+"""This module plants known bugs of consumer groups (KIP-848). Each is a small patch of the core that removes one
+safeguard."""
 
 from typing import Any, Final
 
@@ -21,25 +19,25 @@ FENCED: Final = ("CommitFencedByMemberEpoch",)
 
 
 def _revoking_is_free() -> list[Patch]:
-    """KAFKA-16147."""
-    whole = ConsumerGroup._hold
+    """Treat a partition as free while its member is still revoking it (KAFKA-16147)."""
+    original = ConsumerGroup._hold
 
     def hold(self: ConsumerGroup, member: ConsumerMember, value: Any) -> None:
-        whole(self, member, value)
-        for place in member.revoking:
-            del self.owners[place]
+        original(self, member, value)
+        for partition in member.revoking:
+            del self.owners[partition]
 
     return [Patch(ConsumerGroup, "_hold", hold)]
 
 
 def _no_way_back() -> list[Patch]:
-    """KAFKA-19233."""
-    whole = epochs.check_join
+    """Fence a known member that joins again with epoch 0 (KAFKA-19233)."""
+    original = epochs.check_join
 
     def check_join(t: Any, group: Any, member_id: str, instance_id: str | None) -> None:
         if member_id in group.members:
             raise Refused(ErrorCode.FENCED_MEMBER_EPOCH)
-        whole(t, group, member_id, instance_id)
+        original(t, group, member_id, instance_id)
 
     return [Patch(epochs, "check_join", check_join)]
 
@@ -49,11 +47,11 @@ def _any_old_epoch() -> list[Patch]:
 
 
 def _removed_members_commit() -> list[Patch]:
-    whole = epochs.check_commit
+    original = epochs.check_commit
 
     def check_commit(t: Any, group: Any, request: Any, *more: Any) -> None:
         if request.member_id in group.members:
-            whole(t, group, request, *more)
+            original(t, group, request, *more)
 
     return [Patch(epochs, "check_commit", check_commit)]
 
@@ -67,9 +65,9 @@ def _brief(plan: Plan) -> Plan:
 
 
 def _busy(plan: Plan) -> Plan:
-    """Only the members, all of KIP-848, and they are often late."""
+    """Keep only the group members as clients. All use the protocol of KIP-848, and are often late."""
     often = {"classic": 0.0, "stalls": 0.08, "dawdles": 0.6, "resubscribes": 0.1}
-    clients = [attrs.evolve(one, options=one.options | often) for one in plan.clients if one.kind == KIND]
+    clients = [attrs.evolve(client, options=client.options | often) for client in plan.clients if client.kind == KIND]
     return attrs.evolve(plan, clients=tuple(clients))
 
 

@@ -1,10 +1,9 @@
-"""Runs a module with changed source, in this process.
+"""This module runs another module with changed source, in this process, by replacing the code objects of its functions.
 
-Knows: how the functions of a loaded module get other code.  Does not know: what the change means.
+Functions keep their identity, so tables and imports that refer to them see the change. Code that runs only while a
+module is imported cannot be changed in this way.
+
 Invariant: no file is written, and `edited` restores every function.
-
-Functions keep their identity, so tables and imports that name them see the change.  Code that runs only while a module
-is imported cannot be changed in this way.
 """
 
 import importlib
@@ -17,7 +16,7 @@ from typing import NamedTuple
 
 
 class Edit(NamedTuple):
-    """Replaces `old`, which occurs once in the source of a module, with `new`."""
+    """This is a change of a module's source: it replaces `old`, which must occur exactly once, with `new`."""
 
     module: str
     old: str
@@ -72,7 +71,7 @@ def _functions(owner: ModuleType | type) -> Iterator[FunctionType]:
             if isinstance(owner, ModuleType) and value.__module__ == owner.__name__:
                 yield from _functions(value)
             continue
-        for one in (value.fget, value.fset) if isinstance(value, property) else (value,):
-            inner = getattr(one, "__wrapped__", None) or getattr(one, "func", one)
+        for candidate in (value.fget, value.fset) if isinstance(value, property) else (value,):
+            inner = getattr(candidate, "__wrapped__", None) or getattr(candidate, "func", candidate)
             if isinstance(inner, FunctionType):
                 yield inner

@@ -1,6 +1,6 @@
-"""Hunts a planted bug: runs seeds until a check finds it, then the same plan without the bug.
+"""This module tests the simulator's checks by hunting canaries, which are deliberately planted bugs. A hunt runs seeds
+until a check finds the bug, and then runs the same plan without the bug.
 
-Knows: canaries, outcomes, the step limit of a hunt.  Does not know: what a bug does.
 Invariant: a canary counts as found only by one of its named checks, and only if the same plan without the bug passes up
 to the same step.
 """
@@ -54,17 +54,20 @@ ROW: Final = "{:<13} {:<8} {:>6} {:>8} {:>8}  {:<28} {}"
 
 
 class Kill(NamedTuple):
-    """How one hunt ended: the seed in which the bug was found (empty: it was not), the steps taken in all seeds, the
-    check that found it, and other failures."""
+    """This is the result of one hunt."""
 
     seed: str
+    """The seed in which the bug was found; empty if it was not found."""
     steps: int
+    """The steps taken in all seeds of the hunt."""
     rule: str
+    """The check that found the bug."""
     remark: str
+    """The last other failure that the hunt met, if any."""
 
 
 class Fate(NamedTuple):
-    """The results of several hunts for one canary."""
+    """This is the combined result of several hunts for one canary."""
 
     kills: Sequence[Kill]
 
@@ -98,7 +101,7 @@ def plan_of(canary: Canary, seed: str) -> Plan:
 
 
 def look(canary: Canary, seed: str) -> Outcome:
-    """One run with the bug in it."""
+    """Perform one run with the bug planted."""
     plan = plan_of(canary, seed)
     with planted(canary):
         return perform(plan, hashed=False)
@@ -159,18 +162,18 @@ def reported(canary: Canary) -> str:
 
 
 def fared(canary: Canary, one: Fate) -> str:
-    """A bug's line of the table."""
-    told = "killed" if one.killed else "LIVES"
+    """Format the line of the result table for one bug."""
+    verdict = "killed" if one.killed else "LIVES"
     most = max(kill.steps for kill in one.kills)
     about = canary.bug + (f" ({one.remarks})" if one.remarks else "")
-    return ROW.format(canary.id, told, f"{one.found}/{len(one.kills)}", one.median, most, one.rules, about)
+    return ROW.format(canary.id, verdict, f"{one.found}/{len(one.kills)}", one.median, most, one.rules, about)
 
 
 def recorded(one: Fate) -> dict[str, str | int]:
     """The stored result for a bug: the quickest find, which a test repeats, and the results of all hunts."""
     best = min((kill for kill in one.kills if kill.seed), key=lambda kill: kill.steps)
-    told: dict[str, str | int] = {"seed": best.seed, "rule": best.rule, "steps": best.steps}
-    return told | {"found": f"{one.found}/{len(one.kills)}", "median": one.median}
+    quickest: dict[str, str | int] = {"seed": best.seed, "rule": best.rule, "steps": best.steps}
+    return quickest | {"found": f"{one.found}/{len(one.kills)}", "median": one.median}
 
 
 def hunt(only: str, hunts: int, record: str | None, workloads: tuple[str, ...] = ()) -> int:
@@ -184,25 +187,25 @@ def hunt(only: str, hunts: int, record: str | None, workloads: tuple[str, ...] =
         return LIVES
     print(f"steps until each bug was found; a hunt may take {STEPS_MAX:,}, {FOUND_SHARE:.0%} of the hunts must find it")
     print(ROW.format("canary", "fate", "found", "median", "most", "found by", "bug"))
-    found: dict[str, dict[str, str | int]] = {}
+    finds: dict[str, dict[str, str | int]] = {}
     bad = 0
     for canary in hunted:
         if only not in ("", canary.id):
             continue
         if canary.rules:
-            one = fate(canary, hunts)
-            bad += not one.killed
-            if one.found:
-                found[canary.id] = recorded(one)
-            row = fared(canary, one)
+            canary_fate = fate(canary, hunts)
+            bad += not canary_fate.killed
+            if canary_fate.found:
+                finds[canary.id] = recorded(canary_fate)
+            line = fared(canary, canary_fate)
         else:
             wrong = reported(canary)
             bad += bool(wrong)
             about = canary.bug + (f" ({wrong})" if wrong else "")
-            row = ROW.format(canary.id, "REPORTED" if wrong else "spared", "", "", "", "", about)
-        print(row, flush=True)
+            line = ROW.format(canary.id, "REPORTED" if wrong else "spared", "", "", "", "", about)
+        print(line, flush=True)
     if record is not None:
         file = Path(record)
         known_finds = json.loads(file.read_text()) if file.exists() else {}
-        file.write_text(json.dumps(known_finds | found, indent=1) + "\n")
+        file.write_text(json.dumps(known_finds | finds, indent=1) + "\n")
     return LIVES if bad else OK

@@ -1,7 +1,7 @@
-"""Bugs of mirrors and of their promotion, each as an edit of the core.
+"""This module lists the planted bugs of mirrors and of their promotion. Each is an edit of the core that removes one
+safeguard.
 
-Knows: the safeguard that each removes.  Does not know: how it is found.
-Invariant: their plans are short, and have no faults but the pauses of the mirror.
+Invariant: the plans of these bugs are short, and have no faults except the pauses of the mirror.
 """
 
 from functools import partial
@@ -18,11 +18,11 @@ CALM: Final = {"nodes": 1, "faults": [], "producer_ms": 0, "force_ms": 0, "life_
 
 
 def _only(kinds: str, safety_ms: int, options: dict[str, Any], plan: Plan) -> Plan:
-    clients = [attrs.evolve(one, gap_ms=60, ops=1000) for one in plan.clients if one.kind in kinds.split()]
+    clients = [attrs.evolve(client, gap_ms=60, ops=1000) for client in plan.clients if client.kind in kinds.split()]
     clients += [
-        attrs.evolve(one, start_ms=2000, options=one.options | CALM | options)
-        for one in plan.clients
-        if one.kind == KIND
+        attrs.evolve(client, start_ms=2000, options=client.options | CALM | options)
+        for client in plan.clients
+        if client.kind == KIND
     ]
     eager = {"log.cleaner.backoff.ms": "100", "log.cleaner.min.cleanable.ratio": "0"}
     net = plan.net | {"delay_us_max": 1000}

@@ -1,7 +1,8 @@
-"""Bugs that only a client that misbehaves brings to light, each as an edit of the core.
+"""This module lists bugs that only a misbehaving client reveals. Each is an edit of the core that removes one
+safeguard.
 
-Knows: the safeguard that each removes.  Does not know: how it is found.
-Invariant: their plans have no faults and only the clients of one workload, so no find depends on the order of steps.
+Invariant: the plans of these bugs have no faults, and only the clients of one workload, so finding a bug never depends
+on the order of steps.
 """
 
 from collections.abc import Callable
@@ -19,7 +20,7 @@ BRIEF_MS: Final = 15_000
 
 
 def _only(kinds: str, ops: int, plan: Plan) -> Plan:
-    clients = [attrs.evolve(one, ops=ops, gap_ms=20) for one in plan.clients if one.kind in kinds.split()]
+    clients = [attrs.evolve(client, ops=ops, gap_ms=20) for client in plan.clients if client.kind in kinds.split()]
     plan = configured(plan, {"connections.max.reauth.ms": "8000"} if "logins" in plan.workloads else {}, {})
     return attrs.evolve(plan, clients=tuple(clients), faults=(), safety_ms=BRIEF_MS, dead=())
 

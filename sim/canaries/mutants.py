@@ -1,7 +1,7 @@
-"""Changes one condition, comparison or call of a module by machine, and probes where such a change would matter.
+"""This module generates mutants of a module, each of which changes one condition, comparison or call. It also inserts
+probes that report when such a change would matter.
 
-Knows: Python's syntax.  Does not know: what the code does, or how a change is found.
-Invariant: a mutant differs from its module in one expression inside a function, and has the same lines.
+Invariant: a mutant differs from its module in one expression inside a function, and has the same line numbers.
 """
 
 import ast
@@ -28,16 +28,18 @@ PROBE: Final = "_probe_"
 
 
 class Mutant(NamedTuple):
-    """In `module`, the expression `old` becomes `new`.  It is the bytes from `start` to `end` of the source, and begins
-    in `line`."""
+    """This is one mechanical change of a module: the expression `old` becomes `new`."""
 
     module: str
     line: int
+    """The line in which the expression begins."""
     start: int
+    """The byte offset of the expression in the source; `end` is the offset after it."""
     end: int
     old: str
     new: str
     matters: str
+    """When the change can matter: `IF_TRUE`, `IF_FALSE`, `IF_EQUAL` or `ALWAYS`."""
 
     def source(self, text: str) -> str:
         """The changed source of the module."""
@@ -134,9 +136,9 @@ def _changes(node: ast.AST) -> Iterator[tuple[ast.expr, str, str]]:
         case ast.If(test=test) | ast.IfExp(test=test):
             yield test, f"({ast.unparse(test)}) and False", IF_TRUE
         case ast.BoolOp(op=ast.And(), values=values):
-            yield from ((one, f"({ast.unparse(one)}) or True", IF_FALSE) for one in values)
+            yield from ((operand, f"({ast.unparse(operand)}) or True", IF_FALSE) for operand in values)
         case ast.BoolOp(values=values):
-            yield from ((one, f"({ast.unparse(one)}) and False", IF_TRUE) for one in values)
+            yield from ((operand, f"({ast.unparse(operand)}) and False", IF_TRUE) for operand in values)
         case ast.Compare(left=left, ops=[compared], comparators=right) if type(compared) in SWAPPED:
             new = ast.unparse(ast.Compare(left, [SWAPPED[type(compared)]()], right))
             yield node, new, ALWAYS if isinstance(compared, ast.Eq | ast.NotEq) else IF_EQUAL

@@ -1,10 +1,10 @@
-"""The planted bugs: each removes one safeguard from the core by replacing a function in this process.
+"""This module defines canaries: bugs that are planted on purpose, to show that the simulator finds them. Each removes
+one safeguard from the core by replacing a function in this process.
 
-Knows: which function implements which safeguard.  Does not know: how a planted bug is searched for.
+This file also has the bugs of a single node; `clusters.py` has those that need several nodes, and `hunt.py` searches
+for them. The ids are those of the table of known bugs, or continue its numbering.
+
 Invariant: nothing here is reachable from production code, and `planted` restores everything.
-
-The ids are those of the table of known bugs, or continue its numbering.  This file has the bugs of a single node,
-`clusters` the others.
 """
 
 from collections.abc import Callable, Iterator
@@ -33,7 +33,7 @@ from odradek.sim.plans.plan import FaultPlan, Options, Plan, configured
 
 
 class Patch(NamedTuple):
-    """Temporarily sets `owner.name` to `value`."""
+    """This is a temporary replacement of the attribute `name` of `owner` with `value`."""
 
     owner: Any
     name: str
@@ -41,20 +41,22 @@ class Patch(NamedTuple):
 
 
 def as_drawn(plan: Plan) -> Plan:
-    """The standard profile."""
+    """Leave the plan as the standard profile has drawn it."""
     return plan
 
 
 class Canary(NamedTuple):
-    """One planted bug.  `rules`: the checks that may find it; none for a change that must not be reported.  `shape`
-    makes a drawn plan of so many `nodes` meet the bug's conditions more often."""
+    """This is one planted bug, with the conditions under which it is hunted."""
 
     id: str
     bug: str
     rules: tuple[str, ...]
+    """The checks that may find the bug. It is empty for a harmless change, which must not be reported."""
     plant: Callable[[], list[Patch]]
     shape: Callable[[Plan], Plan] = as_drawn
+    """Changes a drawn plan so that it meets the conditions of the bug more often."""
     nodes: int = 1
+    """The number of nodes in the drawn plan."""
     workloads: tuple[str, ...] = ()
     """The optional workloads that extend the plan before `shape` does."""
     edit: Edit | None = None

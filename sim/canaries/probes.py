@@ -1,7 +1,7 @@
-"""Runs modules with probes, which count the executed statements and the moments in which a mutant would matter.
+"""This module runs other modules with probes. The probes count the executed statements, and the moments in which a
+mutant would behave differently. `mutants.probed` inserts the calls.
 
-Knows: what `mutants.probed` calls.  Does not know: plans, or what the counts are for.
-Invariant: a probe returns the value that it was given, so a probed module takes the same steps.
+Invariant: a probe returns the value that it was given, so a probed module takes the same steps as the original.
 """
 
 import sys
@@ -20,11 +20,13 @@ T = TypeVar("T")
 
 
 class Probe:
-    """The counts of one module: `lines` by line, and `cases` by the number of the mutant."""
+    """This object receives the calls of one probed module, and counts them."""
 
     def __init__(self, most: int) -> None:
         self.lines: Counter[int] = Counter()
+        """How often the statements of each line have run."""
         self.cases: Counter[int] = Counter()
+        """For the number of each mutant, how often its change could have mattered."""
         self._budget = most
         self._sides: dict[int, object] = {}
 

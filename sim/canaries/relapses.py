@@ -1,10 +1,10 @@
-"""The bugs of the stored traces, each as an edit that takes its fix back.
+"""This module checks that the stored traces still reach their bugs. For each trace it has an edit that reverts the fix.
 
-Knows: where each fix is, and which rules report its absence.  Does not know: why a plan reaches a bug.
-Invariant: a trace reaches its bug if it breaks one of these rules with the edit; it must break none without it.
+A change of the core shifts the steps of every plan, so a trace may stop reaching its bug. `renewed` then looks for a
+similar plan that does.
 
-A change of the core shifts the steps of every plan, so a trace may stop reaching its bug.  `renewed` looks for a plan
-like it that does.
+Invariant: a trace reaches its bug if, with the edit, it violates one of the rules listed for it. Without the edit it
+must violate none.
 """
 
 from collections.abc import Iterator
@@ -21,12 +21,12 @@ from odradek.sim.run import OK, WRONG, Outcome, perform
 
 
 class Relapse(NamedTuple):
-    """A fix taken back, and the rules that may then be broken."""
+    """This is an edit that reverts the fix of a bug, with the rules that may then be violated."""
 
     edit: Edit
     rules: tuple[str, ...]
     later_fixes: tuple[Edit, ...] = ()
-    """Takes back the fixes of other bugs that prevent this one too."""
+    """Edits that revert the fixes of other bugs, where those also prevent this bug."""
 
 
 def _without(module: str, old: str, new: str, *rules: str) -> Relapse:
@@ -208,11 +208,11 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "DeadlineMoves",
     ),
 }
-"""By the name of the trace."""
+"""The relapse of each stored trace, by the name of the trace."""
 
 
 def relapsed(relapse: Relapse, plan: Plan) -> Outcome:
-    """One run without the fix."""
+    """Perform one run without the fix."""
     with ExitStack() as stack:
         for edit in (relapse.edit, *relapse.later_fixes):
             stack.enter_context(edited(edit.module, edit.source()))
@@ -222,16 +222,16 @@ def relapsed(relapse: Relapse, plan: Plan) -> Outcome:
 def variants(name: str, plan: Plan, count: int) -> Iterator[Plan]:
     """The same clients with other delays and choices, and with the faults of the trace's scene if it has one."""
     for number in range(count):
-        one = attrs.evolve(plan, seed=f"{plan.seed.partition('~')[0]}~{number}")
-        yield SCENES[name](one) if name in SCENES else one
+        variant = attrs.evolve(plan, seed=f"{plan.seed.partition('~')[0]}~{number}")
+        yield SCENES[name](variant) if name in SCENES else variant
 
 
 def renewed(name: str, plan: Plan, tries: int) -> Plan | None:
     """A variant of the plan that reaches the bug, and passes with the fix."""
     relapse = RELAPSES[name]
-    for one in variants(name, plan, tries):
-        if relapsed(relapse, one).rule in relapse.rules and perform(one, hashed=False).code == OK:
-            return one
+    for variant in variants(name, plan, tries):
+        if relapsed(relapse, variant).rule in relapse.rules and perform(variant, hashed=False).code == OK:
+            return variant
     return None
 
 
@@ -242,13 +242,13 @@ def review(files: list[Path], tries: int) -> int:
     for file in files:
         relapse, plan = RELAPSES.get(file.stem), from_json(file.read_text())
         if relapse is None:
-            told = "has no edit that takes its fix back"
+            verdict = "has no edit that takes its fix back"
         elif (outcome := relapsed(relapse, plan)).rule in relapse.rules:
-            told = f"reaches its bug: {outcome.rule} at step {outcome.steps}"
+            verdict = f"reaches its bug: {outcome.rule} at step {outcome.steps}"
         elif (again := renewed(file.stem, plan, tries)) is not None:
             file.write_text(to_json(again))
-            told = f"was renewed with the seed {again.seed}"
+            verdict = f"was renewed with the seed {again.seed}"
         else:
-            worst, told = WRONG, f"DOES NOT reach its bug: {outcome.rule or 'it passes'} without the fix"
-        print(f"{file.stem:<32} {told}", flush=True)
+            worst, verdict = WRONG, f"DOES NOT reach its bug: {outcome.rule or 'it passes'} without the fix"
+        print(f"{file.stem:<32} {verdict}", flush=True)
     return worst

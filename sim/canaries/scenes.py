@@ -1,9 +1,11 @@
-"""Plans that bring the bug of a trace about in many of its variants, whatever the exact steps of the core are.
+"""This module builds plans that trigger the bug of a stored trace in many of their variants, whatever the exact steps
+of the core are.
 
-Knows: which events have to coincide for each bug.  Does not know: the fixes.
-Invariant: pure; a scene replaces the faults of a plan or all of it, and draws from the plan's seed.
+A scene makes the necessary events coincide. It repeats its attempt many times in one run, lets a fault wait for a note,
+or names the byte that it damages.
 
-A scene repeats its attempt many times in one run, lets a fault wait for a note, or names the byte that it damages.
+Invariant: a scene is a pure function. It replaces the faults of a plan or the whole plan, and draws from the plan's
+seed.
 """
 
 from collections.abc import Callable, Iterable
@@ -46,7 +48,8 @@ HABITS: Final[dict[str, Options]] = {
 
 
 class Scene:
-    """A plan without faults and clients, with one topic, a fast network and a fast disk."""
+    """This is a builder of plans. It starts with no faults and no clients, one topic, a fast network and a fast
+    disk."""
 
     def __init__(self, seed: str, nodes: int, ms: int, partitions: int = 1, topic: Options | None = None) -> None:
         self.rng: Random = stream(seed, "scene")
@@ -66,19 +69,19 @@ class Scene:
         self.plan = configured(self.plan, config or {}, limits)
 
     def client(self, kind: str, gap_ms: int, ops: int = 0, start_ms: int = 500, **options: Any) -> None:
-        """By default it is busy for as long as the faults last."""
+        """Add a client. By default it is busy for as long as the faults last."""
         plan = self.plan
         options = {"topics": [[TOPIC, plan.topics[0].partitions]], **HABITS.get(kind, {}), **options}
         name, ops = f"{kind}-{len(plan.clients)}", ops or plan.safety_ms // gap_ms
-        one = ClientPlan(name=name, kind=kind, start_ms=start_ms, ops=ops, gap_ms=gap_ms, options=options)
-        self.change(clients=(*plan.clients, one))
+        client = ClientPlan(name=name, kind=kind, start_ms=start_ms, ops=ops, gap_ms=gap_ms, options=options)
+        self.change(clients=(*plan.clients, client))
 
     def fault(self, at_ms: int, kind: str, on: str = "n1", **options: Any) -> None:
-        one = FaultPlan(at_ms=at_ms, kind=kind, on=on, options=(CRASH if kind in ("kill", "power") else {}) | options)
-        self.change(faults=(*self.plan.faults, one), beyond=self.plan.beyond or kind in BEYOND)
+        fault = FaultPlan(at_ms=at_ms, kind=kind, on=on, options=(CRASH if kind in ("kill", "power") else {}) | options)
+        self.change(faults=(*self.plan.faults, fault), beyond=self.plan.beyond or kind in BEYOND)
 
     def aimed(self, at_ms: int, note: str, after_us: int, kind: str, on: str = "", **options: Any) -> None:
-        """Without `on` it strikes the node of the note."""
+        """Add a fault that waits for a note. Without `on` it strikes the node that wrote the note."""
         aim = {AFTER_NOTE: note, AFTER_US: after_us, ON_NOTER: not on}
         self.fault(at_ms, kind, on or "n1", **aim, **options)
 
@@ -88,7 +91,7 @@ class Scene:
         self.fault(at_ms, "reset", on, share=100, cut=100)
 
     def times(self, first_ms: int, every_ms: int) -> Iterable[int]:
-        """The beginnings of the attempts."""
+        """Return the start times of the attempts, in ms."""
         return range(first_ms, self.plan.safety_ms - every_ms + 1, every_ms)
 
 

@@ -1,7 +1,5 @@
-"""Known bugs of share groups (KIP-932), each as a small change of the core.
-
-Knows: the safeguard that each removes.  Does not know: how it is found.
-"""
+"""This module lists known bugs of share groups (KIP-932). Each is a small edit of the core that removes one
+safeguard."""
 
 from collections.abc import Callable
 from typing import Final
@@ -19,19 +17,24 @@ PARTITION: Final = "odradek.core.shares.partition"
 
 
 def busy(plan: Plan) -> Plan:
-    """Only the producers and the members, which often release records; and the client that changes the voters."""
-    kept = [one for one in plan.clients if one.kind in (KIND, OPENER, "plain", "idempotent", "registrar")]
+    """Keep only the producers, the share group members and the client that changes the voters. The members often
+    release records."""
+    kept = [client for client in plan.clients if client.kind in (KIND, OPENER, "plain", "idempotent", "registrar")]
     often = [
-        attrs.evolve(one, options=one.options | {"releases": 0.4, "rejects": 0.15}) if one.kind == KIND else one
-        for one in kept
+        attrs.evolve(client, options=client.options | {"releases": 0.4, "rejects": 0.15})
+        if client.kind == KIND
+        else client
+        for client in kept
     ]
     return attrs.evolve(plan, clients=tuple(often))
 
 
 def _calm(plan: Plan) -> Plan:
-    """Without faults no response is lost, so every delivery is seen.  Members often outstay their locks."""
+    """Remove the faults, so that no response is lost and every delivery is seen. Members often stall beyond their
+    record locks."""
     late = [
-        attrs.evolve(one, options=one.options | {"stalls": 0.1}) if one.kind == KIND else one for one in plan.clients
+        attrs.evolve(client, options=client.options | {"stalls": 0.1}) if client.kind == KIND else client
+        for client in plan.clients
     ]
     return busy(attrs.evolve(plan, faults=(), clients=tuple(late), safety_ms=20_000))
 

@@ -1,6 +1,6 @@
-"""The planted bugs of transactions; see `planted`.
+"""This module plants bugs of transactions, and shapes the plans that meet the conditions of each. `planted.py` explains
+canaries.
 
-Knows: which function implements which safeguard, and the conditions of each bug.  Does not know: how it is hunted.
 Invariant: a bug that clients can notice is hunted without the specifications.
 """
 

@@ -1,13 +1,13 @@
-"""Planted bugs of a quorum with changing voters (Q rows).
+"""This module plants bugs of a quorum with changing voters (the Q rows of the table of known bugs).
 
-Knows: which function implements which safeguard.  Does not know: how a planted bug is searched for.
-Invariant: nothing here is reachable from production code.
+They are hunted in runs that are checked against the specification KRaftReconfig, because most of them remove one guard
+of an action.
 
-They are hunted in runs that are checked against KRaftReconfig: most of them remove one guard of an action.
-
-Q9 (voters change before the leader has committed in its epoch) is planted in `tests/core/raft` instead.  A request
-would have to reach a new leader in the tenth of a second before its first record is committed.  Whole nodes meet that
+Q9 (voters change before the leader has committed in its epoch) is planted in `tests/core/raft` instead. A request would
+have to reach a new leader in the tenth of a second before its first record is committed. With whole nodes that happens
 about once in a dozen runs, too rarely for four of five hunts to succeed.
+
+Invariant: nothing here is reachable from production code.
 """
 
 from typing import Any

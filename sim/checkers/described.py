@@ -1,10 +1,11 @@
-"""Checks after every change of the bucket that a cluster could be restored from it.
+"""This checker verifies, after every change of the bucket, that the cluster could be restored from the bucket.
 
-Knows: the objects of a description.  Does not know: any node.
-Invariant (DescriptionWhole): once a cluster is described it stays so; its newest description and the newest copy of
-each of its compacted logs name only objects that exist.
+It reads only the bucket. A description is an object from which the cluster's metadata is restored. A compacted log is
+stored as a copy, which consists of pieces. A piece may contain bytes that were corrupted just after the node had
+verified them; the simulated host checks how long after.
 
-A piece may hold bytes that rotted just after the node had checked them; its host judges how long after.
+Invariant (DescriptionWhole): once a cluster has a description, it always has one. Its newest description, and the
+newest copy of each of its compacted logs, refer only to objects that exist.
 """
 
 from collections.abc import Iterator
@@ -19,12 +20,14 @@ from odradek.sim.world.bucket import SimulatedBucket
 
 
 class Described:
-    """`needed` has, by subject, the name of the newest description and all objects that it names."""
+    """This class tracks which objects of the bucket a restore needs, and reports the loss of any of them."""
 
     def __init__(self, bucket: SimulatedBucket) -> None:
         self.bucket = bucket
         self.image: Image | None = None
         self.needed: dict[str, tuple[DescriptionName, frozenset[str]]] = {}
+        """For each subject (the cluster, or a compacted log): the name of its newest description, and all objects that
+        the description refers to."""
         bucket.on_change.append(self.changed)
 
     def changed(self, effect: PutObject | DeleteObject) -> None:

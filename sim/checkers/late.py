@@ -1,16 +1,19 @@
-"""Checks that a node does in time what no client waits for, and what a busy node would do by accident a little later.
+"""This checker verifies that a node does its background work in time. No client waits for that work, and a busy node
+would do it by accident a little later, so other checks miss a delay.
 
-Knows: the settings of logs, and what the disk is doing.  Does not know: the timers of the node.
-Invariant: it only reads.  A period begins again after a pause of the process:
+The checker derives its deadlines from the settings and from the activity of the disk, not from the node's timers. Every
+deadline starts again after a pause of the process.
 
-    RetentionKept      a segment that is too old, too much or before the log start is deleted within two checks;
-                       an uploaded one as much later as the bucket explains (`bucket_waits`)
+    RetentionKept      a segment that retention has expired, or that lies before the log start, is deleted within two
+                       checks; an uploaded one may be later by as much as the bucket explains (`bucket_waits`)
     FilesRemoved       the file of a deleted segment is removed after `file.delete.delay.ms`
     WaitsForTheDisk    a new log start, a truncation and the closing of the directory never wait while the disk is idle
-    RoomNoticed        a node with a full disk looks for room every `full_retry_ms`
+    RoomNoticed        a node with a full disk probes for free space every `full_retry_ms`
     BackoffBounded     after an error a follower pauses for at most `replica.fetch.backoff.ms`
 
 It also calls the checks of `leaders` and `repairs`.
+
+Invariant: the checker never changes the node.
 """
 
 from typing import Any, Final
@@ -35,14 +38,15 @@ from odradek.sim.world import Violation
 from odradek.sim.world.host import Host
 
 LOOK_MS: Final = 1000
-"""Between two looks at all logs of a node."""
+"""The interval between two inspections of all logs of a node."""
 
 DISK_WAITS: Final = 4
-"""The most effects of the disk, one after the other, that a duty needs."""
+"""The greatest number of consecutive disk effects that one background task needs."""
 
 
 class Duties:
-    """What one process still has to do.  Times are those of its monotonic clock."""
+    """This class tracks the background work that one process still has to do. Times are on the process's monotonic
+    clock."""
 
     def __init__(self, host: Host) -> None:
         self.stood_until: Instant = -1
@@ -52,20 +56,21 @@ class Duties:
         self.calm_at: Instant = 0
         """When the journal has made up for the frames that a full disk refused."""
         self.tried: Instant | None = None
-        """When it last looked for room, while the disk is full."""
+        """When the node last probed for free space, while the disk is full."""
         self.expired: dict[tuple[object, ...], Instant] = {}
         """Since when a segment is due for deletion, by the segment and all that may make it not due again."""
         self.segments: dict[Log, list[Segment]] = {}
-        """At the last look."""
+        """The segments of each log at the last inspection."""
         self.leftovers: dict[FileName, tuple[Instant, int]] = {}
         """Files that no log has any more: when each must be gone, and the generation of its log."""
         self.waiting: dict[Log, None] = {}
         self.idle: tuple[Instant, str] | None = None
-        """The time of the last step, if it left something waiting for an idle disk, and what."""
+        """Since when an operation has been waiting although the disk is idle, and a description of that operation."""
 
 
 class Late:
-    """A `Watcher`.  After silent damage, which may stop any log, it judges only the repairs."""
+    """This `Watcher` runs the checks after each step of a node. After silent damage, which may stop any log, it checks
+    only the repairs."""
 
     def __init__(self, watch: Watch) -> None:
         self.watch = watch
@@ -76,10 +81,10 @@ class Late:
         self.duties[host.name] = Duties(host)
 
     def dies(self, host: Host, power: bool) -> None:
-        """Its duties end with it."""
+        """Does nothing: the pending work of a process ends with the process."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """Most steps cost a few comparisons."""
+        """Runs the checks that are due after a step. For most steps this costs a few comparisons."""
         node, duties = host.node, self.duties[host.name]
         if node is None:
             return
@@ -168,10 +173,17 @@ def _check_idle(host: Host, node: Node, duties: Duties) -> None:
 
 def _check_backoff(host: Host, node: Node, fields: Any) -> None:
     most_ms = node.broker.config.replica_fetch_backoff_ms
-    for one in node.broker.replicas.by_log.values():
-        named = (one.name, one.partition.partition) == (fields["topic"], fields["partition"])
-        if named and type(one) is Follower and not one.fenced and one.rests_until > host.mono + most_ms * MS:
-            what = f"{host.name} pauses {one.log.name} for {(one.rests_until - host.mono) // MS} of {most_ms} ms"
+    for replica in node.broker.replicas.by_log.values():
+        named = (replica.name, replica.partition.partition) == (fields["topic"], fields["partition"])
+        if (
+            named
+            and type(replica) is Follower
+            and not replica.fenced
+            and replica.rests_until > host.mono + most_ms * MS
+        ):
+            what = (
+                f"{host.name} pauses {replica.log.name} for {(replica.rests_until - host.mono) // MS} of {most_ms} ms"
+            )
             raise Violation("BackoffBounded", what)
 
 
@@ -218,11 +230,11 @@ def _check_files(host: Host, node: Node, duties: Duties) -> None:
     for log, segments in before.items():
         if segments != (kept := duties.segments.get(log, [])):
             due = host.mono + (log.config.file_delete_delay_ms + node.limits.certificate_ms + LOOK_MS) * MS
-            duties.leftovers |= {one.file: (due, log.generation) for one in segments if one not in kept}
+            duties.leftovers |= {segment.file: (due, log.generation) for segment in segments if segment not in kept}
     for name, (due, generation) in list(duties.leftovers.items()):
         file, owner = host.disk.files.get(name), logs.get(name.partition("/")[0])
         reused = owner is not None and (
-            owner.generation != generation or owner.cleaning or any(one.file == name for one in owner.segments)
+            owner.generation != generation or owner.cleaning or any(segment.file == name for segment in owner.segments)
         )
         if file is None or file.cache is None or reused:
             del duties.leftovers[name]

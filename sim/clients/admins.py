@@ -1,7 +1,7 @@
-"""An admin client: creates, lists and deletes its own topics, alters settings, deletes records.
+"""This module simulates an admin client. It creates, lists and deletes topics of its own, alters their settings, and
+deletes records.
 
-Knows: its requests and their responses.  Does not know: other clients.
-Invariant: a created topic is listed until the client deletes it; a deleted topic does not reappear.
+Invariant: a created topic is listed until the client deletes it, and a deleted topic does not reappear.
 """
 
 from collections.abc import Callable, Generator
@@ -41,27 +41,32 @@ Act = Generator[Wish, Any, None]
 
 
 def creation(client: Client, topic: TopicPlan) -> CreateTopicsRequest:
-    """With as many replicas as there are nodes, three at most."""
+    """Build the CreateTopics request for a topic, with as many replicas as there are nodes, but at most three."""
     replicas = min(REPLICAS_MAX, len(client.nodes))
     configs = tuple(CreatableTopicConfig(name=name, value=value) for name, value in sorted(topic.config.items()))
-    one = CreatableTopic(name=topic.name, num_partitions=topic.partitions, replication_factor=replicas, configs=configs)
-    return CreateTopicsRequest(topics=(one,), timeout_ms=5000)
+    creatable = CreatableTopic(
+        name=topic.name, num_partitions=topic.partitions, replication_factor=replicas, configs=configs
+    )
+    return CreateTopicsRequest(topics=(creatable,), timeout_ms=5000)
 
 
 class Own:
-    """What the client knows of one of its topics: whether it exists (None: unknown), and its acknowledged settings."""
+    """This is what the admin client knows about one of its own topics."""
 
     def __init__(self) -> None:
         self.exists: bool | None = False
+        """Whether the topic exists, or None if that is unknown."""
         self.partitions = 0
+        """The acknowledged number of partitions, or 0 if it is unknown."""
         self.retention: str | None = None
+        """The acknowledged value of `retention.ms`, or None if it is unknown."""
 
 
 class Admin:
-    """One admin and its topics.
+    """This is an admin client with three topics of its own. Each method in `acts` is one of its operations.
 
-    A broker forwards changes to the controller, and retries if no response comes.  So, as in Kafka, a creation may
-    report that the topic exists, and a deletion that it is unknown.
+    A broker forwards changes to the controller, and retries if no response comes. So, as in Kafka, a creation may
+    report that the topic exists, and a deletion that the topic is unknown.
     """
 
     def __init__(self, client: Client, model: Model) -> None:
@@ -85,8 +90,8 @@ class Admin:
         name, own = chosen(self.client.rng, list(self.own.items()))
         known, own.exists = own.exists, None
         count = between(self.client.rng, 1, 3)
-        answer = yield from self.client.one(creation(self.client, TopicPlan(name=name, partitions=count, config={})))
-        code = None if answer is None else answer.topics[0].error_code
+        response = yield from self.client.one(creation(self.client, TopicPlan(name=name, partitions=count, config={})))
+        code = None if response is None else response.topics[0].error_code
         if code == 0:
             if known:
                 raise Violation("AckedTopicSurvives", f"{name} was created twice")
@@ -102,8 +107,10 @@ class Admin:
     def delete(self) -> Act:
         name, own = chosen(self.client.rng, list(self.own.items()))
         known, own.exists = own.exists, None
-        answer = yield from self.client.one(DeleteTopicsRequest(topics=(DeleteTopicState(name=name),), timeout_ms=5000))
-        code = None if answer is None else answer.responses[0].error_code
+        response = yield from self.client.one(
+            DeleteTopicsRequest(topics=(DeleteTopicState(name=name),), timeout_ms=5000)
+        )
+        code = None if response is None else response.responses[0].error_code
         if code == 0:
             own.exists = False
         elif code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
@@ -112,10 +119,11 @@ class Admin:
             own.exists = False
 
     def look(self) -> Act:
-        """List the client's topics.  Other brokers may learn of a change later than the one that was asked."""
+        """List the client's topics. The result is checked only on a single node, because in a cluster other brokers may
+        learn of a change later than the broker that acknowledged it."""
         topics = tuple(MetadataRequestTopic(name=name) for name in self.own)
-        answer = yield from self.client.one(MetadataRequest(topics=topics, allow_auto_topic_creation=False))
-        for topic in answer.topics if answer is not None and self.model.alone else ():
+        response = yield from self.client.one(MetadataRequest(topics=topics, allow_auto_topic_creation=False))
+        for topic in response.topics if response is not None and self.model.alone else ():
             own = self.own[topic.name]
             missing = topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             if own.exists is not None and own.exists == missing and not self.model.beyond:
@@ -135,8 +143,8 @@ class Admin:
         request = CreatePartitionsRequest(
             topics=(CreatePartitionsTopic(name=name, count=count, assignments=None),), timeout_ms=5000
         )
-        answer = yield from self.client.one(request)
-        if answer is not None and answer.results[0].error_code == 0:
+        response = yield from self.client.one(request)
+        if response is not None and response.results[0].error_code == 0:
             own.partitions = count
 
     def alter(self) -> Act:
@@ -147,20 +155,20 @@ class Admin:
             resource_type=2, resource_name=name, configs=(setting,)
         )
         own.retention = None
-        answer = yield from self.client.one(IncrementalAlterConfigsRequest(resources=(resource,)))
-        if answer is not None and answer.responses[0].error_code == 0:
+        response = yield from self.client.one(IncrementalAlterConfigsRequest(resources=(resource,)))
+        if response is not None and response.responses[0].error_code == 0:
             own.retention = value
 
     def read_setting(self) -> Act:
         name, own = chosen(self.client.rng, list(self.own.items()))
         resource = DescribeConfigsResource(resource_type=2, resource_name=name, configuration_keys=("retention.ms",))
-        answer = yield from self.client.one(DescribeConfigsRequest(resources=(resource,)))
-        if answer is None or answer.results[0].error_code != 0 or own.retention is None or not own.exists:
+        response = yield from self.client.one(DescribeConfigsRequest(resources=(resource,)))
+        if response is None or response.results[0].error_code != 0 or own.retention is None or not own.exists:
             return
-        told = answer.results[0].configs[0].value
-        if told != own.retention and not self.model.beyond and self.model.alone:  # Another broker may know later.
+        reported = response.results[0].configs[0].value
+        if reported != own.retention and not self.model.beyond and self.model.alone:  # Another broker may know later.
             raise Violation(
-                "AckedConfigSurvives", f"retention.ms of {name} is {told}, {own.retention} was acknowledged"
+                "AckedConfigSurvives", f"retention.ms of {name} is {reported}, {own.retention} was acknowledged"
             )
 
     def end_offsets(self) -> Act:
@@ -175,17 +183,17 @@ class Admin:
         if kept.judged:
             client.history.add("invoke", process, "end-offsets", {str(client.history.key(*place)): 0})
         code, offset = yield from offset_of(client, place, words.LATEST)
-        told = offset if code == 0 else None
+        end = offset if code == 0 else None
         if kept.judged:
-            value = {str(client.history.key(*place)): told} if told is not None and newest else None
+            value = {str(client.history.key(*place)): end} if end is not None and newest else None
             client.history.add("info" if value is None else "ok", process, "end-offsets", value)
-        if told is not None and forgiven == kept.forgiven:
-            self.model.highs(place, told, known.high, listed=True)
-            if told <= max(known.offsets, default=-1) and not self.model.beyond:
-                raise Violation("LsoReachesHw", f"{place} ends at {told}, {max(known.offsets)} was already seen")
+        if end is not None and forgiven == kept.forgiven:
+            self.model.highs(place, end, known.high, listed=True)
+            if end <= max(known.offsets, default=-1) and not self.model.beyond:
+                raise Violation("LsoReachesHw", f"{place} ends at {end}, {max(known.offsets)} was already seen")
 
     def delete_records(self) -> Act:
-        """Only in topics that allow records to be deleted."""
+        """Send DeleteRecords for a random partition among those whose records may be deleted."""
         places = [place for place, kept in sorted(self.model.places.items()) if kept.shrinks]
         if not places:
             return
@@ -197,17 +205,17 @@ class Admin:
         forgiven = kept.forgiven
         self.model.deletions[place] = max(offset, self.model.deletions.get(place, 0))
         node = yield from self.client.leader(place)
-        answer = yield from self.client.one(request, at=node)
-        if answer is None:
+        response = yield from self.client.one(request, at=node)
+        if response is None:
             return
-        told = answer.topics[0].partitions[0]
-        if told.error_code == 0 and forgiven == kept.forgiven:
+        result = response.topics[0].partitions[0]
+        if result.error_code == 0 and forgiven == kept.forgiven:
             self.client.world.count("records deleted by an admin")
             # Retention deleted the records between `offset` and the low watermark; each replica applies it by itself.
             kept.start_asked = max(kept.start_asked, offset)
 
     def first_since(self) -> Act:
-        """The first record since some time."""
+        """Look up the first offset at or after a random timestamp, and let the model check it."""
         client, model = self.client, self.model
         place = chosen(client.rng, sorted(model.places))
         time_ms = EPOCH_WALL_MS + between(client.rng, 0, client.world.now // MS)
@@ -219,16 +227,16 @@ class Admin:
 
     def list_groups(self) -> Act:
         node = yield from self.client.connected()
-        answer = yield from self.client.one(ListGroupsRequest(), at=node)
-        groups = () if answer is None else tuple(group.group_id for group in answer.groups)
+        response = yield from self.client.one(ListGroupsRequest(), at=node)
+        groups = () if response is None else tuple(group.group_id for group in response.groups)
         if groups:
             yield from self.client.one(DescribeGroupsRequest(groups=groups), at=node)
 
 
 def admin(client: Client, model: Model) -> Program:
     """Perform `ops` random operations; only those that the option `acts` names, if it is given."""
-    one = Admin(client, model)
-    acts = [getattr(one, name) for name in client.plan.options.get("acts", ())] or one.acts
+    administrator = Admin(client, model)
+    acts = [getattr(administrator, name) for name in client.plan.options.get("acts", ())] or administrator.acts
     while client.more():
         act = chosen(client.rng, acts)
         client.doing = f"{client.left} left of {client.plan.ops}: {act.__name__}"
@@ -241,10 +249,10 @@ def setup(client: Client, topics: tuple[TopicPlan, ...]) -> Program:
     """Create the topics of the plan before other clients start.  At first there are fewer brokers than replicas."""
     for topic in topics:
         while True:
-            answer = yield from client.one(creation(client, topic))
-            code = None if answer is None else answer.topics[0].error_code
+            response = yield from client.one(creation(client, topic))
+            code = None if response is None else response.topics[0].error_code
             if code in (0, ErrorCode.TOPIC_ALREADY_EXISTS):
                 break
             if code is not None and code not in RETRIABLE and code != ErrorCode.INVALID_REPLICATION_FACTOR:
-                raise Violation("TopicCreated", f"{topic}: {ErrorCode(code).name} {answer.topics[0].error_message}")
+                raise Violation("TopicCreated", f"{topic}: {ErrorCode(code).name} {response.topics[0].error_message}")
             yield Sleep(100)

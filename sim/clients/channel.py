@@ -1,6 +1,5 @@
-"""One connection of a client: sends requests and receives responses.
+"""This module is one connection of a simulated client. It frames and encodes requests, and matches responses to them.
 
-Knows: framing, correlation, versions.  Does not know: what requests mean.
 Invariant: a response belongs to the oldest pending request of its connection, and is decoded in that request's version.
 """
 
@@ -17,20 +16,21 @@ from odradek.sim.world.net import Conn
 from odradek.sim.world.socket import frame_size
 
 RARELY_EQUAL: Final = (NAMES["Produce"].key, NAMES["Fetch"].key)
-"""Other responses mostly repeat an earlier one."""
+"""The APIs whose responses are decoded without the cache. Responses of other APIs mostly repeat an earlier one."""
 
 
 class Question(NamedTuple):
-    """A pending request; `place` identifies it to the client."""
+    """This is a request that waits for its response."""
 
     key: int
     version: int
     correlation: int
     place: int
+    """The number by which the client identifies the request. It is passed back with the response."""
 
 
 class Asker(Protocol):
-    """The client."""
+    """This is the interface through which a channel reports to the client that owns it."""
 
     @property
     def name(self) -> str: ...
@@ -46,18 +46,21 @@ class Asker(Protocol):
 
 
 class Channel:
-    """`to` is the node at the other end.  `deaf`: responses are ignored."""
+    """This is the client's end of a connection to one node."""
 
     __slots__ = ("asker", "buffer", "conn", "correlation", "deaf", "questions", "to")
 
     def __init__(self, asker: Asker, to: str, deaf: bool) -> None:
         self.asker = asker
         self.to = to
+        """The name of the node at the other end."""
         self.deaf = deaf
+        """Whether responses are ignored."""
         self.conn: Conn | None = None
         self.buffer = bytearray()
         self.correlation = 0
         self.questions: deque[Question] = deque()
+        """The requests that wait for a response, oldest first."""
 
     def ask(self, place: int, body: Any, version: int | None, answered: bool) -> None:
         """Send a request, in its highest version unless another is named."""
@@ -103,17 +106,17 @@ class Channel:
         name = self.asker.name
         if not self.questions:
             raise Violation("AnswersInOrder", f"{name} was sent a response without a request: {frame[:16].hex()}")
-        question = self.questions.popleft()
+        request = self.questions.popleft()
         try:
-            if question.key in RARELY_EQUAL:
-                correlation, body = decode_response(question.key, question.version, memoryview(frame))
+            if request.key in RARELY_EQUAL:
+                correlation, body = decode_response(request.key, request.version, memoryview(frame))
             else:
-                (correlation,), body = frame_size(frame), _body(question.key, question.version, frame[4:])
+                (correlation,), body = frame_size(frame), _body(request.key, request.version, frame[4:])
         except WireError as error:
-            raise Violation("AnswerDecodes", f"{name}, api {question.key} v{question.version}: {error}") from None
-        if correlation != question.correlation:
-            raise Violation("AnswersInOrder", f"{name} got {correlation} where {question.correlation} was due")
-        self.asker.answered(question.place, body)
+            raise Violation("AnswerDecodes", f"{name}, api {request.key} v{request.version}: {error}") from None
+        if correlation != request.correlation:
+            raise Violation("AnswersInOrder", f"{name} got {correlation} where {request.correlation} was due")
+        self.asker.answered(request.place, body)
 
     def broke(self, conn: Conn) -> None:
         if conn is self.conn:
@@ -130,5 +133,6 @@ def _api_of(request: str) -> tuple[int, int]:
 
 @lru_cache(maxsize=128)
 def _body(key: int, version: int, data: bytes) -> Any:
-    """The response with these bytes behind its correlation id.  Clients share it, and do not change it."""
+    """Decode a response from the bytes after its correlation id. Clients share the cached result, and must not change
+    it."""
     return decode_response(key, version, memoryview(bytes(4) + data))[1]

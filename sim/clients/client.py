@@ -1,7 +1,10 @@
-"""Runs the program of a client: a generator that yields operations, which are performed on its connections.
+"""This module runs the program of a simulated client.
 
-Knows: connecting, timeouts, finding the responsible broker.  Does not know: what requests mean, a node's objects.
-Invariant: each operation completes once.  A request that timed out or lost its connection returns None: its outcome is
+A program is a generator. It yields operations (`Sleep`, `Connect`, `Ask`, `Throw`), and `Client` performs each on the
+simulated network and resumes the program with the result. `Client` handles connections and timeouts, and finds leaders
+and coordinators. It reaches nodes only through the network, and leaves the meaning of requests to the program.
+
+Invariant: each operation completes once. A request that timed out or lost its connection returns None: its outcome is
 unknown.
 """
 
@@ -31,29 +34,31 @@ BACKOFF_MAX: Final = 32
 
 
 class Sleep(NamedTuple):
-    """Resume after `ms`."""
+    """This operation resumes the program after `ms` milliseconds."""
 
     ms: int
 
 
 class Connect(NamedTuple):
-    """Returns whether the connection was opened.  An old connection to this node is closed first."""
+    """This operation connects to a node, and returns whether it succeeded. An old connection to the node is closed
+    first."""
 
     to: str
 
 
 class Ask(NamedTuple):
-    """Returns the responses to all `bodies`, None for each that never came.  Each goes to the node named with it; all
-    are sent before any is answered."""
+    """This operation sends requests, all at once, and returns their responses, with None for each that never came."""
 
     bodies: tuple[tuple[str, Any], ...]
+    """The requests, each with the name of the node that it goes to."""
     timeout_ms: int
     version: int | None = None
     answered: bool = True
+    """Whether responses are expected. A Produce request with acks=0 gets none."""
 
 
 class Throw(NamedTuple):
-    """Send raw bytes to a node; returns whether the connection is still open after `ms`."""
+    """This operation sends raw bytes to a node, and returns whether the connection is still open after `ms`."""
 
     to: str
     data: bytes
@@ -67,7 +72,7 @@ Login = Callable[["Client", str], Generator[Wish, Any, bool]]
 
 
 class Client:
-    """Runs one program.  `done` when it has ended."""
+    """This is a simulated client process, which runs one program. It sets `done` when the program has ended."""
 
     def __init__(self, world: World, net: Net, plan: ClientPlan, nodes: tuple[str, ...], history: History) -> None:
         self.world = world
@@ -81,16 +86,17 @@ class Client:
         """The open connections, by node."""
         self.login: Login | None = None
         self.guide = Guide(bool(plan.options.get("trusting")))
+        """The metadata cache of the client."""
         self.coordinators: dict[str, str] = {}
-        """By group or transactional id: the node that was said to coordinate it."""
+        """The node that FindCoordinator reported for each group id or transactional id."""
         self.answers: list[Any] = []
         self.missing = 0
         self.turn = 0
         """Increases with each operation; events of an older one are stale."""
         self._asked_in = -1
-        """The last turn that waited for responses ..."""
+        """The value of `turn` for the last operation that waited for responses."""
         self._expires: Instant = 0
-        """... and until when."""
+        """When that operation times out."""
         self._armed: Instant = 0
         self.done = False
         self.doing = "waiting to begin"
@@ -105,7 +111,7 @@ class Client:
         self.retries = 0
         self.furthest: dict[object, int] = {}
         self.advances = 0
-        """How often it has read further than ever before."""
+        """How often the client has made progress, such as reading further than ever before."""
 
     # The program -------------------------------------------------------------------------------------------------
 
@@ -169,10 +175,10 @@ class Client:
     def _ask(self, wish: Ask) -> None:
         self.answers = [None] * len(wish.bodies)
         self.missing = 0
-        for place, (to, body) in enumerate(wish.bodies):
+        for index, (to, body) in enumerate(wish.bodies):
             channel = self.channels.get(to)
             if channel is not None:
-                channel.ask(place, body, wish.version, wish.answered)
+                channel.ask(index, body, wish.version, wish.answered)
                 self.missing += wish.answered
         if not self.missing:
             self._later(1, lambda: self.answers)
@@ -182,7 +188,8 @@ class Client:
         self._arm()
 
     def _arm(self) -> None:
-        """Most requests are answered in time, so one timer serves many."""
+        """Set the timeout timer, unless one fires early enough. Most responses come in time, so one timer serves many
+        requests."""
         if not self.world.now < self._armed <= self._expires:
             self._armed = self._expires
             self.world.at(self._expires, self.name, self._ring)
@@ -231,13 +238,14 @@ class Client:
     # Operations for programs -------------------------------------------------------------------------------------
 
     def has_read(self, log: object, offset: int) -> None:
-        """A final reading may take as long as it gets further: a slow network and small segments are no failure."""
+        """Note that a log was read up to `offset`. The final read may take any time as long as it makes progress: a
+        slow network and small segments are no failure."""
         if offset > self.furthest.get(log, 0):
             self.furthest[log] = offset
             self.advances += 1
 
     def gap(self) -> Sleep:
-        """The time between two operations."""
+        """Return a random pause between two operations."""
         most = 20 if self.final else 2 * self.plan.gap_ms
         return made(Sleep, (between(self.rng, 1, max(1, most)),))
 
@@ -283,9 +291,9 @@ class Client:
             self.guide.care([place])
             self.doing = f"looking for the leader of {place}"
             node = yield from self.connected()
-            answer = yield from self.one(self.guide.question(), at=node)
-            if answer is not None:
-                self.guide.learn(answer, node)
+            response = yield from self.one(self.guide.question(), at=node)
+            if response is not None:
+                self.guide.learn(response, node)
             if place not in self.guide.leads:
                 yield self.pause()
 
@@ -299,9 +307,9 @@ class Client:
             if node is not None:
                 yield self.pause()
             self.doing = f"looking for the coordinator of {group}"
-            answer = yield from self.one(FindCoordinatorRequest(key_type=key_type, coordinator_keys=(group,)))
-            if answer is not None and answer.coordinators[0].error_code == 0:
-                self.coordinators[group] = answer.coordinators[0].host
+            response = yield from self.one(FindCoordinatorRequest(key_type=key_type, coordinator_keys=(group,)))
+            if response is not None and response.coordinators[0].error_code == 0:
+                self.coordinators[group] = response.coordinators[0].host
             else:
                 yield self.pause()
 
@@ -311,8 +319,8 @@ class Client:
         """Send one request to a connected node or, if none is named, to any node, connecting if necessary.  Returns
         None if no response came."""
         node = at or (yield from self.connected())
-        (answer,) = yield made(Ask, (((node, body),), timeout_ms, version, True))
-        return answer
+        (response,) = yield made(Ask, (((node, body),), timeout_ms, version, True))
+        return response
 
 
 RETRIABLE: frozenset[int] = frozenset(

@@ -1,8 +1,8 @@
-"""A consumer that commits offsets without joining a group, some with a retention time.
+"""This module simulates a consumer that commits offsets without being a member of the group. Some of its commits have a
+retention time.
 
-Knows: what it committed, for how long, and what it deleted.  Does not know: groups, records.
-Invariant: a fetched offset is the last acknowledged one, or one whose commit got no response.  It is missing only if it
-was deleted or may have expired.
+Invariant: a fetched offset is the last acknowledged one, or one whose commit got no response. An offset is missing only
+if it was deleted or may have expired.
 """
 
 from collections.abc import Generator
@@ -46,19 +46,22 @@ VISITED: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.NON_EMPTY_GROUP, ErrorC
 """Errors while the member of `visit` still counts as a member."""
 
 SCRIPTED = {"commit": 0.1, "delete": 0.5, "look": 0.9}
-"""The draw that selects each step of a script."""
+"""For each step of a script, the value of the random draw that selects this operation in `committer`."""
 
 
 class Told(NamedTuple):
-    """A possible committed state: an offset or none, when it may expire, and when it was requested."""
+    """This is one possible state of a partition's committed offset, as a commit or a deletion has requested it."""
 
     offset: int
+    """The committed offset, or `NOTHING` if there is none."""
     over: Instant = FOREVER
+    """The earliest time at which the offset may expire."""
     asked: Instant = 0
+    """When the commit or the deletion was requested."""
 
 
 class Committer:
-    """One group name, and the offsets under it."""
+    """This client commits, deletes and fetches the offsets of a group of its own, and checks what it fetches."""
 
     def __init__(self, client: Client, model: Model, owners: Owners) -> None:
         options = client.plan.options
@@ -73,32 +76,33 @@ class Committer:
         """`offsets.retention.minutes` of the brokers, where a run is long enough for it; else 0."""
         self.slack_ms = 10 if model.alone else CLOCKS_MS
         self.last = dict.fromkeys(self.places, Told(NOTHING))
-        self.unsure: dict[Place, list[Told]] = {place: [] for place in self.places}
+        self.unsure: dict[Place, list[Told]] = {partition: [] for partition in self.places}
         """Requests without a response: they may still take effect for a while."""
         self.made = 0
+        """The number of commits so far. It is also the offset of the latest commit, so offsets are unique."""
         self.emptied: Instant | None = None
-        """Since when at the earliest the group has had no member; None: it never had any."""
+        """The earliest time since which the group may have been empty, or None if it never had a member."""
 
     def ask(self, body: Any, version: int | None = None) -> Generator[Wish, Any, Any]:
-        """Ask the coordinator; None when no answer came, or when another node is the coordinator."""
+        """Send a request to the coordinator of the group. Returns the response, or None if none came."""
         node = yield from self.client.coordinator(self.group)
         return (yield from self.client.one(body, version=version, at=node))
 
     def commit(self, place: Place, keeps_ms: int) -> Generator[Wish, Any, int | None]:
-        """Commit an offset for one partition; returns the outcome.  `keeps_ms`: its retention time, 0 for the
-        broker's."""
+        """Commit a new offset for one partition. Returns the error code, or None if no response came. `keeps_ms` is the
+        retention time of the offset; 0 selects the broker's default."""
         self.made += 1
         request = words.commit(words.Membership(self.group, "", -1), {place: self.made})
         version = 9
         if keeps_ms:
             request.retention_time_ms = keeps_ms
             version = between(self.client.rng, RETENTION_SINCE, RETENTION_UNTIL)
-        told = Told(self.made, self._over(keeps_ms), self.client.world.now)
-        answer = yield from self.ask(request, version)
-        code = None if answer is None else answer.topics[0].partitions[0].error_code
+        state = Told(self.made, self._over(keeps_ms), self.client.world.now)
+        response = yield from self.ask(request, version)
+        code = None if response is None else response.topics[0].partitions[0].error_code
         if code == 0 and self.owners.witness is not None:
-            self.owners.witness.committed(self.group, "", {place: told.offset})
-        self._outcome(place, told, code)
+            self.owners.witness.committed(self.group, "", {place: state.offset})
+        self._outcome(place, state, code)
         return code
 
     def _over(self, keeps_ms: int) -> Instant:
@@ -143,23 +147,25 @@ class Committer:
             yield client.pause()
 
     def delete(self) -> Generator[Wish, Any, None]:
-        """The offset of one partition (KIP-496)."""
-        place = chosen(self.client.rng, self.places)
-        part = OffsetDeleteRequestPartition(partition_index=place[1])
-        topic = OffsetDeleteRequestTopic(name=place[0], partitions=(part,))
-        told = Told(NOTHING, asked=self.client.world.now)
-        answer = yield from self.ask(OffsetDeleteRequest(group_id=self.group, topics=(topic,)))
-        code = None if answer is None else answer.error_code or answer.topics[0].partitions[0].error_code
+        """Delete the committed offset of a random partition (KIP-496)."""
+        partition = chosen(self.client.rng, self.places)
+        part = OffsetDeleteRequestPartition(partition_index=partition[1])
+        topic = OffsetDeleteRequestTopic(name=partition[0], partitions=(part,))
+        state = Told(NOTHING, asked=self.client.world.now)
+        response = yield from self.ask(OffsetDeleteRequest(group_id=self.group, topics=(topic,)))
+        code = None if response is None else response.error_code or response.topics[0].partitions[0].error_code
         if code == ErrorCode.GROUP_ID_NOT_FOUND:
-            for one in self.places:
-                self._judge(one, NOTHING)
+            for other_partition in self.places:
+                self._judge(other_partition, NOTHING)
             return
-        self._outcome(place, told, code)
+        self._outcome(partition, state, code)
 
     def _outcome(self, place: Place, told: Told, code: int | None) -> None:
         if code == 0:
             self.last[place] = told
-            self.unsure[place] = [one for one in self.unsure[place] if one.asked > told.asked - LATE_MS * MS]
+            self.unsure[place] = [
+                pending for pending in self.unsure[place] if pending.asked > told.asked - LATE_MS * MS
+            ]
             self.client.world.count("operations acknowledged")
             return
         self.unsure[place].append(told)
@@ -173,37 +179,37 @@ class Committer:
 
     def look(self) -> Generator[Wish, Any, bool]:
         """Fetch the committed offsets; returns whether there are any."""
-        answer = yield from self.ask(words.fetch_offsets(self.group, self.places), version=9)
-        if answer is None:
+        response = yield from self.ask(words.fetch_offsets(self.group, self.places), version=9)
+        if response is None:
             return True
-        code, found = words.offsets_fetched(answer)
+        code, offsets = words.offsets_fetched(response)
         if code:
             self._refused(code)
             return True
-        for place, (_, offset) in found.items():
-            self._judge(place, offset)
-        return any(offset != NOTHING for _, offset in found.values())
+        for partition, (_, offset) in offsets.items():
+            self._judge(partition, offset)
+        return any(offset != NOTHING for _, offset in offsets.values())
 
     def _judge(self, place: Place, offset: int) -> None:
         if self.model.beyond:
             return
         now, last = self.client.world.now, self.last[place]
         may_be = [last, *self.unsure[place]]
-        if offset == NOTHING and any(one.offset == NOTHING or one.over <= now for one in may_be):
+        if offset == NOTHING and any(candidate.offset == NOTHING or candidate.over <= now for candidate in may_be):
             if last.offset != NOTHING:
                 self.client.world.count("committed offsets whose time was over")
                 self.last[place] = Told(NOTHING)
             return
-        if not any(one.offset == offset for one in may_be):
+        if not any(candidate.offset == offset for candidate in may_be):
             raise Violation("CommittedOffsetKept", f"{offset} of {place} in {self.group}, {last.offset} was committed")
 
     def outlast(self) -> Generator[Wish, Any, None]:
         """Wait until all offsets have expired, and check that they do.  A late commit may restore some."""
         client = self.client
         while True:
-            for place in self.places:
-                client.doing = f"committing {place} in {self.group} for the last time"
-                while (yield from self.commit(place, 0 if self.keeps_ms else 1)) != 0:
+            for partition in self.places:
+                client.doing = f"committing {partition} in {self.group} for the last time"
+                while (yield from self.commit(partition, 0 if self.keeps_ms else 1)) != 0:
                     yield client.pause()
             client.doing = f"waiting until what {self.group} has committed is forgotten"
             until = client.world.now + (self.keeps_ms + SWEPT_MS) * MS
@@ -215,22 +221,23 @@ class Committer:
 
 
 def committer(client: Client, model: Model, owners: Owners) -> Program:
-    """`ops` commits, deletions and fetches.  The option `script` gives their order, over and over."""
+    """Run a client that performs `ops` commits, deletions and fetches of offsets. The option `script` gives their
+    order, which repeats."""
     script = (SCRIPTED[step] for step in cycle(client.plan.options.get("script", ())))
-    one = Committer(client, model, owners)
+    consumer = Committer(client, model, owners)
     if client.plan.options["visited"]:
-        yield from one.visit()
+        yield from consumer.visit()
     while client.more():
         client.doing = f"{client.left} left of {client.plan.ops}"
         yield client.gap()
         what = next(script, None) or client.rng.random()
         if what < 0.45:
             keeps_ms = between(client.rng, 300, 8000) if client.rng.random() < 0.5 else 0
-            yield from one.commit(chosen(client.rng, one.places), keeps_ms)
+            yield from consumer.commit(chosen(client.rng, consumer.places), keeps_ms)
         elif what < 0.55:
-            yield from one.delete()
+            yield from consumer.delete()
         else:
-            yield from one.look()
+            yield from consumer.look()
         client.world.count("client operations")
-    if one.steady and model.alone and not model.beyond:
-        yield from one.outlast()
+    if consumer.steady and model.alone and not model.beyond:
+        yield from consumer.outlast()

@@ -1,7 +1,10 @@
-"""Consumers with manually assigned partitions: they use fetch sessions and long polls, and resume at their positions.
+"""This module simulates consumers with manually assigned partitions. They use fetch sessions and long polls, and check
+every record that they read against the model.
 
-Knows: positions, sessions, resets, leader epochs.  Does not know: groups (`members`), how records are kept.
-Invariant: a position moves only over records that were read, whole and in order, or by a recorded reset.
+Group membership is not here: the members in `members.py` use `Consuming` to read their assignments.
+
+Invariant: a position moves only over records that were read, whole and in order, or by a reset that is recorded in the
+history.
 """
 
 from collections.abc import Generator
@@ -23,34 +26,40 @@ SESSION_GONE = (
 )
 
 AS_IT_IS = Wants(0, 1, 1 << 18)
+"""The limits of a fetch that returns what is available, without waiting."""
 
 
 class Session:
-    """A fetch session with one node: `told` is what the node was last told of each partition (KIP-227)."""
+    """This is the client's side of a fetch session with one node (KIP-227)."""
 
     def __init__(self) -> None:
         self.number = 0
+        """The session id, or 0 if the node keeps no session."""
         self.epoch = 0
         self.told: dict[Place, Stand] = {}
+        """The position and epochs that the node last received for each partition of the session."""
 
     def answered(self, number: int) -> None:
-        """The node accepted the last request of this session; 0: it keeps no session."""
+        """Advance the epoch after a successful response. `number` is its session id, 0 if the node keeps no session."""
         if self.epoch == 0:
             self.number = number
         self.epoch = self.epoch % 0x7FFFFFFF + 1 if self.number else 0
 
 
 class Before(NamedTuple):
-    """What any client knew of a partition when a fetch was sent: the largest high watermark, the offset up to which the
-    node must have deleted records, and the newest epoch in which the node claimed to lead."""
+    """This is what any client knew of a partition when a fetch was sent. The response must not contradict it."""
 
     high: int
+    """The largest high watermark that was reported."""
     start: int
+    """The offset up to which the node must have deleted records."""
     epoch: int
+    """The newest leader epoch in which the node claimed to be the leader."""
 
 
 class Consuming:
-    """Positions in some partitions, and a fetch session with each node that leads one of them."""
+    """This is the state of a consumer: its positions in some partitions, and a fetch session with each of their
+    leaders."""
 
     def __init__(self, client: Client, model: Model, places: list[Place]) -> None:
         self.client = client
@@ -69,6 +78,7 @@ class Consuming:
         self.before: dict[Place, Before] = {}
         self.read: dict[Place, dict[int, str]] = {place: {} for place in places}
         self.lives: dict[Place, int] = {place: model.places[place].forgiven for place in places}
+        """For each partition, the model's count of forgiven losses as this consumer last saw it (see `_forgive`)."""
         client.guide.care(places)
 
     def judged(self) -> list[Place]:
@@ -100,19 +110,19 @@ class Consuming:
         node = yield from client.leader(places[self.rounds % len(places)])
         self._forgive()
         session = self.sessions.setdefault(node, Session())
-        request, asked = self._question(node, session, wants)
-        self.before = {place: self._known(place, node) for place in self.positions}
+        request, session_positions = self._question(node, session, wants)
+        self.before = {partition: self._known(partition, node) for partition in self.positions}
         client.history.add("invoke", self.process, "poll", [["poll"]])
         version = None if self.by_id else words.BY_NAME
-        answer = yield from client.one(request, wants.max_wait_ms + 8000, version, node)
+        response = yield from client.one(request, wants.max_wait_ms + 8000, version, node)
         client.world.count("client operations")
-        if answer is None or answer.error_code != 0:
-            self._no_answer(node, answer)
+        if response is None or response.error_code != 0:
+            self._no_answer(node, response)
             return 0
         client.world.count("operations acknowledged")
-        session.told = asked
-        session.answered(answer.session_id)
-        return (yield from self._take(node, answer))
+        session.told = session_positions
+        session.answered(response.session_id)
+        return (yield from self._take(node, response))
 
     def _known(self, place: Place, node: str) -> "Before":
         kept = self.model.places[place]
@@ -120,23 +130,23 @@ class Consuming:
         return made(Before, (kept.high, start, self.model.leads.get((place, node), -1)))
 
     def _question(self, node: str, session: Session, wants: Wants) -> tuple[Any, dict[Place, Stand]]:
-        """The next request of a session, and what the node knows once it has taken it."""
+        """Return the next request of a session, and the positions that the node will have once it has accepted it."""
         guide = self.client.guide
         if session.epoch == 0:
             session.told = {}
-        now: dict[Place, Stand] = {}
+        positions: dict[Place, Stand] = {}
         for place, at in self.positions.items():
             lead = guide.leads.get(place)
             if lead is not None and lead.node == node:
                 epochs = (lead.epoch, self.last_epochs.get(place, -1)) if self.careful else (-1, -1)
-                now[place] = made(Stand, (at, *epochs))
-        news = [(place, stand) for place, stand in now.items() if session.told.get(place) != stand]
-        given_up = [place for place in session.told if place not in now]
+                positions[place] = made(Stand, (at, *epochs))
+        changed = [(place, stand) for place, stand in positions.items() if session.told.get(place) != stand]
+        given_up = [place for place in session.told if place not in positions]
         ids = guide.ids if self.by_id else words.NO_IDS
-        return words.fetch(news, wants, (session.number, session.epoch), given_up, ids), now
+        return words.fetch(changed, wants, (session.number, session.epoch), given_up, ids), positions
 
     def _no_answer(self, node: str, answer: Any) -> None:
-        """Nothing was read: the session begins anew."""
+        """Handle a fetch that failed or got no response: record an empty poll, and drop the session."""
         self._done({})
         if answer is not None and answer.error_code not in SESSION_GONE and answer.error_code not in RETRIABLE:
             raise Violation("FetchAnswers", f"{self.client.name}: {ErrorCode(answer.error_code).name} for a fetch")
@@ -180,7 +190,7 @@ class Consuming:
         return sum(map(len, came.values()))
 
     def _part(self, node: str, place: Place, part: Any, came: dict[Place, list[tuple[int, str]]]) -> None:
-        """One partition was served."""
+        """Check the data of one partition in a fetch response, and add its records to `came`."""
         model = self.model
         kept = model.places[place]
         if self.lives.get(place, 0) != kept.forgiven:
@@ -208,14 +218,14 @@ class Consuming:
     def _records(self, place: Place, part: Any, came: dict[Place, list[tuple[int, str]]]) -> None:
         model = self.model
         try:
-            found = words.texts(part.records, self.positions[place])
+            records = words.texts(part.records, self.positions[place])
         except words.Torn as torn:
             self.client.world.count("damage seen by a client")
             if not model.beyond:
                 raise Violation("NeverWrongData", f"{self.client.name} read from {place}: {torn}") from None
             return
         at, start, read = self.positions[place], self.before[place].start, self.read[place]
-        for offset, time_ms, epoch, text in found:
+        for offset, time_ms, epoch, text in records:
             if offset != at and not model.beyond:
                 raise Violation("NoHole", f"{place}: {self.client.name} was given {offset} where {at} is next")
             if offset < at:
@@ -228,7 +238,9 @@ class Consuming:
             if offset < start and not model.beyond:
                 raise Violation("DeletedStaysDeleted", f"{place} at {offset}: deleted up to {self.before[place]}")
             if text is None:
-                value = next(one.value for one, _ in words.fetched(part.records, offset) if one.offset == offset)
+                value = next(
+                    record.value for record, _ in words.fetched(part.records, offset) if record.offset == offset
+                )
                 raise Violation("NeverWrongData", f"{place} at {offset}: {value!r:.80} was never sent")
             model.read(place, offset, text, time_ms)
             read[offset] = text
@@ -238,16 +250,16 @@ class Consuming:
 
     def _done(self, came: dict[Place, list[tuple[int, str]]]) -> None:
         value = {
-            str(self.key(place)): [[offset, text] for offset, text in found]
-            for place, found in came.items()
-            if self.model.places[place].judged
+            str(self.key(partition)): [[offset, text] for offset, text in records]
+            for partition, records in came.items()
+            if self.model.places[partition].judged
         }
         more = {"rebalance_log": self.rebalance_log} if self.rebalance_log else {}
         self.rebalance_log = []
         self.client.history.add("ok", self.process, "poll", [["poll", value]], **more)
 
     def _reset(self, place: Place) -> Generator[Wish, Any, None]:
-        """Out of range: go to the first record that is left."""
+        """Move a position that is out of range to the log start offset."""
         kept = self.model.places[place]
         if not kept.shrinks and not kept.forgiven and not self.model.beyond:
             raise Violation(
@@ -262,12 +274,12 @@ class Consuming:
 
 
 def offset_of(client: Client, place: Place, timestamp: int) -> Generator[Wish, Any, tuple[int, int]]:
-    """(error, offset) that ListOffsets gives for a partition; the error is -1 when no answer came."""
+    """Return (error code, offset) from ListOffsets for a partition. The error code is -1 if no response came."""
     node = yield from client.leader(place)
-    answer = yield from client.one(words.list_offsets([place], timestamp), at=node)
-    if answer is None:
+    response = yield from client.one(words.list_offsets([place], timestamp), at=node)
+    if response is None:
         return -1, -1
-    ((_, code, offset),) = words.listed(answer)
+    ((_, code, offset),) = words.listed(response)
     if code in RETRIABLE:
         client.guide.forget(place)
     return code, offset
@@ -278,7 +290,7 @@ def _places(client: Client) -> list[Place]:
 
 
 def consumer(client: Client, model: Model) -> Program:
-    """Reads its partitions from their start, `ops` polls long; a few times it begins again from the start."""
+    """Run a consumer that reads its partitions from the start, for `ops` polls. It sometimes rewinds to the start."""
     options = client.plan.options
     consuming = Consuming(client, model, _places(client))
     consuming.assign(from_start=True)
@@ -323,27 +335,28 @@ def final_reader(client: Client, model: Model) -> Program:
 
 
 def final_ends(client: Client, model: Model) -> Generator[Wish, Any, dict[Place, int]]:
-    """The end of each partition, which is not below what clients were told before.  It may still grow, by records for
-    whose commit no client waited."""
-    told = {place: kept.high for place, kept in model.places.items()}
-    ends = yield from _positions(client, sorted(told), words.LATEST)
+    """Return the end offset of each partition, and check that it is not below a high watermark that clients have seen.
+    The end may still grow, by records for whose commit no client waited."""
+    high_watermarks = {place: kept.high for place, kept in model.places.items()}
+    ends = yield from _positions(client, sorted(high_watermarks), words.LATEST)
     for place, end in ends.items():
-        if not model.beyond and told[place] > end:
-            raise Violation("HwMonotone", f"{place} ends at {end}, a client was told {told[place]}")
+        if not model.beyond and high_watermarks[place] > end:
+            raise Violation("HwMonotone", f"{place} ends at {end}, a client was told {high_watermarks[place]}")
     return ends
 
 
 def _positions(client: Client, places: list[Place], timestamp: int) -> Generator[Wish, Any, dict[Place, int]]:
-    """The offset that ListOffsets gives for each partition; 0 where damage beyond the budget makes it refuse."""
-    found: dict[Place, int] = {}
-    for place in places:
+    """Return the offset that ListOffsets gives for each partition. It is 0 if the request keeps failing, as it may
+    after damage beyond the fault budget."""
+    offsets: dict[Place, int] = {}
+    for partition in places:
         for _ in range(40):
-            client.doing = f"asking for the offsets of {place}"
-            code, offset = yield from offset_of(client, place, timestamp)
+            client.doing = f"asking for the offsets of {partition}"
+            code, offset = yield from offset_of(client, partition, timestamp)
             if code == 0:
-                found[place] = offset
+                offsets[partition] = offset
                 break
             yield Sleep(100)
         else:
-            found[place] = 0
-    return found
+            offsets[partition] = 0
+    return offsets

@@ -1,9 +1,9 @@
-"""Requests that the network holds back until their sender has long gone on (KAFKA-17754).
+"""This module holds requests back until their sender has given up on them and has long continued (KAFKA-17754).
 
-Knows: the connections that a client gave up, and the request in each.  Does not know: what the requests mean.
-Invariant: TCP could do the same: a request arrives at most once, on the connection on which it was sent.
+Network faults delay requests too, but rarely into the few milliseconds in which a late request does harm. So the client
+itself chooses the moment of delivery.
 
-Faults of the network delay requests too, but rarely into the few milliseconds in which they do harm.
+Invariant: TCP could do the same. A request arrives at most once, on the connection on which it was sent.
 """
 
 from typing import Any, Final
@@ -17,11 +17,12 @@ LINGER_MS: Final = 2000
 
 
 class Delays:
-    """The delayed requests of one client."""
+    """This is the queue of the delayed requests of one client."""
 
     def __init__(self, client: Client) -> None:
         self.client = client
         self.held: list[tuple[Channel, Any, int]] = []
+        """The abandoned connection, the request and its version for each delayed request, oldest first."""
 
     def hold(self, node: str, body: Any, version: int) -> None:
         """The client sends a request, gets no response, and gives up the connection."""
@@ -30,7 +31,7 @@ class Delays:
         self.held.append((channel, body, version))
 
     def deliver(self) -> None:
-        """The oldest of these requests goes on its way, unless its connection was reset."""
+        """Send the oldest delayed request, unless its connection was reset."""
         channel, body, version = self.held.pop(0)
         if channel.conn is not None:
             channel.ask(0, body, version, answered=False)

@@ -1,7 +1,7 @@
-"""Logins that are correct but for one thing, built from RFC 5802 and RFC 4616 independently of the core.
+"""This module builds SCRAM-SHA-256 and PLAIN logins that are wrong in exactly one respect. It follows RFC 5802 and RFC
+4616, independently of the core.
 
-Knows: the messages of SCRAM-SHA-256 and PLAIN.  Does not know: connections, which users exist.
-Invariant: a server must refuse each forgery.  Proofs are computed over the changed text, so only that change is wrong.
+Invariant: a server must reject each forgery. Proofs are computed over the changed text, so only that change is wrong.
 """
 
 import hashlib
@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 OTHER: Final = "first"
-"""A user as whom the others may not act."""
+"""A user that no other user may name as its authorization id."""
 
 
 def _same(text: str) -> str:
@@ -24,14 +24,15 @@ def _xor(one: bytes, other: bytes) -> bytes:
 
 
 class ScramLogin(NamedTuple):
-    """The client's side of an exchange.  By default it is correct."""
+    """This is the client's side of a SCRAM exchange. With the default fields it is correct; a forgery replaces one
+    field."""
 
     user: str
     password: str
     header: str = "n,,"
     extension: str = ""
     bound: str = ""
-    """The header that the last message repeats, if it is another."""
+    """The header that the final message repeats, if it differs from `header`."""
     nonce: Callable[[str], str] = _same
     proof: Callable[[bytes, bytes], bytes] = _xor
 
@@ -39,12 +40,12 @@ class ScramLogin(NamedTuple):
         return f"{self.header}n={self.user},r={nonce}{self.extension}".encode()
 
     def last(self, nonce: str, challenge: bytes) -> bytes:
-        """The answer to the server's challenge."""
-        told = dict(part.split("=", 1) for part in challenge.decode().split(","))
-        key = _client_key(self.password, b64decode(told["s"]), int(told["i"]))
-        text = f"c={b64encode((self.bound or self.header).encode()).decode()},r={self.nonce(told['r'])}".encode()
-        said = b",".join((self.first(nonce)[len(self.header) :], challenge, text))
-        return text + b",p=" + b64encode(self.proof(key, hmac.digest(_hashed(key), said, "sha256")))
+        """Return the client's final message, which responds to the server's challenge."""
+        attributes = dict(part.split("=", 1) for part in challenge.decode().split(","))
+        key = _client_key(self.password, b64decode(attributes["s"]), int(attributes["i"]))
+        text = f"c={b64encode((self.bound or self.header).encode()).decode()},r={self.nonce(attributes['r'])}".encode()
+        auth_message = b",".join((self.first(nonce)[len(self.header) :], challenge, text))
+        return text + b",p=" + b64encode(self.proof(key, hmac.digest(_hashed(key), auth_message, "sha256")))
 
 
 @lru_cache(maxsize=64)

@@ -1,8 +1,7 @@
-"""The metadata cache of one client: leaders of partitions, their epochs, and topic ids.
+"""This module is the metadata cache of a simulated client: the leaders of partitions, their epochs, and topic ids.
 
-Knows: the newest response for each partition.  Does not know: whether it is still true.
-Invariant: a leader epoch never decreases (KIP-320), whichever broker reports it.  A wrong entry is removed until a
-broker reports it again.
+Invariant: a cached leader epoch never decreases (KIP-320), whichever broker reports it. A wrong entry is removed until
+a broker reports it again.
 """
 
 from collections.abc import Callable, Iterable
@@ -20,24 +19,26 @@ class Lead(NamedTuple):
 
 
 class Guide:
-    """`topics`: the topics that the client uses.  `heard` is called when a node reports itself as leader."""
+    """This is the metadata cache of one client. Its entries may be out of date."""
 
     def __init__(self, trusting: bool = False) -> None:
         self.trusting = trusting
         """Whether it believes metadata that is older than its own, as clients before KIP-320 do."""
         self.heard: Callable[[Place, Lead], None] = lambda place, lead: None
+        """Called when a node reports itself as the leader of a partition."""
         self.topics: dict[str, None] = {}
+        """The topics that the client uses, as an ordered set."""
         self.leads: dict[Place, Lead] = {}
         self.epochs: dict[Place, int] = {}
         self.ids: dict[str, bytes] = {}
         self.names: dict[bytes, str] = {}
 
     def care(self, places: Iterable[Place]) -> None:
-        """Ask for these topics, too, from now on."""
+        """Include the topics of these partitions in all later Metadata requests."""
         self.topics.update(dict.fromkeys(topic for topic, _ in places))
 
     def question(self) -> MetadataRequest:
-        """The Metadata request."""
+        """Build the Metadata request for the client's topics."""
         topics = tuple(MetadataRequestTopic(name=name) for name in self.topics)
         return MetadataRequest(topics=topics, allow_auto_topic_creation=False)
 
@@ -51,15 +52,15 @@ class Guide:
             self.ids[topic.name] = topic_id
             self.names[topic_id] = topic.name
             for part in topic.partitions:
-                place = (topic.name, part.partition_index)
-                if part.leader_id in nodes and (self.trusting or part.leader_epoch >= self.epochs.get(place, -1)):
-                    self.epochs[place] = part.leader_epoch
-                    self.leads[place] = lead = Lead(nodes[part.leader_id], part.leader_epoch)
+                partition = (topic.name, part.partition_index)
+                if part.leader_id in nodes and (self.trusting or part.leader_epoch >= self.epochs.get(partition, -1)):
+                    self.epochs[partition] = part.leader_epoch
+                    self.leads[partition] = lead = Lead(nodes[part.leader_id], part.leader_epoch)
                     if lead.node == told_by:
-                        self.heard(place, lead)
+                        self.heard(partition, lead)
 
     def forget(self, place: Place) -> None:
-        """The cached leader is wrong or unreachable."""
+        """Remove the cached leader of a partition, because it is wrong or unreachable."""
         self.leads.pop(place, None)
 
     def epoch(self, place: Place) -> int:

@@ -1,7 +1,10 @@
-"""Records what clients saw, for the history checker: JSON lines of operations, invoked and completed.
+"""This module records what clients observed, as input for the history checker.
 
-Knows: the entries' shape (sends, polls, assigns, crashes of logical processes).  Does not know: the broker.
-Invariant: entries are in the order things happened; every completion follows its invocation, under the same process.
+A history is a list of JSON entries. Each entry is the invocation or the completion of an operation of a logical
+process, such as a send, a poll, an assignment or a crash.
+
+Invariant: entries are in the order in which things happened. Every completion follows its invocation, under the same
+process.
 """
 
 from typing import Any
@@ -13,16 +16,17 @@ Entry = dict[str, Any]
 
 
 class History:
-    """Collects entries.  `keys` numbers (topic, partition) pairs in the order they are first met."""
+    """This is the history of one run, to which all clients add entries."""
 
     def __init__(self, world: World) -> None:
         self.world = world
         self.entries: list[Entry] = []
         self.keys: dict[tuple[str, int], int] = {}
+        """The number of each (topic, partition) pair. Pairs are numbered in the order of their first use."""
         self._processes = 0
 
     def process(self) -> int:
-        """A new logical process."""
+        """Return the id of a new logical process."""
         self._processes += 1
         return self._processes
 
@@ -30,7 +34,7 @@ class History:
         return self.keys.setdefault((topic, partition), len(self.keys))
 
     def add(self, kind: str, process: int, f: str, value: Any, **more: Any) -> None:
-        """One entry; `kind` is invoke, ok, fail or info."""
+        """Append an entry. `kind` is invoke, ok, fail or info (the outcome is unknown), and `f` names the operation."""
         self.entries.append(
             {
                 "index": len(self.entries),

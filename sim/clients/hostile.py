@@ -1,7 +1,7 @@
-"""A malicious or broken client: sends frames that are truncated, too long, random, or have wrong lengths.
+"""This module simulates a malicious or broken client. Its frames are truncated, too long, random, or have wrong
+lengths.
 
-Knows: the format of frames.  Does not know: how a node decodes them.
-Invariant: whatever it sends, the node at most closes this one connection.
+Invariant: whatever the client sends, the node at most closes this one connection.
 """
 
 from typing import Any
@@ -31,7 +31,7 @@ def hostile(client: Client, model: Model) -> Program:
 
 
 def nastiness(client: Client, places: list[Place]) -> bytes:
-    """The next invalid input."""
+    """Return the bytes of a random invalid input."""
     rng = client.rng
     kind = between(rng, 0, 7)
     noise = rng.randbytes(between(rng, 0, 200))
@@ -51,13 +51,13 @@ def nastiness(client: Client, places: list[Place]) -> bytes:
     if kind == 5:
         whole = joined(encode_request(3, 12, 1, "hostile", MetadataRequest(topics=None)))
         return whole[: between(rng, 1, len(whole))]
-    place = chosen(rng, places)
+    partition = chosen(rng, places)
     data = bytearray(words.batch([Payload("never-stored", 40)], [1], b"h"))
     at = between(rng, 0, len(data) - 1)
     data[at] ^= 1 << between(rng, 0, 7)
     if 0 <= at < 8 or 12 <= at < 16:
         data = data[:-1]  # The broker overwrites base offset and epoch, so damage there has no effect.
-    return joined(encode_request(0, words.BY_NAME, 1, "hostile", words.produce(place, bytes(data), -1)))
+    return joined(encode_request(0, words.BY_NAME, 1, "hostile", words.produce(partition, bytes(data), -1)))
 
 
 def framed(body: bytes) -> bytes:

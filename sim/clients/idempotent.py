@@ -1,8 +1,8 @@
-"""An idempotent producer: retries each batch until it is acknowledged, or abandons it and continues in a new epoch.
+"""This module simulates an idempotent producer. It retries each batch until the batch is acknowledged, or abandons the
+batch and continues in a new epoch.
 
-Knows: its producer id and epoch, sequences, retries.  Does not know: what the broker remembers of it.
-Invariant: a batch always keeps its sequence; after an abandoned batch, every partition restarts at sequence 0 in the
-next epoch (KIP-360).
+Invariant: a batch always keeps its sequence number. After an abandoned batch, every partition restarts at sequence 0 in
+the next epoch (KIP-360).
 """
 
 from collections.abc import Generator
@@ -33,7 +33,7 @@ class End(Enum):
 
 
 class IdempotentProducer:
-    """One producer, over all its ids and epochs."""
+    """This is one idempotent producer, over all its producer ids and epochs."""
 
     def __init__(self, client: Client, model: Model) -> None:
         self.client = client
@@ -43,9 +43,9 @@ class IdempotentProducer:
         self.in_flight = int(options["in_flight"])
         self.first_sequence = int(options["first_sequence"])
         self.gives_up = float(options.get("gives_up", 0.0))
-        """How likely it gives up at each failure (Java's `delivery.timeout.ms`)."""
+        """The probability that the producer gives up after a failure (as with Java's `delivery.timeout.ms`)."""
         self.identity = (-1, -1)
-        """Its id and epoch."""
+        """The current producer id and epoch."""
         self.sequences: dict[Place, int] = {}
         self.known: dict[Place, int] = {}
         """Partitions that have taken a batch of this id and epoch, and the offset of the newest."""
@@ -74,7 +74,7 @@ class IdempotentProducer:
         batches: list[Outgoing] = []
         for _ in range(min(client.left, between(client.rng, 1, self.in_flight))):
             place = producing.where()
-            if place not in self.known and any(one.place == place for one in batches):
+            if place not in self.known and any(batch.place == place for batch in batches):
                 # A broker accepts any first sequence from an unknown producer (KIP-360).  If it rejected the first
                 # batch and accepted the second, the first could never be written.
                 break
@@ -92,7 +92,7 @@ class IdempotentProducer:
         return Outgoing(place, payloads, data, sequence, self.identity)
 
     def until_acked(self, batches: list[Outgoing]) -> Generator[Wish, Any, End]:
-        """Repeat what is not acknowledged."""
+        """Send the batches, and retry those that are not acknowledged. Returns how the retries ended."""
         client, producing = self.client, self.producing
         left = list(batches)
         while left:
@@ -101,21 +101,21 @@ class IdempotentProducer:
                 nodes[one.place] = yield from client.leader(one.place)
             since = {one.place: self.model.moment(one.place) for one in left}
             requests = tuple([(nodes[one.place], producing.request(one)) for one in left])
-            answers = yield Ask(requests, producing.patience_ms, producing.version)
-            still: list[Outgoing] = []
+            responses = yield Ask(requests, producing.patience_ms, producing.version)
+            unacked: list[Outgoing] = []
             stopped: dict[Place, None] = {}
-            for one, answer in zip(left, answers, strict=True):
-                told = None if answer is None else words.produced(answer)
-                if told is not None and told.error_code == 0:
-                    self._acked(one, told.base_offset, since[one.place])
+            for one, response in zip(left, responses, strict=True):
+                result = None if response is None else words.produced(response)
+                if result is not None and result.error_code == 0:
+                    self._acked(one, result.base_offset, since[one.place])
                     continue
-                if told is not None:
-                    if not self._may_repeat(one, ErrorCode(told.error_code), one.place in stopped):
+                if result is not None:
+                    if not self._may_repeat(one, ErrorCode(result.error_code), one.place in stopped):
                         return End.FORGOTTEN
                     client.guide.forget(one.place)
                 stopped[one.place] = None
-                still.append(one)
-            left = still
+                unacked.append(one)
+            left = unacked
             if left:
                 client.world.count("batches sent again", len(left))
                 yield Sleep(between(client.rng, 50, 500))
@@ -133,7 +133,8 @@ class IdempotentProducer:
             self.known[one.place] = max(base, self.known.get(one.place, -1))
 
     def _may_repeat(self, one: Outgoing, code: ErrorCode, stopped: bool) -> bool:
-        """Whether a refused batch may be sent again.  `stopped`: one before it was not accepted either."""
+        """Return whether a rejected batch may be sent again. `stopped` means that an earlier batch for the same
+        partition was not accepted either."""
         if code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
             if stopped:
                 return True
@@ -161,50 +162,52 @@ class IdempotentProducer:
         newest = self.known[one.place]
         node = yield from client.leader(one.place)
         since = self.model.moment(one.place)
-        asked = ((node, self.producing.request(one)),)
-        (answer,) = yield Ask(asked, self.producing.patience_ms, self.producing.version)
-        told = None if answer is None else words.produced(answer)
-        if told is None or self._may_forget(one.place):
+        requests = ((node, self.producing.request(one)),)
+        (response,) = yield Ask(requests, self.producing.patience_ms, self.producing.version)
+        result = None if response is None else words.produced(response)
+        if result is None or self._may_forget(one.place):
             return
-        if told.error_code == ErrorCode.INVALID_PRODUCER_EPOCH:
+        if result.error_code == ErrorCode.INVALID_PRODUCER_EPOCH:
             client.world.count("batches of an old epoch refused")
-        elif told.error_code == 0 and told.base_offset < newest:
+        elif result.error_code == 0 and result.base_offset < newest:
             # A replaced leader that knows no newer epoch correctly returns the offset of the first attempt.
-            self._acked(one, told.base_offset, since)
-        elif told.error_code not in RETRIABLE:
+            self._acked(one, result.base_offset, since)
+        elif result.error_code not in RETRIABLE:
             what = f"{client.name}: {one.producer} wrote {one.texts} to {one.place} after {self.identity}"
-            raise Violation("EpochFence", f"{what}: {ErrorCode(told.error_code).name} at {told.base_offset}")
+            raise Violation("EpochFence", f"{what}: {ErrorCode(result.error_code).name} at {result.base_offset}")
 
 
 def idempotent(client: Client, model: Model) -> Program:
-    """`ops` batches, up to five at once."""
-    one = IdempotentProducer(client, model)
-    yield from one.begin()
+    """Run an idempotent producer that sends `ops` batches, up to five at once."""
+    producer = IdempotentProducer(client, model)
+    yield from producer.begin()
     while client.left > 0:
         client.doing = f"{client.left} batches left of {client.plan.ops}"
         yield client.gap()
-        batches = one.draw()
-        one.producing.invoke(batches)
-        end = yield from one.until_acked(batches)
+        batches = producer.draw()
+        producer.producing.invoke(batches)
+        end = yield from producer.until_acked(batches)
         client.world.count("client operations", len(batches))
-        one.producing.complete("ok" if end is End.ACKED else "info", batches)
+        producer.producing.complete("ok" if end is End.ACKED else "info", batches)
         if end is End.FORGOTTEN:
             client.world.count("idempotent producer began anew")
-            yield from one.begin()
+            yield from producer.begin()
         elif end is End.GIVEN_UP:
-            one.raise_epoch()
-        elif one.stale:
-            yield from one.repeat_stale()
+            producer.raise_epoch()
+        elif producer.stale:
+            yield from producer.repeat_stale()
 
 
 def _identity(client: Client) -> Generator[Wish, Any, tuple[int, int]]:
-    """A producer id."""
+    """Send InitProducerId until it succeeds, and return the producer id and epoch."""
     while True:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
-        answer = yield from client.one(request, version=4)
-        if answer is not None and answer.error_code == 0:
-            return answer.producer_id, answer.producer_epoch
-        if answer is not None and answer.error_code != ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
+        response = yield from client.one(request, version=4)
+        if response is not None and response.error_code == 0:
+            return response.producer_id, response.producer_epoch
+        if response is not None and response.error_code != ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
             # Real clients treat any other error as fatal, or look for a transaction coordinator that they do not have.
-            raise Violation("RetryIsAnswered", f"{client.name}: {ErrorCode(answer.error_code).name} for a producer id")
+            raise Violation(
+                "RetryIsAnswered", f"{client.name}: {ErrorCode(response.error_code).name} for a producer id"
+            )
         yield Sleep(between(client.rng, 50, 500))

@@ -1,8 +1,11 @@
-"""A client that commits one offset of a group in turn plainly and in two open transactions, and deletes it.
+"""This module simulates a client that interleaves plain commits, commits in two open transactions, and deletions of one
+offset of a group.
 
-Knows: Kafka's rule: of the commits that took effect, the one that was written last counts.  Does not know: logs.
-Invariant: a fetch never shows an offset of an open or aborted transaction; a stable fetch shows the one that counts,
-also after every later fault, and none while a transaction that will commit has written a later one.
+It checks Kafka's rule: of the commits that took effect, the one that was written last determines the offset.
+
+Invariant: a fetch never shows an offset of an open or aborted transaction. A stable fetch shows the offset that this
+rule selects, also after every later fault, and shows none while a transaction that will commit has written a later
+offset.
 """
 
 from typing import Final
@@ -23,15 +26,19 @@ JUDGED: Final = "offsets judged after plain and transactional commits"
 
 
 class Round:
-    """One group.  Offsets increase, so the greater one was written later."""
+    """This is the expected state of one group during a series of commits. Offsets increase, so the greater one was
+    written later."""
 
     def __init__(self, group: str) -> None:
         self.nobody = words.Membership(group, "", -1)
+        """The identity for commits to the group from a client that is not a member."""
         self.counts = NOTHING
+        """The offset that a stable fetch must return."""
         self.written = 0
-        """When that was written: the offset of its move."""
+        """The number of the move that wrote `counts`. A commit uses the number of its move as its offset."""
         self.counted = {NOTHING}
-        """A fetch that is not stable may miss a transaction whose marker is on its way."""
+        """All offsets that have taken effect. A fetch that is not stable may return any of them, because it may miss a
+        transaction whose marker is on its way."""
         self.open: dict[int, int] = {}
         """By producer, the offset of its open transaction."""
         self.passed: dict[int, None] = {}
@@ -45,10 +52,11 @@ class Round:
 
 
 class Interleaver(Actor):
-    """Its programs share `finished`: the rounds in which every outcome is known."""
+    """This client plays rounds of commits, and audits them later. Its two programs share `finished`, the list of the
+    rounds in which every outcome is known."""
 
     def play(self, finished: list[Round]) -> Program:
-        """`ops` rounds."""
+        """Play `ops` rounds, each in a new group."""
         client = self.client
         while client.more():
             yield client.gap()
@@ -62,9 +70,9 @@ class Interleaver(Actor):
 
     def audit(self, finished: list[Round]) -> Program:
         """Look at every finished round again."""
-        for one in finished:
+        for finished_round in finished:
             try:
-                yield from self._look(one, stable=True)
+                yield from self._look(finished_round, stable=True)
             except SceneOver:
                 self.client.world.count("rounds of commits that were not audited")
 
@@ -101,17 +109,18 @@ class Interleaver(Actor):
             one.takes_effect(offset, offset)
 
     def _look(self, one: Round, stable: bool) -> Program:
-        """A stable fetch waits for markers, unless a transaction is open."""
+        """Fetch the offset and check it. If no transaction is open, a stable fetch is retried until the markers
+        arrive."""
         request = words.fetch_offsets(one.nobody.group, [PLACE])
         request.require_stable = stable
         for _ in range(1 if one.open else ATTEMPTS):
-            told = yield from self.ask(one.nobody.group, request, BY_NAME)
-            if codes(told) == {ErrorCode.UNSTABLE_OFFSET_COMMIT}:
+            response = yield from self.ask(one.nobody.group, request, BY_NAME)
+            if codes(response) == {ErrorCode.UNSTABLE_OFFSET_COMMIT}:
                 yield self.client.pause(50)
                 continue
-            if codes(told):
+            if codes(response):
                 raise SceneOver
-            _, offset = words.offsets_fetched(told)[1][PLACE]
+            _, offset = words.offsets_fetched(response)[1][PLACE]
             if offset not in ({one.counts} if stable else one.counted):
                 what = f"{one.nobody.group} has {offset}, but {one.counts} counts and {one.open} are open"
                 raise Violation("LastCommitCounts", what)

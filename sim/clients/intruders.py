@@ -1,7 +1,8 @@
-"""A client that sends well-formed Produce requests, each with one forbidden batch.
+"""This module simulates a client that sends well-formed Produce requests, each with a batch that a broker must reject
+from any client.
 
-Knows: what a broker must reject from any client.  Does not know: how the broker validates a batch.
-Invariant: no such batch is accepted.  If one is, and the response is lost, the consumers of the partition find it.
+Invariant: no such batch is accepted. If one is accepted and the response is lost, the consumers of the partition find
+it.
 """
 
 from collections.abc import Callable
@@ -49,13 +50,13 @@ FORBIDDEN: Final[dict[str, Callable[[], bytes]]] = {
     "an unknown codec": lambda: _forged(lambda header: header._replace(attributes=7)),
     "an old format": lambda: _forged(lambda header: header._replace(magic=1)),
 }
-"""What is forbidden in any partition."""
+"""The builders of batches that are forbidden in any partition, by what is wrong with the batch."""
 
 INTERNAL: Final = "a broker's own topic"
 
 
 def intruder(client: Client, model: Model) -> Program:
-    """`ops` batches."""
+    """Run a client that sends `ops` forbidden batches, and checks that none is accepted."""
     places: list[Place] = [(topic, index) for topic, count in client.plan.options["topics"] for index in range(count)]
     client.guide.care(places)
     while client.more():
@@ -67,11 +68,11 @@ def intruder(client: Client, model: Model) -> Program:
         if what == INTERNAL:
             yield from client.coordinator(client.name)  # FindCoordinator creates the topic.
         node = yield from client.leader(place)
-        answer = yield from client.one(words.produce(place, data, -1), version=words.BY_NAME, at=node)
+        response = yield from client.one(words.produce(place, data, -1), version=words.BY_NAME, at=node)
         client.world.count("client operations")
-        if answer is None:
+        if response is None:
             continue
-        code = ErrorCode(words.produced(answer).error_code)
+        code = ErrorCode(words.produced(response).error_code)
         if code == ErrorCode.NONE:
             raise Violation("OnlyWhatClientsMayWrite", f"{place} took {what} from a client")
         if code in RETRIABLE:

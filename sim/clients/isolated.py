@@ -1,7 +1,8 @@
-"""A consumer at read_committed.
+"""This module simulates a consumer with the isolation level read_committed. It joins no group, and uses no fetch
+session.
 
-Knows: its positions.  Does not know: groups, fetch sessions.
-Invariant: every record, last stable offset and committed offset that it is given is reported to `Atomicity`.
+Invariant: every record, last stable offset and committed offset that it receives is reported to the checker
+`Atomicity`.
 """
 
 from collections.abc import Generator
@@ -17,7 +18,7 @@ from odradek.sim.world import Violation
 
 
 class Isolated:
-    """Reads one partition at a time."""
+    """This is a read_committed consumer that fetches one partition at a time."""
 
     def __init__(self, client: Client, atomicity: Atomicity) -> None:
         self.client = client
@@ -31,25 +32,25 @@ class Isolated:
             self._record(place, kind, "seek", {str(self.client.history.key(*place)): offset})
 
     def poll(self, place: Place, wants: words.Wants) -> Generator[Wish, Any, list[str]]:
-        """Fetch once; the texts of the committed records."""
+        """Fetch once, and return the texts of the committed records."""
         client = self.client
         node = yield from client.leader(place)
         request = words.fetch([(place, words.Stand(self.positions[place]))], wants)
         request.isolation_level = READ_COMMITTED
         self._record(place, "invoke", "poll", [["poll"]])
-        answer = yield from client.one(request, wants.max_wait_ms + 3000, words.BY_NAME, node)
+        response = yield from client.one(request, wants.max_wait_ms + 3000, words.BY_NAME, node)
         client.world.count("client operations")
-        part = answer.responses[0].partitions[0] if answer is not None and answer.responses else None
-        found = self._take(place, part) if part is not None and not part.error_code else []
+        part = response.responses[0].partitions[0] if response is not None and response.responses else None
+        records = self._take(place, part) if part is not None and not part.error_code else []
         client.has_read(place, self.positions[place])
-        self._record(place, "ok", "poll", [["poll", {str(client.history.key(*place)): found}]])
+        self._record(place, "ok", "poll", [["poll", {str(client.history.key(*place)): records}]])
         if part is None or part.error_code in RETRIABLE:
             client.guide.forget(place)
         elif part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and place[0] == SIDE:
             self.seek(place, max(0, (yield from self.listed(place, words.EARLIEST))))
         elif part.error_code:
             self.atomicity.broken("FetchAnswers", f"{client.name}: {ErrorCode(part.error_code).name} for {place}")
-        return [text for _, text in found]
+        return [text for _, text in records]
 
     def _take(self, place: Place, part: Any) -> list[tuple[int, str]]:
         atomicity, before = self.atomicity, self.positions[place]
@@ -64,22 +65,22 @@ class Isolated:
         atomicity.stable(place, part.last_stable_offset)
         self.client.world.count("operations acknowledged")
         self.client.world.count("aborted transactions skipped", len(part.aborted_transactions or ()))
-        found = []
+        texts = []
         for record in records:
             payload = read_payload(record.value)
             if payload is None:
                 raise Violation("NeverWrongData", f"{place} at {record.offset}: {record.value!r:.80} was never sent")
             atomicity.read(place, record.offset, payload.text)
-            found.append((record.offset, payload.text))
-        return found
+            texts.append((record.offset, payload.text))
+        return texts
 
     def listed(self, place: Place, timestamp: int) -> Generator[Wish, Any, int]:
         """The offset that ListOffsets gives; -1 if it gives none."""
         node = yield from self.client.leader(place)
         request = words.list_offsets([place], timestamp)
         request.isolation_level = READ_COMMITTED
-        answer = yield from self.client.one(request, 3000, at=node)
-        ((_, code, offset),) = words.listed(answer) if answer is not None else [(place, -1, -1)]
+        response = yield from self.client.one(request, 3000, at=node)
+        ((_, code, offset),) = words.listed(response) if response is not None else [(place, -1, -1)]
         if code:
             self.client.guide.forget(place)
             return -1
@@ -93,18 +94,18 @@ class Isolated:
         request = words.fetch_offsets(GROUP, places)
         request.require_stable = stable
         earlier = self.atomicity.with_offsets() if stable else []
-        answer = yield from client.one(request, 3000, 9, node)
-        code, found = words.offsets_fetched(answer) if answer is not None else (ErrorCode.NOT_COORDINATOR, {})
-        code = code or max(error for error, _ in found.values())
+        response = yield from client.one(request, 3000, 9, node)
+        code, offsets = words.offsets_fetched(response) if response is not None else (ErrorCode.NOT_COORDINATOR, {})
+        code = code or max(error for error, _ in offsets.values())
         if code in ELSEWHERE:
             client.coordinators.pop(GROUP, None)
         if code:
             client.doing = f"fetching the offsets of {GROUP}: {ErrorCode(code).name}"
             client.world.count("unstable offsets withheld", code == ErrorCode.UNSTABLE_OFFSET_COMMIT)
             return None
-        for place, (_, offset) in found.items():
+        for place, (_, offset) in offsets.items():
             self.atomicity.fetched(place, offset, earlier)
-        return {place: max(0, offset) for place, (_, offset) in found.items()}
+        return {place: max(0, offset) for place, (_, offset) in offsets.items()}
 
     def _record(self, place: Place, kind: str, f: str, value: Any) -> None:
         """Write an entry for the history checker."""

@@ -1,7 +1,8 @@
-"""An identity provider, and its tokens: built from RFC 7515, 7519 and 7628, independently of the core.
+"""This module simulates an identity provider that issues valid and forged OAUTHBEARER tokens. It is built from RFC
+7515, 7519 and 7628, independently of the core.
 
-Knows: its keys, and what the listeners expect.  Does not know: connections, clocks.
-Invariant: each forgery is a valid login but for one thing.  Ed25519 needs no chance, so tokens follow from the seed.
+Invariant: each forgery differs from a valid login in exactly one respect. Ed25519 signatures need no randomness, so the
+seed determines all tokens.
 """
 
 import hmac
@@ -35,17 +36,18 @@ def _part(fields: Mapping[str, Any]) -> str:
 
 
 def message(token: str, acting: str = "") -> bytes:
-    """What a client sends to log in."""
+    """Return the SASL message with which a client logs in. `acting` is the optional authorization id."""
     return f"n,{acting and f'a={acting}'},\x01auth=Bearer {token}\x01\x01".encode()
 
 
 class Issuer:
-    """Its tokens are valid for an hour from `now_s`, in seconds since 1970."""
+    """This is an identity provider with its signing keys. Its tokens are valid for an hour from `now_s`."""
 
     def __init__(self, rng: Random) -> None:
         from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - most runs do without it
 
         self.now_s = 0
+        """The issuer's current time, in seconds since 1970."""
         self._keys = {name: ed25519.Ed25519PrivateKey.from_private_bytes(rng.randbytes(32)) for name in KEYS}
 
     def _public(self, key: str) -> dict[str, str]:
@@ -53,14 +55,15 @@ class Issuer:
         return {"kty": "OKP", "crv": "Ed25519", "kid": key, "x": _encoded(data)}
 
     def key_set(self, key: str) -> str:
-        """One key that counts, among some that must not."""
+        """Return a JSON Web Key Set with `key` as its only usable key, among others that a node must ignore."""
         published = self._public(PUBLISHED) | {"d": _encoded(self._keys[PUBLISHED].private_bytes_raw())}
         shared = {"kty": "oct", "kid": "shared", "k": _encoded(bytes(32))}
         others = [self._public(FOR_ENCRYPTION) | {"use": "enc"}, published, shared, UNSUPPORTED]
         return json.dumps({"keys": [*others, self._public(key)]})
 
     def token(self, key: str = TRUSTED, header: Mapping[str, Any] | None = None, **claims: Any) -> str:
-        """The value None leaves a field out."""
+        """Return a token signed with `key`. `header` and `claims` override the usual fields; the value None omits a
+        field."""
         usual = {"iss": ISSUER, "aud": AUDIENCE, "sub": SUBJECT, "exp": self.now_s + HOUR_S}
         text = f"{_part({'alg': 'EdDSA', 'kid': key, **(header or {})})}.{_part(usual | claims)}"
         return f"{text}.{_encoded(self._keys[key].sign(text.encode()))}"
@@ -70,7 +73,7 @@ class Issuer:
         return f"{text}.{_encoded(hmac.digest(secret, text.encode(), 'sha256'))}"
 
     def valid(self) -> dict[str, bytes]:
-        """Logins of `SUBJECT`, by what is special about them."""
+        """Return valid login messages of `SUBJECT`, by what is special about each."""
         return {
             "a usual token": message(self.token()),
             "a token without the id of the only key": message(self.token(header={"kid": None})),
@@ -79,7 +82,7 @@ class Issuer:
         }
 
     def forged(self) -> dict[str, bytes]:
-        """Logins that a node must refuse, by what is wrong."""
+        """Return login messages that a node must reject, by what is wrong with each."""
         text, _, signature = self.token().rpartition(".")
         tokens = {
             "another issuer": self.token(iss=ISSUER[:-1]),

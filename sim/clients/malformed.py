@@ -1,6 +1,6 @@
-"""Heartbeats that no group may accept, each with the error that it must get.
+"""This module lists heartbeats that no consumer, share or streams group may accept, each with the error that it must
+get.
 
-Knows: what the protocols require of a heartbeat, and the broker's bounds.  Does not know: any group.
 Invariant: each request differs in one respect from a correct one.
 """
 
@@ -17,11 +17,14 @@ Fields = dict[str, Any]
 
 
 class Malformed(NamedTuple):
-    """The fields that replace those of a correct first heartbeat of this kind."""
+    """This is an invalid heartbeat, described by how it differs from the correct first heartbeat of a member."""
 
     kind: type[Any]
+    """The class of the request."""
     fields: Fields
+    """The fields that replace those of the correct heartbeat."""
     code: ErrorCode = ErrorCode.INVALID_REQUEST
+    """The error that the response must have."""
 
 
 def topology(*sources: str, **fields: Any) -> streams.StreamsGroupHeartbeatRequestTopology:
@@ -42,7 +45,7 @@ JOINING: Final[dict[type[Any], Fields]] = {
 
 
 def first_heartbeat(kind: type[Any], group: str, fields: Fields) -> Any:
-    """The request with which a member joins, but for these fields."""
+    """Build the heartbeat with which a member joins. `fields` override its usual values."""
     return kind(**{"group_id": group, "member_id": "m", **JOINING[kind], **fields})
 
 
@@ -90,4 +93,4 @@ OVERSIZED: Final = (
     Malformed(STREAMS, _STAYING | {"active_tasks": _TASKS * 20_001}),
     _cannot_run(*["a"] * 10_000),
 )
-"""Each has one entry too many."""
+"""Heartbeats that exceed a bound of the broker by one entry."""

@@ -1,7 +1,7 @@
-"""A member of a classic group: joins, is given partitions, polls them, commits, and joins again when told to.
+"""This module simulates a member of a classic consumer group, which may be a static member. It joins, receives an
+assignment, polls, commits, and joins again when the coordinator requires it.
 
-Knows: the group protocol as a client must follow it, static membership too.  Does not know: the coordinator's state.
-Invariant: it polls and commits only the partitions assigned to it in its generation, and records each assignment.
+Invariant: a member polls and commits only the partitions assigned to it in its generation, and records each assignment.
 """
 
 from collections.abc import Generator
@@ -38,11 +38,11 @@ NOT_COMMITTED = frozenset({*REJOIN, *EVICTED, ErrorCode.FENCED_INSTANCE_ID})
 """Errors that guarantee that a commit does not take effect later."""
 
 DRIFT_SHARE = 100
-"""Clocks differ by less than one part in so many."""
+"""The rates of two clocks differ by less than one part in this number."""
 
 
 class Member:
-    """One member, through all its generations."""
+    """This is one member of a classic group, through all its generations."""
 
     def __init__(self, client: Client, model: Model, owners: Owners) -> None:
         options = client.plan.options
@@ -58,19 +58,20 @@ class Member:
         self.member = ""
         self.generation = -1
         self.incarnation = 0
-        """Of the group (see `Owners.incarnations`).  It is read between a join and its sync: if both succeed, the group
-        had this member all the time and was not removed."""
+        """The incarnation of the group (see `Owners.incarnations`). It is read between JoinGroup and SyncGroup: if both
+        succeed, the group had this member all the time and was not removed."""
         self.consuming: Consuming | None = None
         self.fenced = False
         self.heard = 0
-        """When the coordinator last answered.  After the session timeout it may have reassigned the partitions."""
+        """When the last SyncGroup or heartbeat succeeded. A session timeout later, the coordinator may have reassigned
+        the partitions."""
         self.safe_until = 0
-        """Until then no coordinator has a reason to remove this member."""
+        """The time until which no coordinator has a reason to remove this member."""
         self.past: tuple[words.Membership, dict[Place, int]] | None = None
         """The previous generation, and the positions in it."""
 
     def ask(self, body: Any, timeout_ms: int = 10_000, version: int | None = None) -> Generator[Wish, Any, Any]:
-        """Ask the group's coordinator."""
+        """Send a request to the coordinator of the group. Returns the response, or None if none came."""
         node = yield from self.client.coordinator(self.group)
         return (yield from self.client.one(body, timeout_ms, version, node))
 
@@ -79,7 +80,7 @@ class Member:
         return words.Membership(self.group, self.member, self.generation, self.instance)
 
     def join(self) -> Generator[Wish, Any, bool]:
-        """Join, be synced and find the positions; False when it must be tried again."""
+        """Join, sync, and fetch the committed offsets. Returns False if the member must try again."""
         places = yield from self.assigned()
         return places is not None and (yield from self._take_over(places))
 
@@ -99,24 +100,24 @@ class Member:
             protocol_type="consumer",
             protocols=(JoinGroupRequestProtocol(name="range", metadata=words.subscription(self.topics)),),
         )
-        asked_at = client.world.now
-        answer = yield from self.ask(request, self.rebalance_ms + self.session_ms + 5000)
-        if answer is None:
+        sent_at = client.world.now
+        response = yield from self.ask(request, self.rebalance_ms + self.session_ms + 5000)
+        if response is None:
             return None
-        if answer.error_code == ErrorCode.MEMBER_ID_REQUIRED:
-            self.member = answer.member_id
+        if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
+            self.member = response.member_id
             return None
-        if not self._accepted(answer.error_code, "join"):
+        if not self._accepted(response.error_code, "join"):
             return None
-        self.member, self.generation = answer.member_id, answer.generation_id
-        self.owners.joined(self.group, self.instance, self.member, asked_at, client.coordinators[self.group])
+        self.member, self.generation = response.member_id, response.generation_id
+        self.owners.joined(self.group, self.instance, self.member, sent_at, client.coordinators[self.group])
         if client.rng.random() < float(client.plan.options["vanish"]) and not client.final:
             yield from self._mute()
             return None
-        return (yield from self._sync(answer))
+        return (yield from self._sync(response))
 
     def _mute(self) -> Generator[Wish, Any, None]:
-        """Stay alive, but never ask for the assignment: the group must not wait for ever (KAFKA-9752, KAFKA-12890)."""
+        """Keep sending heartbeats, but never SyncGroup: the group must not wait for ever (KAFKA-9752, KAFKA-12890)."""
         self.client.world.count("members that joined and never synced")
         until = self.client.world.now + MUTE_MS * MS
         while self.client.world.now < until and (yield from self.heartbeat()):
@@ -124,9 +125,9 @@ class Member:
 
     def _sync(self, joined: Any) -> Generator[Wish, Any, list[Place] | None]:
         self.incarnation = self.owners.incarnations.get(self.group, 0)
-        plan: tuple[SyncGroupRequestAssignment, ...] = ()
+        assignments: tuple[SyncGroupRequestAssignment, ...] = ()
         if joined.leader == self.member and not joined.skip_assignment:
-            plan = self._shared_out([one.member_id for one in joined.members])
+            assignments = self._shared_out([member.member_id for member in joined.members])
         request = SyncGroupRequest(
             group_id=self.group,
             generation_id=self.generation,
@@ -134,23 +135,23 @@ class Member:
             group_instance_id=self.instance,
             protocol_type="consumer",
             protocol_name="range",
-            assignments=plan,
+            assignments=assignments,
         )
-        answer = yield from self.ask(request, self.rebalance_ms + self.session_ms + 5000)
-        if answer is None or not self._accepted(answer.error_code, "sync"):
+        response = yield from self.ask(request, self.rebalance_ms + self.session_ms + 5000)
+        if response is None or not self._accepted(response.error_code, "sync"):
             return None
         self.heard = self.client.world.now
         if self.owners.witness is not None:
-            self.owners.witness.assigned(self.group, self.member, self.generation, bytes(answer.assignment))
-        places = words.assigned(answer.assignment)
+            self.owners.witness.assigned(self.group, self.member, self.generation, bytes(response.assignment))
+        places = words.assigned(response.assignment)
         self.owners.given(self.group, self.generation, self.instance or self.member, places, self.incarnation)
         return places
 
     def _shared_out(self, members: list[str]) -> tuple[SyncGroupRequestAssignment, ...]:
-        """Round robin over the members in the order of their names."""
+        """Assign the partitions round robin to the members, in the order of their ids."""
         shares: dict[str, list[Place]] = {member: [] for member in sorted(members)}
-        for number, place in enumerate(self.places):
-            shares[sorted(members)[number % len(members)]].append(place)
+        for number, partition in enumerate(self.places):
+            shares[sorted(members)[number % len(members)]].append(partition)
         return tuple(
             SyncGroupRequestAssignment(member_id=member, assignment=words.assignment(places))
             for member, places in shares.items()
@@ -158,18 +159,18 @@ class Member:
 
     def _take_over(self, places: list[Place]) -> Generator[Wish, Any, bool]:
         """Start at the group's committed offsets."""
-        found: dict[Place, tuple[int, int]] = {}
+        offsets: dict[Place, tuple[int, int]] = {}
         known: dict[Place, int] = {}
         if places:
             known = self.owners.known(self.group, places)
-            answer = yield from self.ask(words.fetch_offsets(self.group, places), version=9)
-            if answer is None:
+            response = yield from self.ask(words.fetch_offsets(self.group, places), version=9)
+            if response is None:
                 return False
-            code, found = words.offsets_fetched(answer)
-            if code != 0 or any(error for error, _ in found.values()):
+            code, offsets = words.offsets_fetched(response)
+            if code != 0 or any(error for error, _ in offsets.values()):
                 return False
         consuming = Consuming(self.client, self.model, places)
-        for place, (_, offset) in found.items():
+        for place, (_, offset) in offsets.items():
             self.owners.fetched(self.group, place, offset, known)
             consuming.positions[place] = max(0, offset)
         consuming.assign(from_start=False)
@@ -214,20 +215,20 @@ class Member:
             member_id=self.member,
             group_instance_id=self.instance,
         )
-        asked_at = self.client.world.now
-        answer = yield from self.ask(request, self.session_ms)
-        if answer is None:
+        sent_at = self.client.world.now
+        response = yield from self.ask(request, self.session_ms)
+        if response is None:
             return True
-        if self._accepted(answer.error_code, "heartbeat"):
+        if self._accepted(response.error_code, "heartbeat"):
             node = self.client.coordinators[self.group]
-            self.owners.confirmed(self.group, self.instance, self.member, asked_at, node)
+            self.owners.confirmed(self.group, self.instance, self.member, sent_at, node)
             self.heard = self.client.world.now
             if self.consuming is not None and self.instance is None and self.model.alone and not self.model.beyond:
                 # In a cluster a coordinator that was replaced may accept this without its successor's knowledge.
                 patience_ms = min(self.session_ms, self.rebalance_ms)
-                self.safe_until = asked_at + (patience_ms - patience_ms // DRIFT_SHARE) * MS
+                self.safe_until = sent_at + (patience_ms - patience_ms // DRIFT_SHARE) * MS
             return True
-        return answer.error_code in RETRIABLE
+        return response.error_code in RETRIABLE
 
     def commit(self) -> Generator[Wish, Any, bool]:
         """Commit the positions; False when it must join again."""
@@ -245,22 +246,22 @@ class Member:
 
     def _offsets(self) -> dict[Place, int]:
         assert self.consuming is not None
-        return {place: at for place, at in self.consuming.positions.items() if at > 0}
+        return {partition: at for partition, at in self.consuming.positions.items() if at > 0}
 
     def _commit(self, who: words.Membership, offsets: dict[Place, int]) -> Generator[Wish, Any, list[int]]:
-        """Commit offsets; the outcome of each, none when no answer came."""
+        """Commit offsets. Returns the error code of each partition, or an empty list if no response came."""
         if not offsets:
             return []
         client = self.client
-        judged = {str(client.history.key(*place)): at for place, at in offsets.items()}
+        judged = {str(client.history.key(*partition)): at for partition, at in offsets.items()}
         more = self._for_history(who)
         process = client.history.process()
         client.history.add("invoke", process, "commit", judged, **more)
         began = self.owners.commit_asked(self.group, who.generation, offsets, self.incarnation)
-        answer = yield from self.ask(words.commit(who, offsets), 5000, version=9)
+        response = yield from self.ask(words.commit(who, offsets), 5000, version=9)
         client.world.count("client operations")
-        codes = [] if answer is None else [part.error_code for topic in answer.topics for part in topic.partitions]
-        if answer is not None and not any(codes):
+        codes = [] if response is None else [part.error_code for topic in response.topics for part in topic.partitions]
+        if response is not None and not any(codes):
             client.history.add("ok", process, "commit", judged, **more)
             self.owners.commit_acked(self.group, who.generation, offsets, began)
             if self.owners.witness is not None:
@@ -285,32 +286,32 @@ class Member:
 
 
 def member(client: Client, model: Model, owners: Owners) -> Program:
-    """`ops` polls long, over as many generations as it takes."""
-    one = Member(client, model, owners)
+    """Run a group member for `ops` polls, over as many generations as that takes."""
+    consumer = Member(client, model, owners)
     options = client.plan.options
     while client.left > 0:
-        if one.fenced:
+        if consumer.fenced:
             # A new instance would go on under the same name; this process ends, another begins.
             client.world.count("member began anew")
-            one = Member(client, model, owners)
-            yield Sleep(between(client.rng, 10, 3 * one.session_ms))
-        joined = yield from one.join()
+            consumer = Member(client, model, owners)
+            yield Sleep(between(client.rng, 10, 3 * consumer.session_ms))
+        joined = yield from consumer.join()
         if not joined:
             yield client.pause(300)
             continue
         client.world.count("generations lived through")
         late_commits = float(options.get("late_commits", 0.0))
         if late_commits and client.rng.random() < late_commits:
-            yield from one.commit_late()
-        while client.more() and not one.fenced:
-            client.doing = f"{client.left} polls left, generation {one.generation} of {one.group}"
-            if not (yield from _one_round(client, one)):
+            yield from consumer.commit_late()
+        while client.more() and not consumer.fenced:
+            client.doing = f"{client.left} polls left, generation {consumer.generation} of {consumer.group}"
+            if not (yield from _one_round(client, consumer)):
                 break
             if client.rng.random() < 0.01 * int(options["leaves"]) and not client.final:
-                yield from one.leave()
+                yield from consumer.leave()
                 break
-    if one.generation >= 0 and one.instance is None:
-        yield from one.leave()
+    if consumer.generation >= 0 and consumer.instance is None:
+        yield from consumer.leave()
 
 
 def _one_round(client: Client, one: Member) -> Generator[Wish, Any, bool]:

@@ -1,7 +1,10 @@
-"""A consumer whose processes join one group with the protocol of KIP-848 or with the classic one.
+"""This module simulates a consumer that is restarted again and again. Each of its processes joins the same group, with
+either the protocol of KIP-848 or the classic protocol.
 
-Knows: both protocols as a client must follow them.  Does not know: the coordinator's state; it reads no records.
-Invariant: `Holders` learns of a partition when the response arrives, and of its release before any request tells of it.
+The consumer reads no records. It reports the partitions that it owns to the checker `Holders`.
+
+Invariant: `Holders` learns of an assigned partition when the response arrives, and of its release before any request
+reports the release.
 """
 
 from abc import ABC, abstractmethod
@@ -48,7 +51,8 @@ Step = Generator[Wish, Any, None]
 
 
 class Process(ABC):
-    """What the members of both protocols do.  `epoch` is 0 outside of the group."""
+    """This is the base class for one consumer process of either protocol. Its `epoch` is 0 while it is not in the
+    group."""
 
     group = GROUP
 
@@ -79,7 +83,7 @@ class Process(ABC):
 
     @abstractmethod
     def leave(self) -> Step:
-        """Say that this process stops."""
+        """Notify the coordinator that this process stops."""
 
     def drop(self) -> None:
         """Give up all partitions."""
@@ -88,7 +92,7 @@ class Process(ABC):
         self.promise = ("", 0)
 
     def ask(self, body: Any, version: int | None = None) -> Generator[Wish, Any, Any]:
-        """Ask the coordinator."""
+        """Send a request to the coordinator. Returns the response, or None if none came."""
         self.node = yield from self.client.coordinator(self.group)
         timeout_ms = self.session_ms + self.rebalance_ms + 5000
         return (yield from self.client.one(body, timeout_ms, version, self.node))
@@ -104,8 +108,9 @@ class Process(ABC):
         return not code
 
     def promised(self, asked_at: Instant) -> None:
-        """A request of this time found the member with nothing to give up.  In a cluster the coordinator may have been
-        replaced without knowing it, so the promise counts only when that node has stored a commit."""
+        """Note that a request sent at `asked_at` succeeded while the member had nothing to revoke, so the coordinator
+        must keep the member for a timeout. In a cluster the coordinator may have been replaced without knowing it, so
+        this promise counts only when that node has stored a commit."""
         patience_ms = min(self.session_ms, self.rebalance_ms)
         self.promise = (self.node, asked_at + (patience_ms - patience_ms // DRIFT_SHARE) * MS)
         if self.client.plan.options["alone"]:
@@ -114,17 +119,18 @@ class Process(ABC):
             self.holders.rests(self.name, self.epoch)
 
     def commit(self) -> Step:
-        """Commit what it reads; or, as a request that was long on its way, what it has lost."""
+        """Commit offsets for the owned partitions. If `late` is set, imitate a delayed request instead: commit for lost
+        partitions, in the earlier epoch."""
         late, self.late = self.late, None
         epoch, places = late or (self.epoch, self.held)
         if not places or not self.epoch:
             return
         lost = places if late else self.holders.overtaken(self.name, epoch)
         who = words.Membership(self.group, self.id, epoch, self.instance)
-        answer = yield from self.ask(words.commit(who, dict.fromkeys(places, 0)), version=9)
-        if answer is None:
+        response = yield from self.ask(words.commit(who, dict.fromkeys(places, 0)), version=9)
+        if response is None:
             return
-        code = next((it.error_code for topic in answer.topics for it in topic.partitions if it.error_code), 0)
+        code = next((it.error_code for topic in response.topics for it in topic.partitions if it.error_code), 0)
         if self.accepted(code, "commit"):
             self.holders.committed(self.name, epoch, lost)
             if self.promise[0] == self.node:
@@ -134,7 +140,8 @@ class Process(ABC):
 
 
 class EpochProcess(Process):
-    """A member with an epoch of its own.  It sends only what has changed, and everything after a failure."""
+    """This is a member with its own member epoch. Its heartbeats have only the fields that changed, and all fields
+    after a failure."""
 
     heartbeat_version: int
 
@@ -178,17 +185,17 @@ class EpochProcess(Process):
         if not self.delays.held and self.happens("delays"):
             self.delays.hold((yield from self.client.coordinator(self.group)), self._request(), self.heartbeat_version)
             self.sent = {}
-        asked_at = world.now
-        answer = yield from self.ask(self._request())
-        if answer is not None and self.happens("loses"):
+        sent_at = world.now
+        response = yield from self.ask(self._request())
+        if response is not None and self.happens("loses"):
             world.count(LOST_RESPONSES)
-        elif answer is not None and self.accepted(answer.error_code, "heartbeat"):
-            self._take(answer, asked_at)
+        elif response is not None and self.accepted(response.error_code, "heartbeat"):
+            self._take(response, sent_at)
             if self.delays.held and self.delays.held[0][0].to == self.node and self.happens("delivers"):
                 self.delays.deliver()
             return
-        elif answer is not None and answer.error_code in OUT:
-            if not self.epoch and answer.error_code == ErrorCode.FENCED_MEMBER_EPOCH:
+        elif response is not None and response.error_code in OUT:
+            if not self.epoch and response.error_code == ErrorCode.FENCED_MEMBER_EPOCH:
                 raise Violation("FencedRejoins", f"{self.id} may not join again with epoch 0")
             self.drop()
             self.epoch, self.assigned, self.released = 0, [], (0, [])
@@ -213,7 +220,7 @@ class EpochProcess(Process):
 
 
 class ConsumerProcess(EpochProcess):
-    """A member of KIP-848."""
+    """This is a member that uses the consumer protocol of KIP-848."""
 
     heartbeat_version = 1
 
@@ -233,12 +240,14 @@ class ConsumerProcess(EpochProcess):
             "subscribed_topic_regex": EVERY_TOPIC if by_regex else "",
             "server_assignor": self.assignor,
             "topic_partitions": tuple(
-                ConsumerGroupHeartbeatRequestTopicPartitions(topic_id=one, partitions=its) for one, its in owned if its
+                ConsumerGroupHeartbeatRequestTopicPartitions(topic_id=topic_id, partitions=its)
+                for topic_id, its in owned
+                if its
             ),
         }
-        news = {name: value for name, value in fields.items() if self.sent.get(name) != value}
+        changed = {name: value for name, value in fields.items() if self.sent.get(name) != value}
         self.sent = fields
-        return self._from(self.epoch, **news)
+        return self._from(self.epoch, **changed)
 
     def _from(self, epoch: int, **fields: Any) -> ConsumerGroupHeartbeatRequest:
         return ConsumerGroupHeartbeatRequest(
@@ -248,7 +257,7 @@ class ConsumerProcess(EpochProcess):
     def _read_assignment(self, answer: Any) -> None:
         if answer.assignment is not None:
             names, topics = self.client.guide.names, answer.assignment.topic_partitions
-            self.assigned = [(names[bytes(it.topic_id)], one) for it in topics for one in it.partitions]
+            self.assigned = [(names[bytes(it.topic_id)], index) for it in topics for index in it.partitions]
 
     def beat(self) -> Step:
         if self.client.final or self.happens("resubscribes"):
@@ -273,11 +282,11 @@ class ClassicProcess(Process):
         return False
 
     def beat(self) -> Step:
-        asked_at, before = self.client.world.now, (self.id, self.epoch, self.held)
+        sent_at, before = self.client.world.now, (self.id, self.epoch, self.held)
         if self.epoch:
-            answer = yield from self.ask(self._from(HeartbeatRequest, generation_id=self.epoch))
-            if self._goes_on(answer, "classic heartbeat"):
-                self.promised(asked_at)
+            response = yield from self.ask(self._from(HeartbeatRequest, generation_id=self.epoch))
+            if self._goes_on(response, "classic heartbeat"):
+                self.promised(sent_at)
         if not self.epoch:
             yield from self._join()
             if self.id == before[0] and 0 < before[1] < self.epoch:
@@ -295,21 +304,21 @@ class ClassicProcess(Process):
             joined, "join"
         ):
             return
-        members = [] if joined.skip_assignment else sorted([one.member_id for one in joined.members])
+        members = [] if joined.skip_assignment else sorted([member.member_id for member in joined.members])
         shares = tuple(
             SyncGroupRequestAssignment(
-                member_id=one, assignment=words.assignment(self.holders.places[at :: len(members)])
+                member_id=member, assignment=words.assignment(self.holders.places[at :: len(members)])
             )
-            for at, one in enumerate(members)
+            for at, member in enumerate(members)
         )
-        asked_at = self.client.world.now
-        answer = yield from self.ask(
+        sent_at = self.client.world.now
+        response = yield from self.ask(
             self._from(SyncGroupRequest, generation_id=joined.generation_id, assignments=shares)
         )
-        if self._goes_on(answer, "sync"):
+        if self._goes_on(response, "sync"):
             self.epoch = joined.generation_id
-            self.holders.given(Grant(self.name, self.epoch, asked_at), words.assigned(answer.assignment))
-            self.promised(asked_at)
+            self.holders.given(Grant(self.name, self.epoch, sent_at), words.assigned(response.assignment))
+            self.promised(sent_at)
 
     def leave(self) -> Step:
         if self.id and self.instance is None:
@@ -327,7 +336,7 @@ def migrant(client: Client, holders: Holders) -> Program:
 
 
 def processes(client: Client, holders: Holders, topics: tuple[str, ...], start: Callable[[], Process]) -> Program:
-    """One process after the other, until the faults have ended and the group has converged."""
+    """Run one process after the other, until the faults have ended and the group has converged."""
     for topic in topics:
         yield from client.leader((topic, 0))
     while not holders.converged:

@@ -1,7 +1,7 @@
-"""A process of the mirror, or of a promotion: drives its machine (`core/mirror`) over the simulated network.
+"""This module drives the state machine of a mirror or of a promotion (`core/mirror`) as a process on the simulated
+network. It provides the connections, the timeouts and the clock.
 
-Knows: connections, timeouts, and the clock of the process.  Does not know: what the machine asks.
-Invariant: every request of a living process ends once; those of a lane are sent in order on one connection.
+Invariant: every request of a running process ends once. The requests of a lane are sent in order, on one connection.
 """
 
 from collections.abc import Mapping
@@ -22,7 +22,7 @@ BOOT_NS = 1_000_000_000
 
 
 class MirrorProcess:
-    """`brokers` are the names of the nodes on each side.  It runs until its machine has ended, or until `kill`."""
+    """This is a simulated process that runs one machine, until the machine has ended or `kill` is called."""
 
     def __init__(
         self, world: World, net: Net, name: str, machine: AskingMachine, brokers: Mapping[Side, tuple[str, ...]]
@@ -32,6 +32,7 @@ class MirrorProcess:
         self.name = name
         self.machine = machine
         self.brokers = brokers
+        """The names of the nodes in the source cluster and in the target cluster."""
         self.rng = world.stream("mirror", name)
         self.alive = True
         self._lanes: dict[tuple[Side, int, str], MirrorLane] = {}
@@ -43,13 +44,13 @@ class MirrorProcess:
         return Now(BOOT_NS + self.world.now, EPOCH_WALL_MS + (BOOT_NS + self.world.now) // MS)
 
     def kill(self) -> None:
-        """What it has sent may still arrive."""
+        """Stop the process and close its connections. Requests that it has sent may still arrive."""
         self.alive = False
         for lane in self._lanes.values():
             lane.close()
 
     def ended(self, ask: Ask, response: Any) -> None:
-        """A request has its response, or will never get one."""
+        """Pass the response to a request to the machine, or `NoResponse` if none will ever come."""
         if self.alive:
             self.machine.answered(ask, response, self.now)
             self._arm(self.world.now)
@@ -58,8 +59,8 @@ class MirrorProcess:
         if not self.alive or (self._armed is not None and self._armed > self.world.now):
             return
         self._armed = None
-        for ask in self.machine.step(self.now):
-            self._lane(ask).send(ask)
+        for request in self.machine.step(self.now):
+            self._lane(request).send(request)
         if self.machine.ended:
             self.kill()
         elif (deadline := self.machine.deadline) is not None:
@@ -79,7 +80,7 @@ class MirrorProcess:
 
 
 class MirrorLane:
-    """One connection (see `channel.Asker`).  `asks` are its requests without a response, by their numbers."""
+    """This is one connection of a mirror process. It implements `channel.Asker`."""
 
     def __init__(self, process: MirrorProcess, to: str) -> None:
         self.process = process
@@ -87,6 +88,7 @@ class MirrorLane:
         self.client_id = CLIENT_IDS[0]
         self.channel = Channel(self, to, deaf=False)
         self.asks: dict[int, Ask] = {}
+        """The requests that have no response yet, by their numbers."""
         self.count = 0
         self.closed = False
         process.net.dial(self.name, to, PORT, self.channel, self._dialled)
@@ -100,9 +102,11 @@ class MirrorLane:
             self._write(self.count)
 
     def _write(self, number: int) -> None:
-        ask = self.asks[number]
-        highest = APIS[ask.body.__wire__.key].settled
-        self.channel.ask(number, ask.body, highest if ask.highest is None else min(highest, ask.highest), True)
+        request = self.asks[number]
+        highest = APIS[request.body.__wire__.key].settled
+        self.channel.ask(
+            number, request.body, highest if request.highest is None else min(highest, request.highest), True
+        )
 
     def _dialled(self, conn: Conn | None) -> None:
         self.channel.conn = conn
@@ -124,9 +128,9 @@ class MirrorLane:
         self.close()
 
     def close(self) -> None:
-        """Its requests fail."""
+        """Close the connection, and fail its pending requests."""
         self.closed = True
         self.channel.close()
-        asks, self.asks = self.asks, {}
-        for ask in asks.values():
-            self.process.ended(ask, NoResponse(f"the connection to {self.channel.to} has ended"))
+        pending, self.asks = self.asks, {}
+        for request in pending.values():
+            self.process.ended(request, NoResponse(f"the connection to {self.channel.to} has ended"))

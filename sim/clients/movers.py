@@ -1,7 +1,7 @@
-"""A client that reassigns partitions, cancels reassignments, and elects preferred leaders.
+"""This module simulates an admin client that reassigns partitions, cancels reassignments, and elects preferred leaders.
 
-Knows: which nodes there are, and how many replicas a partition needs.  Does not know: how a reassignment works.
-Invariant: when it is done every partition has as many replicas as at first, and no reassignment is in progress.
+Invariant: when the client is done, every partition has as many replicas as at first, and no reassignment is in
+progress.
 """
 
 from collections.abc import Generator, Mapping
@@ -23,7 +23,7 @@ from odradek.sim.world.chance import between, chosen
 
 PREFERRED: Final = 0
 GAP_MS_MAX: Final = 3000
-"""Between two moves: some end before the next begins, some do not."""
+"""The longest pause between two reassignments. Some of them end before the next begins, and some do not."""
 
 NOT_NOW: Final = RETRIABLE | {ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, ErrorCode.INVALID_REPLICA_ASSIGNMENT}
 """Expected errors of a move: there is nothing to cancel, or only new replicas are in sync."""
@@ -60,32 +60,32 @@ def mover(client: Client) -> Program:
 
 
 def _drawn(client: Client, count: int) -> tuple[int, ...]:
-    """So many nodes, or all where there are fewer, in any order."""
+    """Return the ids of `count` random nodes in random order, or of all nodes if there are fewer."""
     nodes = range(1, len(client.nodes) + 1)
     return tuple(client.rng.sample(nodes, min(count, len(nodes))))
 
 
 def _moved(client: Client, wanted: Mapping[Place, tuple[int, ...] | None]) -> Generator[Wish, Any, list[Place]]:
     """Request these replicas; None cancels.  Returns the partitions for which this succeeded, or that need no move."""
-    rows = tuple(
+    topics = tuple(
         ReassignableTopic(name=topic, partitions=(ReassignablePartition(partition_index=index, replicas=nodes),))
         for (topic, index), nodes in wanted.items()
     )
-    answer = yield from client.one(AlterPartitionReassignmentsRequest(topics=rows, timeout_ms=5000))
-    if answer is None or answer.error_code:
+    response = yield from client.one(AlterPartitionReassignmentsRequest(topics=topics, timeout_ms=5000))
+    if response is None or response.error_code:
         return []
     settled = []
-    for place, row in zip(wanted, answer.responses, strict=True):
-        code = row.partitions[0].error_code
+    for place, result in zip(wanted, response.responses, strict=True):
+        code = result.partitions[0].error_code
         client.world.count("partitions moved", code == 0)
         if code in (0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
             settled.append(place)
         elif code not in NOT_NOW:
-            raise Violation("ReassignmentGranted", f"{place} to {wanted[place]}: {row.partitions[0].error_message}")
+            raise Violation("ReassignmentGranted", f"{place} to {wanted[place]}: {result.partitions[0].error_message}")
     return settled
 
 
 def _under_way(client: Client) -> Generator[Wish, Any, bool]:
     """Whether a reassignment is reported as in progress."""
-    answer = yield from client.one(ListPartitionReassignmentsRequest(topics=None))
-    return answer is None or answer.error_code != 0 or bool(answer.topics)
+    response = yield from client.one(ListPartitionReassignmentsRequest(topics=None))
+    return response is None or response.error_code != 0 or bool(response.topics)

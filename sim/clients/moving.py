@@ -1,8 +1,8 @@
-"""A move to a second cluster: the mirror's processes, the promotion, a producer at the target, and the last comparison.
+"""This module simulates a migration to a second cluster. It has the programs that run the mirror, promote the copies,
+produce to the target, and finally compare both clusters.
 
-Knows: what users of both clusters may expect.  Does not know: the state of any node.
-Invariant: after a planned promotion both clusters give a reader the same committed records, and groups the same
-offsets; after any promotion no transaction is open, and every acknowledged record can be read.
+Invariant: after a planned promotion both clusters give a reader the same committed records, and give groups the same
+offsets. After any promotion no transaction is open, and every acknowledged record can be read.
 """
 
 from collections.abc import Generator
@@ -35,7 +35,8 @@ OBSTACLES: Final = ("open transaction", "cannot be copied within delete.retentio
 
 
 class ReadBack(NamedTuple):
-    """The committed records of a partition, by offset."""
+    """This is the result of reading a whole partition: its log start offset, high watermark and last stable offset, and
+    its committed records by offset."""
 
     start: int
     end: int
@@ -44,20 +45,24 @@ class ReadBack(NamedTuple):
 
 
 class Move:
-    """`topics` are mirrored; the partitions of `tie` lose no record on either side."""
+    """This class holds the state of one migration. Its public methods are the programs of the clients."""
 
     def __init__(self, topics: tuple[TopicPlan, ...], brokers: dict[Side, tuple[str, ...]], tie: Mirrored) -> None:
         self.topics = {topic.name: topic for topic in topics}
+        """The mirrored topics, by name."""
         self.places = [(topic.name, index) for topic in topics for index in range(topic.partitions)]
         self.brokers = brokers
         self.tie = tie
+        """The checker of the partitions that lose no record in either cluster."""
         self.plan = MirrorPlan(b"", NameChoice(list(self.topics)), NameChoice([GROUP]))
         self.mirrors: list[MirrorProcess] = []
         self.processes = 0
         self.forced = False
         self.planned: list[Place] = []
+        """The partitions whose planned promotion succeeded."""
         self.at_source: dict[Place, ReadBack] = {}
         self.marks: dict[Place, int] = {}
+        """The committed offsets of `GROUP` at the source, after the planned promotion."""
         self.acked: dict[Place, dict[int, Record]] = {place: {} for place in self.places}
         self.sequences = dict.fromkeys(self.places, 0)
         self.unanswered: dict[Place, Record] = {}
@@ -121,7 +126,7 @@ class Move:
         )
 
     def forcer(self, client: Client) -> Program:
-        """The other topics are promoted as they are."""
+        """Force the promotion of the topics that are not promoted yet, whatever their copies hold."""
         self._kill_mirrors()
         promotion = yield from self._promoted(client, PromotionPlan(force=True, timeout_ms=PROMOTION_MS))
         if promotion.failure and promotion.topics:
@@ -145,13 +150,15 @@ class Move:
     # Clients of the target ---------------------------------------------------------------------------------------
 
     def producer(self, client: Client) -> Program:
-        """It tries from the beginning.  Its id may be from before the first mirrored topic."""
+        """Produce to the target from the beginning of the run, so the producer id may be older than the first mirrored
+        topic."""
         while client.more():
             yield from self._produce(client, chosen(client.rng, self.places))
             yield client.gap()
 
     def _produce(self, client: Client, place: Place) -> Generator[Wish, Any, bool]:
-        """One record, until it is acknowledged or the topic is closed.  Returns False if the topic is missing."""
+        """Send one record until it is acknowledged or finally rejected, as by a topic that is not promoted yet. Returns
+        False if the topic is missing."""
         while self.producer_id < 0:
             answer = yield from client.one(InitProducerIdRequest(transactional_id=None), version=4)
             if answer is not None and not answer.error_code:
@@ -187,13 +194,14 @@ class Move:
     # The last comparison -----------------------------------------------------------------------------------------
 
     def source_reader(self, client: Client) -> Program:
-        """What the source has after a planned promotion."""
+        """Read the records and the committed offsets of the source after a planned promotion."""
         for place in self.planned:
             self.at_source[place] = yield from _read_back(client, place)
         self.marks = yield from _committed(client, self.planned)
 
     def target_reader(self, client: Client) -> Program:
-        """Every partition takes a record, and has what it must."""
+        """Check that every partition of the target accepts a record, and has the records and committed offsets that it
+        must."""
         marks = yield from _committed(client, self.planned)
         for place, mark in self.marks.items():
             if 0 <= mark <= self.at_source[place].end and mark != marks[place]:
@@ -220,33 +228,33 @@ class Move:
         """Each side compacts by itself: they must give the same table, if no clock made a tombstone expire early."""
         common = range(max(source.start, copy.start), source.end)
         views: list[dict[Any, Record]] = [
-            {offset: one for offset, one in side.records.items() if offset in common} for side in (source, copy)
+            {offset: record for offset, record in side.records.items() if offset in common} for side in (source, copy)
         ]
         if "compact" in self.topics[place[0]].config.get("cleanup.policy", ""):
             if not self.tie.partitions[place].timely:
                 return
-            tables = [{one.key: one for one in view.values()} for view in views]
-            views = [{key: one for key, one in table.items() if one.value is not None} for table in tables]
+            tables = [{record.key: record for record in view.values()} for view in views]
+            views = [{key: record for key, record in table.items() if record.value is not None} for table in tables]
         for key in (*views[0], *views[1]):
             if views[0].get(key) != views[1].get(key):
                 raise Violation("CopyIsPrefix", f"{place} has {views[0].get(key)}, its copy {views[1].get(key)}")
 
 
 def _read_back(client: Client, place: Place) -> Generator[Wish, Any, ReadBack]:
-    found: dict[int, Record] = {}
+    records: dict[int, Record] = {}
     position = 0
     while True:
         node = yield from client.leader(place)
         client.doing = f"reading {place} from {position}"
         request = words.fetch([(place, words.Stand(position))], words.Wants(0, 1, 1 << 20))
         request.isolation_level = txn_words.READ_COMMITTED
-        answer = yield from client.one(request, version=12, at=node)
-        part = answer.responses[0].partitions[0] if answer is not None and answer.responses else None
+        response = yield from client.one(request, version=12, at=node)
+        part = response.responses[0].partitions[0] if response is not None and response.responses else None
         if part is not None and not part.error_code:
             more, position = txn_words.committed(part, position)
-            found |= {record.offset: record for record in more}
+            records |= {record.offset: record for record in more}
             if position >= part.last_stable_offset:
-                return ReadBack(part.log_start_offset, part.high_watermark, part.last_stable_offset, found)
+                return ReadBack(part.log_start_offset, part.high_watermark, part.last_stable_offset, records)
         elif part is not None and part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             listed = yield from client.one(words.list_offsets([place], -2), at=node)
             position = position if listed is None else max(0, words.listed(listed)[0][2])
@@ -257,12 +265,12 @@ def _read_back(client: Client, place: Place) -> Generator[Wish, Any, ReadBack]:
 
 def _committed(client: Client, places: list[Place]) -> Generator[Wish, Any, dict[Place, int]]:
     while places:
-        answer = yield from client.one(
+        response = yield from client.one(
             words.fetch_offsets(GROUP, places), version=9, at=(yield from client.coordinator(GROUP))
         )
-        code, found = (-1, {}) if answer is None else words.offsets_fetched(answer)
-        if not code and not any(error for error, _ in found.values()):
-            return {place: offset for place, (_, offset) in found.items()}
+        code, offsets = (-1, {}) if response is None else words.offsets_fetched(response)
+        if not code and not any(error for error, _ in offsets.values()):
+            return {place: offset for place, (_, offset) in offsets.items()}
         client.coordinators.pop(GROUP, None)
         yield client.pause()
     return {}

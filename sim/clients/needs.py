@@ -1,7 +1,7 @@
-"""The rights that Kafka requires for each API, written down independently of the core's table.
+"""This module lists the rights that Kafka requires for each API. It is written independently of the core's table, so
+that it can check that table.
 
-Knows: forms of requests, and what each needs.  Does not know: entries, principals.
-Invariant: an API without a row needs some right: a principal without any is refused.
+Invariant: an API that is not listed needs some right, so the request of a principal without any right is rejected.
 """
 
 from collections.abc import Mapping
@@ -16,21 +16,24 @@ NO_ID: Final = bytes(16)
 
 
 class Form(NamedTuple):
-    """One form of a request.  It has these `values`, and `needs` all of these rights; `|` separates rights of which one
-    is enough.  Without them it is refused, or the list at the path `hidden` of its response is empty.  The error
-    of a refusal is that of the resource of a need, or of the resource `named`."""
+    """This is one form of a request, with the rights that it needs. Without them the request is rejected, or a list in
+    its response is empty."""
 
     needs: tuple[str, ...]
+    """The rights that are all required. Within one entry, `|` separates rights of which one is enough."""
     values: Mapping[str, Any] = {}
+    """The field values that give the request this form."""
     versions: range = range(1 << 15)
     hidden: str = ""
+    """The path of the list in the response that is empty without the rights, if the request is not rejected."""
     named: str = ""
+    """The resource type whose authorization error is expected. By default it is that of any of the `needs`."""
 
     @property
     def denials(self) -> set[str]:
-        """The names of the errors that may refuse it; empty if they are not known."""
+        """The names of the errors with which the request may be rejected; empty if they are not known."""
         resources = [self.named] if self.named else [need.split("|")[0].split()[1] for need in self.needs]
-        return {f"{one}_AUTHORIZATION_FAILED" for one in resources}
+        return {f"{resource}_AUTHORIZATION_FAILED" for resource in resources}
 
 
 def _since(version: int) -> range:
@@ -53,7 +56,7 @@ OPEN: Final = frozenset(
 """APIs that need no right.  The workload `tampering` judges who may use a token."""
 
 UNKNOWN: Final = (Form(()),)
-"""Of an API without a row."""
+"""The forms of an API that `FORMS` does not list."""
 
 FORMS: Final[dict[str, tuple[Form, ...]]] = {
     "Produce": (Form(("WRITE TOPIC",), {"transactional_id": None}), Form(("WRITE TOPIC", f"WRITE {TXN}"))),
@@ -127,10 +130,10 @@ FORMS: Final[dict[str, tuple[Form, ...]]] = {
     **_all("Vote BeginQuorumEpoch EndQuorumEpoch FetchSnapshot UpdateRaftVoter Envelope AlterPartition", ACT),
     **_all("BrokerRegistration BrokerHeartbeat ControllerRegistration AllocateProducerIds AssignReplicasToDirs", ACT),
 }
-"""By the name of the API."""
+"""The forms of each API, by its name."""
 
 AT_CONTROLLERS: Final = _all("Fetch", ACT) | _all("DescribeCluster", "ALTER CLUSTER")
-"""What differs on the listeners of the controllers."""
+"""The APIs that need other rights on the listeners of the controllers."""
 
 
 def forms(api: str, at_controller: bool) -> tuple[Form, ...]:

@@ -1,6 +1,9 @@
-"""What an operator does with a topic of its own: place it, fill it, change settings, add a replica, delete it.
+"""This module has the steps from which scenes of an operator are built. The operator creates a topic of its own on
+chosen brokers, fills it, changes settings, adds a replica, and deletes it.
 
-Knows: the requests, and the metadata that each broker has applied.  Does not know: what is judged.
+Unlike other clients, the operator also looks into the nodes, to wait until each broker has applied the metadata. The
+checks are in the scenes, which the workloads define.
+
 Invariant: a scene ends without a verdict when it is unknown whether one of its requests took effect.
 """
 
@@ -26,7 +29,7 @@ RATE, THROTTLED = "{}.replication.throttled.rate", "{}.replication.throttled.rep
 """The settings of a broker and of a topic, for each side (KIP-73)."""
 SEGMENT_BYTES: Final = 1024
 PAYLOAD_BYTES: Final = 700
-"""A segment holds one batch, so a fetch brings one."""
+"""With this payload a segment holds one batch, so a fetch returns one batch."""
 LOOK_MS: Final = 100
 PATIENCE_MS: Final = 10_000
 APPLIED_MS: Final = 300
@@ -43,7 +46,7 @@ class Abandoned(Exception):
 
 
 def alteration(kind: int, name: str, settings: Settings) -> configs.IncrementalAlterConfigsRequest:
-    """For one topic or broker."""
+    """Build the request that changes the settings of one topic or broker. `kind` is the resource type."""
     entry = configs.IncrementalAlterConfigsRequestAlterableConfig
     entries = tuple(
         entry(name=key, config_operation=DELETE if value is None else SET, value=value)
@@ -61,18 +64,20 @@ def number_of(node: str) -> int:
 
 
 def altered(client: Client, kind: int, name: str, settings: Settings) -> Generator[Wish, Any, bool]:
-    """Whether valid settings of a topic, or of the node with this name, were acknowledged."""
+    """Try once to apply valid settings to a topic, or to the node with this name. Returns whether they were
+    acknowledged."""
     if kind == BROKER_RESOURCE and not (yield from client.reached(name)):
         return False
     at, name = (name, str(number_of(name))) if kind == BROKER_RESOURCE else ("", name)
-    told = yield from client.one(alteration(kind, name, settings), at=at)
-    if told is not None and codes(told) & {ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_REQUEST}:
-        raise Violation("SettingsAccepted", f"{settings} for {name}: {told.responses[0].error_message}")
-    return told is not None and not codes(told)
+    response = yield from client.one(alteration(kind, name, settings), at=at)
+    if response is not None and codes(response) & {ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_REQUEST}:
+        raise Violation("SettingsAccepted", f"{settings} for {name}: {response.responses[0].error_message}")
+    return response is not None and not codes(response)
 
 
 class Operator:
-    """One scene in a cluster that has settled.  It has a topic with one partition, whose leader is `nodes[0]`."""
+    """This is the client of one scene in a cluster that has settled. It has a topic with one partition, whose leader is
+    `nodes[0]`."""
 
     def __init__(self, client: Client, hosts: Mapping[str, Host]) -> None:
         self.client = client
@@ -87,16 +92,16 @@ class Operator:
         self.sent = 0
 
     def ask(self, node: str, request: Any, version: int | None = None) -> Answer:
-        """Raises Abandoned if no response comes."""
+        """Send a request to a node, and return the response. Raises Abandoned if no response comes."""
         if not (yield from self.client.reached(node)):
             raise Abandoned
-        if (told := (yield from self.client.one(request, version=version, at=node))) is None:
+        if (response := (yield from self.client.one(request, version=version, at=node))) is None:
             raise Abandoned
         self.client.advances += 1  # Each wait of a scene has a bound of its own.
-        return told
+        return response
 
     def until(self, reached: Callable[[], object], ms: int = PATIENCE_MS) -> Program:
-        """Raises Abandoned if it takes longer."""
+        """Wait until `reached()` is true. Raises Abandoned if that takes longer than `ms`."""
         for _ in range(ms // LOOK_MS):
             if reached():
                 return
@@ -104,33 +109,34 @@ class Operator:
         raise Abandoned
 
     def replica(self, node: str) -> Leader | Follower | None:
-        """That of the topic on a node."""
+        """Return a node's replica of the topic, or None if it has none."""
         running = self.hosts[node].node
-        found = running.broker.replicas.by_partition if running is not None else {}
-        return next((one for place, one in found.items() if place.topic_id == self.topic_id), None)
+        replicas = running.broker.replicas.by_partition if running is not None else {}
+        return next((replica for partition, replica in replicas.items() if partition.topic_id == self.topic_id), None)
 
     @property
     def leader(self) -> Leader:
-        """Raises Abandoned if an election has replaced the first one."""
-        found = self.replica(self.nodes[0])
-        if type(found) is not Leader or found.epoch:
+        """The leader replica on `nodes[0]`. Raises Abandoned if an election has replaced the first leader."""
+        replica = self.replica(self.nodes[0])
+        if type(replica) is not Leader or replica.epoch:
             raise Abandoned
-        return found
+        return replica
 
     def create(self, replicas: Sequence[str] | int, settings: Mapping[str, str]) -> Program:
-        """On these nodes, or on so many of the controller's choice."""
+        """Create the topic. `replicas` names its nodes, or is a replication factor, with which the controller chooses
+        them."""
         config = {"segment.bytes": str(SEGMENT_BYTES), "durability": "sync", "min.insync.replicas": "1", **settings}
-        one = topics.CreatableTopic(name=self.topic, num_partitions=-1, replication_factor=-1)
-        one.configs = tuple(topics.CreatableTopicConfig(name=key, value=value) for key, value in config.items())
+        topic = topics.CreatableTopic(name=self.topic, num_partitions=-1, replication_factor=-1)
+        topic.configs = tuple(topics.CreatableTopicConfig(name=key, value=value) for key, value in config.items())
         if isinstance(replicas, int):
-            one.num_partitions, one.replication_factor = 1, replicas
+            topic.num_partitions, topic.replication_factor = 1, replicas
         else:
             ids = tuple(map(number_of, replicas))
-            one.assignments = (topics.CreatableReplicaAssignment(partition_index=0, broker_ids=ids),)
-        told = yield from self.ask(self.nodes[0], topics.CreateTopicsRequest(topics=(one,), timeout_ms=5000))
-        if codes(told):
+            topic.assignments = (topics.CreatableReplicaAssignment(partition_index=0, broker_ids=ids),)
+        response = yield from self.ask(self.nodes[0], topics.CreateTopicsRequest(topics=(topic,), timeout_ms=5000))
+        if codes(response):
             raise Abandoned
-        self.topic_id = bytes(told.topics[0].topic_id)
+        self.topic_id = bytes(response.topics[0].topic_id)
         yield from self.until(lambda: isinstance(replicas, int) or all(map(self.replica, replicas)))
 
     def produce(self, acks: int, timeout_ms: int = 5000) -> Answer:
@@ -141,7 +147,7 @@ class Operator:
         return words.produced((yield from self.ask(self.nodes[0], request))).error_code
 
     def fill(self, batches: int) -> Program:
-        """All of them are committed."""
+        """Produce this number of batches with acks=all. Raises Abandoned unless all of them are committed."""
         for _ in range(batches):
             if (yield from self.produce(-1)):
                 raise Abandoned
@@ -168,10 +174,10 @@ class Operator:
         return True
 
     def reassign(self, replicas: Sequence[str]) -> Program:
-        """Returns when the leader knows the new replicas."""
+        """Reassign the partition, and wait until its leader knows the new replicas."""
         part = placement.ReassignablePartition(partition_index=0, replicas=tuple(map(number_of, replicas)))
-        rows = (placement.ReassignableTopic(name=self.topic, partitions=(part,)),)
-        request = placement.AlterPartitionReassignmentsRequest(topics=rows, timeout_ms=5000)
+        reassignments = (placement.ReassignableTopic(name=self.topic, partitions=(part,)),)
+        request = placement.AlterPartitionReassignmentsRequest(topics=reassignments, timeout_ms=5000)
         if codes((yield from self.ask(self.nodes[0], request))):
             raise Abandoned
         yield from self.until(lambda: len(self.leader.replicas) == len(replicas))
@@ -184,7 +190,7 @@ class Operator:
                 yield client.pause()
         request = topics.DeleteTopicsRequest(topics=(topics.DeleteTopicState(name=self.topic),), timeout_ms=5000)
         unsure = RETRIABLE - {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
-        while (told := (yield from client.one(request))) is None or codes(told) & unsure:
+        while (response := (yield from client.one(request))) is None or codes(response) & unsure:
             yield client.pause()
 
 

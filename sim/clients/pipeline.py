@@ -1,9 +1,10 @@
-"""The programs of a pipeline: sources write the input in transactions, copiers consume, transform and produce it.
+"""This module has the programs of an exactly-once pipeline. Sources write the input in transactions, and copiers
+consume it, transform it and produce the output.
 
-Knows: the partitions of the pipeline, and what an application must do to process each record once.  Does not know: the
-requests of a transaction.
+The requests of a transaction are in `transacting.py`.
+
 Invariant: a copier continues after its own commit, or else at stable offsets that it fetched after it had fenced its
-predecessor: by a transactional id that they share, or by the generation of their group (KIP-447).
+predecessor. It fences by a transactional id that both share, or by the generation of their group (KIP-447).
 """
 
 from collections.abc import Generator
@@ -30,7 +31,7 @@ UNFINISHED: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 
 
 class Pipeline:
-    """The programs of one run."""
+    """This class holds the partitions of one run's pipeline. Its public methods are the programs of the clients."""
 
     def __init__(self, atomicity: Atomicity, places: list[Place]) -> None:
         self.atomicity = atomicity
@@ -52,22 +53,23 @@ class Pipeline:
                 yield client.gap()
 
     def copier(self, client: Client, member: Member | None) -> Program:
-        """Copy input, `ops` polls long: the partitions of a `member` of the group, or else all."""
+        """Copy input to the output for `ops` polls. It copies the partitions assigned to `member`, or all if that is
+        None."""
         producer = Transacting(client, self.atomicity, client.plan.options["id"])
         reader = Isolated(client, self.atomicity)
         places: list[Place] | None = None
-        placed = False
+        positioned = False
         while client.more():
             yield from producer.initialize()
             if places is None or (member is not None and not (yield from member.heartbeat())):
-                places, placed = self.inputs if member is None else (yield from member.assigned()), False
-            if places and (placed or (yield from self._resume(reader, places))):
+                places, positioned = self.inputs if member is None else (yield from member.assigned()), False
+            if places and (positioned or (yield from self._resume(reader, places))):
                 wants = words.Wants(between(client.rng, 0, 200), 1, chosen(client.rng, (100, 600)))
                 some = client.rng.sample(places, between(client.rng, 1, len(places)))
-                placed = yield from self._copy(reader, producer, some, wants, member)
+                positioned = yield from self._copy(reader, producer, some, wants, member)
             if not producer.ready and not client.final:
                 yield Sleep(between(client.rng, 0, 3000))
-            elif not placed or client.rng.random() < 0.6:
+            elif not positioned or client.rng.random() < 0.6:
                 yield client.gap()
         if member is not None and member.member:
             yield from member.leave()
@@ -116,7 +118,8 @@ class Pipeline:
     # After the faults ------------------------------------------------------------------------------------------------
 
     def closer(self, client: Client) -> Program:
-        """Wait until the coordinators have ended what producers left open.  No partition may still wait then."""
+        """Wait until the coordinators have ended the transactions that producers left open. By then, the last stable
+        offset of every partition must have reached its high watermark."""
         deadline = client.world.now + ENDING_MS * MS
         while (wrong := (yield from self._unfinished(client))) and client.world.now < deadline:
             yield Sleep(500)
@@ -131,10 +134,13 @@ class Pipeline:
                 if answer is None or answer.error_code or answer.transaction_states:
                     return "TxnCompletes", f"{node} answers {answer}"
         for place in self.places:
-            _, high = yield from offset_of(client, place, words.LATEST)
+            _, high_watermark = yield from offset_of(client, place, words.LATEST)
             stable = yield from reader.listed(place, words.LATEST)
-            if not 0 <= high <= stable:
-                return "LsoReachesHw", f"no transaction is open, but {place} is stable up to {stable} of {high}"
+            if not 0 <= high_watermark <= stable:
+                return (
+                    "LsoReachesHw",
+                    f"no transaction is open, but {place} is stable up to {stable} of {high_watermark}",
+                )
         return None if (yield from reader.offsets(self.inputs)) else ("PendingResolved", client.doing)
 
     def finisher(self, client: Client) -> Program:

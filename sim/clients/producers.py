@@ -1,8 +1,8 @@
-"""Producers without retries (one with pauses, one without), and the parts that all producers share.
+"""This module has the simulated producers that never retry a batch, and the parts that they share with the idempotent
+producer (`idempotent.py`).
 
-Knows: acks, and how records are named and timed.  Does not know: sequences (`idempotent`), what the broker does.
-Invariant: a record is reported as written only if it was acknowledged.  An unknown outcome is reported as unknown, and
-ends the logical process.
+Invariant: a record is reported as written only if it was acknowledged. An unknown outcome is reported as unknown, and
+ends the logical process in the history.
 """
 
 from collections.abc import Callable, Generator
@@ -27,10 +27,11 @@ REFUSED_FOR_SURE = frozenset(
         ErrorCode.RECORD_LIST_TOO_LARGE,
     }
 )
+"""Errors that guarantee that the batch was not written. After any other error its outcome is unknown."""
 
 
 class Outgoing:
-    """One batch and its outcome."""
+    """This is a batch that a producer sends to one partition, together with its outcome."""
 
     __slots__ = ("base", "data", "payloads", "place", "producer", "sequence", "texts")
 
@@ -42,18 +43,21 @@ class Outgoing:
         self.data = data
         self.sequence = sequence
         self.producer = producer
-        """Its id and epoch."""
+        """The producer id and the producer epoch of the batch."""
         self.base = -1
+        """The base offset that the broker acknowledged, or -1 if no offset can be relied on."""
         self.texts = [payload.text for payload in payloads]
 
 
 class Producing:
-    """What both kinds share: naming records, and recording requests and outcomes."""
+    """This is the state that plain and idempotent producers share. It generates records with unique texts, and writes
+    requests and their outcomes to the history."""
 
     def __init__(self, client: Client, model: Model) -> None:
         self.client = client
         self.model = model
         self.made = 0
+        """The number of records generated so far, which makes the text of each record unique."""
         self.process = client.history.process()
         options = client.plan.options
         self.places: list[Place] = [(topic, index) for topic, count in options["topics"] for index in range(count)]
@@ -70,11 +74,11 @@ class Producing:
         """Records of one batch are made at different times, up to this long before it is sent, and in no order."""
 
     def where(self) -> Place:
-        """Where the next batch goes."""
+        """Choose the partition of the next batch at random."""
         return chosen(self.client.rng, self.places)
 
     def draw(self, place: Place) -> list[Payload]:
-        """Its records."""
+        """Generate the payloads of the next batch for a partition, and report them to the model as sent."""
         rng = self.client.rng
         count = between(rng, 1, self.records_max)
         payloads, times, time_ms = [], {}, self.time_ms
@@ -107,22 +111,23 @@ class Producing:
         return None if self.by_id else words.BY_NAME
 
     def invoke(self, batches: list[Outgoing]) -> None:
+        """Record in the history that these batches are being sent. Partitions that are not judged are left out."""
         value = []
-        for one in batches:
-            if self._judged(one):
-                key = self._key(one)
-                value += [["send", key, text] for text in one.texts]
+        for batch in batches:
+            if self._judged(batch):
+                key = self._key(batch)
+                value += [["send", key, text] for text in batch.texts]
         if value:
             self.client.history.add("invoke", self.process, "send", value)
 
     def complete(self, kind: str, batches: list[Outgoing]) -> None:
         """Record the outcome of the operation that `invoke` recorded; an unknown one ends this logical process."""
         value: list[Any] = []
-        for one in batches:
-            if self._judged(one):
-                key = self._key(one)
-                for place, text in enumerate(one.texts):
-                    offset = one.base + place if one.base >= 0 else None
+        for batch in batches:
+            if self._judged(batch):
+                key = self._key(batch)
+                for index, text in enumerate(batch.texts):
+                    offset = batch.base + index if batch.base >= 0 else None
                     value.append(["send", key, [offset, text]])
         if value:
             self.client.history.add(kind, self.process, "send", value)
@@ -137,7 +142,7 @@ class Producing:
 
 
 def plain(client: Client, model: Model) -> Program:
-    """Sends each batch once; what is not answered is unknown."""
+    """Run a producer that sends each batch once. A batch without a response has an unknown outcome."""
     producing = Producing(client, model)
     while client.more():
         client.doing = f"{client.left} left of {client.plan.ops}"
@@ -149,41 +154,41 @@ def steady(client: Client, model: Model, acked: Callable[[Place, Instant], None]
     """Writes to one partition continuously, and so notices every delay.  `acked(place, sent)` is called for each
     acknowledged record, with the time at which the client first wanted to send it."""
     producing = Producing(client, model)
-    place = producing.places[int(client.plan.options["at"])]
+    partition = producing.places[int(client.plan.options["at"])]
     while client.more():
         client.doing = f"{client.left} left of {client.plan.ops}"
         yield client.gap()
         sent = client.world.now
-        while not (yield from _send_once(producing, place)):
+        while not (yield from _send_once(producing, partition)):
             yield Sleep(STEADY_PAUSE_MS)
             sent = client.world.now
-        acked(place, sent)
+        acked(partition, sent)
 
 
 def _send_once(producing: Producing, place: Place) -> Generator[Wish, Any, bool]:
-    """Send one batch to the leader of a partition; whether it was acknowledged."""
+    """Send one batch to the leader of a partition, and return whether it was acknowledged."""
     client, model = producing.client, producing.model
     node = yield from client.leader(place)
     payloads = producing.draw(place)
-    one = Outgoing(place, payloads, producing.batch(payloads), -1)
-    producing.invoke([one])
+    batch = Outgoing(place, payloads, producing.batch(payloads), -1)
+    producing.invoke([batch])
     since = model.moment(place)
-    asked = ((node, producing.request(one)),)
-    (answer,) = yield Ask(asked, producing.patience_ms, producing.version, answered=producing.acks != 0)
+    requests = ((node, producing.request(batch)),)
+    (response,) = yield Ask(requests, producing.patience_ms, producing.version, answered=producing.acks != 0)
     client.world.count("client operations")
-    if answer is None:
-        producing.complete("info", [one])
+    if response is None:
+        producing.complete("info", [batch])
         return False
-    told = words.produced(answer)
-    if told.error_code == 0:
+    result = words.produced(response)
+    if result.error_code == 0:
         committed = producing.acks == -1
-        one.base = told.base_offset
-        model.ack(place, one.base, one.texts, since=since, committed=committed, once=False)
+        batch.base = result.base_offset
+        model.ack(place, batch.base, batch.texts, since=since, committed=committed, once=False)
         # Under acks=1 the leader alone had it: a power cut may lose it.
-        one.base = one.base if committed else -1
-        producing.complete("ok" if committed else "info", [one])
+        batch.base = batch.base if committed else -1
+        producing.complete("ok" if committed else "info", [batch])
         return True
-    client.world.count(f"produce refused: {ErrorCode(told.error_code).name}")
+    client.world.count(f"produce refused: {ErrorCode(result.error_code).name}")
     client.guide.forget(place)
-    producing.complete("fail" if told.error_code in REFUSED_FOR_SURE else "info", [one])
+    producing.complete("fail" if result.error_code in REFUSED_FOR_SURE else "info", [batch])
     return False

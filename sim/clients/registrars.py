@@ -1,12 +1,14 @@
-"""A client that adds and removes voters, and replaces those that have lost their disks.
+"""This module simulates an admin client that adds and removes voters of the quorum, and replaces voters that have lost
+their disks.
 
-Knows: the directory id of each machine, and its own requests.  Does not know: which node leads.
-Invariant: whatever the outcome of unanswered requests, the live voters are a majority.  At the end every node votes.
+A change may take effect long after its request timed out. So until the last disk is lost (the option `free_ms`), only
+lost voters are removed. For the same reason, a voter whose addition was requested and whose disk is lost counts as one
+that may still be added.
 
-A change may take effect long after its request timed out.  So until the last disk is lost (`free_ms`), only lost voters
-are removed; and a requested voter whose disk is lost counts as one that may still be added.
+The client sends its requests to brokers, which forward them, or to the controllers (the option `direct`, KIP-919).
 
-It sends its requests to brokers, which forward them, or to the controllers (`direct`, KIP-919).
+Invariant: whatever the outcome of requests without a response, the live voters are a majority. At the end every node is
+a voter.
 """
 
 from collections.abc import Callable, Generator, Mapping
@@ -47,26 +49,27 @@ Voters = dict[int, bytes]
 
 
 class Registrar:
-    """`disks`: by name, which disk each machine has now."""
+    """This client changes the set of voters, and tracks the changes whose outcome is unknown."""
 
     def __init__(self, client: Client, disks: Callable[[], Mapping[str, bytes]]) -> None:
         self.client = client
         self.disks = disks
+        """Returns the current directory id of each machine, by its name."""
         self.ids = {name: number for number, name in enumerate(client.nodes, 1)}
         self.asked: dict[tuple[int, bytes], None] = {}
         """All voters whose addition was ever requested."""
         self.leader = ""
         """The reported leader, if the client talks to controllers directly."""
         self.doubts = 0
-        """Voters whose removal has an unknown outcome."""
+        """The number of removals of voters that were not confirmed, and may still take effect."""
 
     @property
     def living(self) -> Voters:
-        """All nodes with the disks that they have."""
+        """The current directory id of each node, by node id."""
         return {self.ids[name]: disk for name, disk in self.disks().items()}
 
     def answer_to(self, body: Any, timeout_ms: int) -> Generator[Wish, Any, Any]:
-        """The response, if one comes."""
+        """Send a request to a broker or, with `direct`, to a controller. Returns the response, or None if none came."""
         client = self.client
         if not client.plan.options["direct"]:
             return (yield from client.one(body, timeout_ms))
@@ -74,23 +77,23 @@ class Registrar:
         if not (yield from client.reached(node)):
             yield client.pause()
             return None
-        answer = yield from client.one(body, timeout_ms, at=node)
-        if answer is not None and answer.error_code != ErrorCode.NOT_LEADER_OR_FOLLOWER:
+        response = yield from client.one(body, timeout_ms, at=node)
+        if response is not None and response.error_code != ErrorCode.NOT_LEADER_OR_FOLLOWER:
             self.leader = node
-        return answer
+        return response
 
     def look(self) -> Generator[Wish, Any, Voters | None]:
         """The voters; None if no node reports them."""
-        answer = yield from self.answer_to(WHOLE, LOOK_MS)
-        part = None if answer is None or answer.error_code else answer.topics[0].partitions[0]
+        response = yield from self.answer_to(WHOLE, LOOK_MS)
+        part = None if response is None or response.error_code else response.topics[0].partitions[0]
         if part is not None and part.error_code:
             self.leader = dict(enumerate(self.client.nodes, 1)).get(part.leader_id, "")
         if part is None or part.error_code:
             return None
-        return {one.replica_id: bytes(one.replica_directory_id) for one in part.current_voters}
+        return {voter.replica_id: bytes(voter.replica_directory_id) for voter in part.current_voters}
 
     def change(self, voters: Voters) -> Generator[Wish, Any, None]:
-        """The next useful change, or else a harmless one."""
+        """Remove a lost voter, add a missing one, or else remove one that the quorum can spare."""
         living, rng = self.living, self.client.rng
         lost = [node for node, disk in voters.items() if living[node] != disk]
         missing = [node for node in living if node not in voters]
@@ -131,32 +134,33 @@ class Registrar:
         self.doubts += not sure
 
     def ask(self, request: Any, what: str, done: str) -> Generator[Wish, Any, bool]:
-        """Ask for a change, through whichever node is connected.  Whether it was made."""
+        """Request a change of the voters, and return whether it was confirmed. `what` describes the change, and `done`
+        names the counter of successes."""
         self.client.doing = what
-        answer = yield from self.answer_to(request, CHANGE_MS)
-        if answer is None:
+        response = yield from self.answer_to(request, CHANGE_MS)
+        if response is None:
             return False
-        self.client.world.count(done, answer.error_code == 0)
-        if answer.error_code and answer.error_code not in NOT_NOW:
-            why = f"{ErrorCode(answer.error_code).name} {answer.error_message}"
+        self.client.world.count(done, response.error_code == 0)
+        if response.error_code and response.error_code not in NOT_NOW:
+            why = f"{ErrorCode(response.error_code).name} {response.error_message}"
             raise Violation("VoterChangeGranted", f"{what}: {why}")
-        return bool(answer.error_code == 0)
+        return bool(response.error_code == 0)
 
 
 def registrar(client: Client, disks: Callable[[], Mapping[str, bytes]]) -> Program:
     """Describe the quorum `ops` times, mostly followed by a change; then make every node a voter."""
-    one = Registrar(client, disks)
+    admin = Registrar(client, disks)
     while client.more() and not client.final:
-        voters = yield from one.look()
+        voters = yield from admin.look()
         if voters is not None:
-            yield from one.change(voters)
+            yield from admin.change(voters)
         client.world.count("client operations")
         yield client.gap()
     while True:
-        voters = yield from one.look()
-        if voters == one.living:
+        voters = yield from admin.look()
+        if voters == admin.living:
             return
         if voters is not None:
-            yield from one.change(voters)
+            yield from admin.change(voters)
         client.doing = f"waiting for all nodes to vote: {sorted(voters or ())} do"
         yield client.pause()

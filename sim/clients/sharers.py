@@ -1,7 +1,11 @@
-"""Members of a share group (KIP-932): they fetch, accept, release, reject and renew records, stall, and crash.
+"""This module simulates members of a share group (KIP-932). They fetch records, accept, release, reject and renew them,
+stall, and crash.
 
-Knows: heartbeats, share sessions, and its own records.  Does not know: other members; `history.shares` judges them all.
-Invariant: every acquired offset has its record in the response.  A member acknowledges only what it was given.
+A member tracks only its own heartbeats, share sessions and records. The checker `history.shares` judges all members
+together.
+
+Invariant: every acquired offset has its record in the response. A member acknowledges only records that it has
+acquired.
 """
 
 from collections.abc import Callable, Generator
@@ -20,6 +24,7 @@ from odradek.sim.world.chance import between, chosen
 
 GROUP: Final = "queue"
 LETTERS: Final = "dlq.queue"
+"""The dead-letter topic of the group."""
 
 KINDS: Final = {"accept": 1, "release": 2, "reject": 3, "renew": 4}
 NO_SESSION: Final = (ErrorCode.SHARE_SESSION_NOT_FOUND, ErrorCode.INVALID_SHARE_SESSION_EPOCH)
@@ -34,7 +39,8 @@ Acks = dict[Place, dict[int, str]]
 
 
 class SharedQueue:
-    """What the members of one run have in common.  `accepted` is told of each acceptance that was answered."""
+    """This is the state that all share group members of one run have in common. Its methods are the programs of the
+    clients."""
 
     def __init__(self, places: list[Place], limit: int, settings: dict[str, str]) -> None:
         self.places = places
@@ -43,7 +49,8 @@ class SharedQueue:
         self.settings = settings
         self.unaware: list[str] | None = None
         """The brokers that have not shown the group's settings yet; None before these are set."""
-        self.accepted: Callable[[Place, list[int]], None] = lambda place, offsets: None
+        self.accepted: Callable[[Place, list[int]], None] = lambda partition, offsets: None
+        """Called with the partition and the offsets whenever a broker has confirmed that records were accepted."""
 
     def configured(self, client: Client) -> Act:
         """Wait until every broker that runs knows the settings of the group."""
@@ -54,18 +61,20 @@ class SharedQueue:
         )
         client.doing = "setting the settings of the share group"
         while self.unaware is None:
-            answer = yield from client.one(configs.IncrementalAlterConfigsRequest(resources=(resource,)))
-            if answer is None or answer.responses[0].error_code:
+            response = yield from client.one(configs.IncrementalAlterConfigsRequest(resources=(resource,)))
+            if response is None or response.responses[0].error_code:
                 yield client.pause()
             elif self.unaware is None:
                 self.unaware = list(client.nodes)
-        asked = (configs.DescribeConfigsResource(resource_type=32, resource_name=GROUP, configuration_keys=None),)
+        resources = (configs.DescribeConfigsResource(resource_type=32, resource_name=GROUP, configuration_keys=None),)
         while self.unaware:
             node = chosen(client.rng, self.unaware)
             knows = client.final
             if (yield from client.reached(node)):
-                answer = yield from client.one(configs.DescribeConfigsRequest(resources=asked), at=node)
-                shown = {} if answer is None else {it.name: it.value for it in answer.results[0].configs}
+                response = yield from client.one(configs.DescribeConfigsRequest(resources=resources), at=node)
+                shown = (
+                    {} if response is None else {config.name: config.value for config in response.results[0].configs}
+                )
                 knows = self.settings.items() <= shown.items()
             if knows:
                 self.unaware = [other for other in self.unaware if other != node]
@@ -73,41 +82,41 @@ class SharedQueue:
                 yield client.pause()
 
     def member(self, client: Client) -> Program:
-        """A member that is started again whenever it has crashed."""
+        """Run a member, and start it again whenever it has crashed."""
         yield from self.configured(client)
-        one = Sharer(client, self)
+        sharer = Sharer(client, self)
         while client.more():
-            yield from one.work()
+            yield from sharer.work()
             client.world.count("client operations")
-            if one.happens("crashes"):
+            if sharer.happens("crashes"):
                 client.hang_up()
-                one = Sharer(client, self)
-            elif one.happens("stalls"):
+                sharer = Sharer(client, self)
+            elif sharer.happens("stalls"):
                 yield Sleep(between(client.rng, 1000, 4000))
             yield client.gap()
 
     def opener(self, client: Client) -> Program:
         """Wait for an assignment.  Then `__share_group_state` exists, which needs all its brokers."""
         yield from self.configured(client)
-        one = Sharer(client, self)
-        while not one.assigned:
-            yield from one.beat()
+        sharer = Sharer(client, self)
+        while not sharer.assigned:
+            yield from sharer.beat()
             yield client.pause()
 
     def drainer(self, client: Client, ms_max: int | None = None) -> Program:
-        """Accept what is left, until no partition lags; then read the dead letters.  After `ms_max` it leaves the rest
-        to the next one."""
+        """Accept the remaining records until no partition has a lag, then read the dead-letter topic. After `ms_max` it
+        stops, and leaves the remaining records to the next drainer."""
         if self.drained:
             return
         client.final, began = True, client.world.now
         yield from self.configured(client)
-        one = Sharer(client, self)
+        sharer = Sharer(client, self)
         while (starts := (yield from self._starts(client))) is None:
             for _ in range(20):
                 if ms_max is not None and client.world.now - began > ms_max * MS:
                     return
-                yield from one.work()
-                if not any(offsets for held in one.held.values() for offsets in held.values()):
+                yield from sharer.work()
+                if not any(offsets for held in sharer.held.values() for offsets in held.values()):
                     break
         self.drained = True
         letters = (yield from self._letters(client)) if LETTERS in self.settings.values() else None
@@ -118,37 +127,38 @@ class SharedQueue:
 
     def _starts(self, client: Client) -> Generator[Wish, Any, dict[str, int] | None]:
         node = yield from client.coordinator(GROUP)
-        asked = (share_offsets.DescribeShareGroupOffsetsRequestGroup(group_id=GROUP),)
-        answer = yield from client.one(share_offsets.DescribeShareGroupOffsetsRequest(groups=asked), at=node)
-        topics = () if answer is None else answer.groups[0].topics
+        groups = (share_offsets.DescribeShareGroupOffsetsRequestGroup(group_id=GROUP),)
+        response = yield from client.one(share_offsets.DescribeShareGroupOffsetsRequest(groups=groups), at=node)
+        topics = () if response is None else response.groups[0].topics
         shown = {(topic.topic_name, it.partition_index): it for topic in topics for it in topic.partitions}
-        if any(place not in shown or shown[place].error_code or shown[place].lag for place in self.places):
+        if any(
+            partition not in shown or shown[partition].error_code or shown[partition].lag for partition in self.places
+        ):
             return None
-        return {str(client.history.key(*place)): shown[place].start_offset for place in self.places}
+        return {str(client.history.key(*partition)): shown[partition].start_offset for partition in self.places}
 
     def _letters(self, client: Client) -> Generator[Wish, Any, dict[str, list[int]]]:
-        found: dict[str, list[int]] = {}
+        dead_letters: dict[str, list[int]] = {}
         offset = 0
         while True:
             node = yield from client.leader((LETTERS, 0))
-            asked = (FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=1 << 20),)
-            request = FetchRequest(max_bytes=1 << 20, topics=(FetchTopic(topic=LETTERS, partitions=asked),))
-            answer = yield from client.one(request, version=words.BY_NAME, at=node)
-            if answer is None or (data := answer.responses[0].partitions[0]).error_code:
+            partitions = (FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=1 << 20),)
+            request = FetchRequest(max_bytes=1 << 20, topics=(FetchTopic(topic=LETTERS, partitions=partitions),))
+            response = yield from client.one(request, version=words.BY_NAME, at=node)
+            if response is None or (data := response.responses[0].partitions[0]).error_code:
                 client.guide.forget((LETTERS, 0))
                 yield client.pause()
                 continue
             for record, _ in words.fetched(data.records, offset):
                 topic, index, at = [(value or b"").decode() for _, value in record.headers[:3]]
-                found.setdefault(str(client.history.key(topic, int(index))), []).append(int(at))
+                dead_letters.setdefault(str(client.history.key(topic, int(index))), []).append(int(at))
                 offset = record.offset + 1
             if offset >= data.high_watermark:
-                return found
+                return dead_letters
 
 
 class Sharer:
-    """One process.  `sessions`: by node, the connection of its share session, the next epoch, and its partitions.
-    `held`: by node, the records that it has not acknowledged."""
+    """This is one member of the share group, from the start of its process to its crash."""
 
     def __init__(self, client: Client, queue: SharedQueue) -> None:
         self.client = client
@@ -157,14 +167,16 @@ class Sharer:
         self.epoch = self.beat_at = 0
         self.assigned: list[Place] = []
         self.sessions: dict[str, tuple[object, int, list[Place]]] = {}
+        """For each node: the connection of the share session, the next session epoch, and the session's partitions."""
         self.held: dict[str, dict[Place, dict[int, None]]] = {}
+        """For each node and partition, the offsets that the member has acquired and not yet acknowledged."""
 
     def happens(self, mishap: str) -> bool:
-        """Nothing happens to it after the faults."""
+        """Draw whether the mishap with this option name happens now. No mishap happens after the faults have ended."""
         return not self.client.final and self.client.rng.random() < self.client.plan.options[mishap]
 
     def work(self) -> Act:
-        """A heartbeat if it is due, and one request to the leader of one of its partitions."""
+        """Send a heartbeat if one is due, and then one request to the leader of an assigned partition."""
         client = self.client
         if client.world.now >= self.beat_at or not self.assigned:
             yield from self.beat()
@@ -172,12 +184,16 @@ class Sharer:
             yield client.pause()
             return
         node = yield from client.leader(chosen(client.rng, self.assigned))
-        places = [place for place in self.assigned if (lead := client.guide.leads.get(place)) and lead.node == node]
+        places = [
+            partition
+            for partition in self.assigned
+            if (lead := client.guide.leads.get(partition)) and lead.node == node
+        ]
         client.doing = f"fetching {places} from {node} for its share group"
         yield from self._exchange(node, places)
 
     def beat(self) -> Act:
-        """One heartbeat."""
+        """Send one heartbeat, and apply the response."""
         client, topic = self.client, self.queue.places[0][0]
         node = yield from client.coordinator(GROUP)
         client.doing = "sending a heartbeat to its share group"
@@ -185,31 +201,34 @@ class Sharer:
         request = wire.ShareGroupHeartbeatRequest(
             group_id=GROUP, member_id=self.id, member_epoch=self.epoch, subscribed_topic_names=names
         )
-        answer = yield from client.one(request, at=node)
-        if answer is None or answer.error_code in ELSEWHERE:
+        response = yield from client.one(request, at=node)
+        if response is None or response.error_code in ELSEWHERE:
             client.coordinators.pop(GROUP, None)
-        elif answer.error_code in JOIN_AGAIN:
+        elif response.error_code in JOIN_AGAIN:
             self.epoch, self.assigned = 0, []
-        elif not answer.error_code:
-            self.epoch, self.beat_at = answer.member_epoch, client.world.now + answer.heartbeat_interval_ms * MS
-            if answer.assignment is not None:
-                self.assigned = [(topic, index) for it in answer.assignment.topic_partitions for index in it.partitions]
+        elif not response.error_code:
+            self.epoch, self.beat_at = response.member_epoch, client.world.now + response.heartbeat_interval_ms * MS
+            if response.assignment is not None:
+                self.assigned = [
+                    (topic, index) for it in response.assignment.topic_partitions for index in it.partitions
+                ]
             elif names is not None:
                 raise Violation("GroupAnswers", f"{self.id} sent a full heartbeat, and got no assignment")
         else:
-            _expect(answer.error_code, "ShareGroupHeartbeat")
+            _expect(response.error_code, "ShareGroupHeartbeat")
 
     def _decide(self, node: str, renews: bool) -> Acks:
-        """What it says about the records that it has; about some it says nothing yet."""
+        """Choose an acknowledgement for the records acquired from a node. The member keeps some records for later, and
+        renews their locks if `renews` is set."""
         acks: Acks = {}
-        for place, offsets in self.held.get(node, {}).items():
+        for partition, offsets in self.held.get(node, {}).items():
             for offset in sorted(offsets):
                 kind = "release" if self.happens("releases") else "reject" if self.happens("rejects") else "accept"
                 if not self.happens("keeps"):
-                    acks.setdefault(place, {})[offset] = kind
+                    acks.setdefault(partition, {})[offset] = kind
                     del offsets[offset]
                 elif renews:
-                    acks.setdefault(place, {})[offset] = "renew"
+                    acks.setdefault(partition, {})[offset] = "renew"
         return acks
 
     def _exchange(self, node: str, places: list[Place]) -> Act:
@@ -222,36 +241,36 @@ class Sharer:
         acks = self._decide(node, renews=not fetches) if epoch else {}
         request = self._request(-1 if closes else epoch, acks, places if fetches else None, wanted)
 
-        poll, asked = client.history.process(), {place: client.history.process() for place in acks}
-        for place, process in asked.items():
-            said = [[offset, kind] for offset, kind in acks[place].items() if kind != "renew"]
-            self._note("invoke", process, "share-ack", {str(client.history.key(*place)): said})
+        poll, ack_processes = client.history.process(), {place: client.history.process() for place in acks}
+        for place, process in ack_processes.items():
+            acknowledged = [[offset, kind] for offset, kind in acks[place].items() if kind != "renew"]
+            self._note("invoke", process, "share-ack", {str(client.history.key(*place)): acknowledged})
         if fetches:
             self._note("invoke", poll, "share-poll", None)
-        answer = yield from client.one(request, at=node)
-        refused = answer is not None and answer.error_code
+        response = yield from client.one(request, at=node)
+        refused = response is not None and response.error_code
         results = (
             {}
-            if answer is None
+            if response is None
             else {
                 (client.guide.names[bytes(topic.topic_id)], it.partition_index): it
-                for topic in answer.responses
+                for topic in response.responses
                 for it in topic.partitions
             }
         )
-        for place, process in asked.items():
+        for place, process in ack_processes.items():
             self._note(
                 "fail" if refused else self._outcome(place, acks[place], results.get(place)), process, "share-ack", None
             )
         if fetches:
-            got = self._take(node, results)
-            self._note("info" if answer is None else "ok", poll, "share-poll", got)
+            acquired = self._take(node, results)
+            self._note("info" if response is None else "ok", poll, "share-poll", acquired)
 
         if refused and refused not in NO_SESSION:
             _expect(refused, type(request).__name__)
-        if answer is not None and not refused and not closes:
+        if response is not None and not refused and not closes:
             self.sessions[node] = (channel, epoch + 1, places if fetches else wanted)
-        for place in places if answer is None else [place for place, it in results.items() if it.error_code]:
+        for place in places if response is None else [place for place, it in results.items() if it.error_code]:
             client.guide.forget(place)
 
     def _request(self, epoch: int, acks: Acks, places: list[Place] | None, wanted: list[Place]) -> Any:
@@ -265,13 +284,13 @@ class Sharer:
             return wire.ShareAcknowledgeRequest(is_renew_ack=True, topics=(topic,), **ids)
         named = [
             wire.FetchPartition(
-                partition_index=place[1],
-                acknowledgement_batches=_batches(wire.ShareFetchRequestAcknowledgementBatch, acks.get(place, {})),
+                partition_index=partition[1],
+                acknowledgement_batches=_batches(wire.ShareFetchRequestAcknowledgementBatch, acks.get(partition, {})),
             )
-            for place in sorted({*acks, *places})
-            if place in acks or place not in wanted
+            for partition in sorted({*acks, *places})
+            if partition in acks or partition not in wanted
         ]
-        forgotten = tuple([place[1] for place in sorted({*acks, *wanted}) if place not in places])
+        forgotten = tuple([partition[1] for partition in sorted({*acks, *wanted}) if partition not in places])
         return wire.ShareFetchRequest(
             max_wait_ms=50 if client.final else chosen(rng, (0, 100, 500)),
             min_bytes=chosen(rng, (1, 1, 400)),
@@ -299,8 +318,8 @@ class Sharer:
         return "info"
 
     def _take(self, node: str, results: dict[Place, Any]) -> dict[str, list[list[int]]]:
-        got = {}
-        for place, data in results.items():
+        acquired = {}
+        for partition, data in results.items():
             _expect(data.error_code, "ShareFetch")
             pairs = [
                 [at, it.delivery_count]
@@ -309,11 +328,11 @@ class Sharer:
             ]
             present = {record.offset for record, _ in words.fetched(data.records, 0)}
             if missing := [offset for offset, _ in pairs if offset not in present]:
-                raise Violation("AcquiredIsSent", f"{self.id} acquired {missing} of {place} without their records")
-            self.held[node].setdefault(place, {}).update(dict.fromkeys([offset for offset, _ in pairs]))
+                raise Violation("AcquiredIsSent", f"{self.id} acquired {missing} of {partition} without their records")
+            self.held[node].setdefault(partition, {}).update(dict.fromkeys([offset for offset, _ in pairs]))
             self.client.world.count(AGAIN, sum([count > 1 for _, count in pairs]))
-            got[str(self.client.history.key(*place))] = pairs
-        return got
+            acquired[str(self.client.history.key(*partition))] = pairs
+        return acquired
 
     def _note(self, kind: str, process: int, f: str, value: Any) -> None:
         self.client.history.add(kind, process, f, value, group=GROUP, member=self.id)

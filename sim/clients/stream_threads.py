@@ -1,7 +1,9 @@
-"""A thread of Kafka Streams, as a member of a streams group (KIP-1071).
+"""This module simulates a thread of Kafka Streams as a member of a streams group (KIP-1071).
 
-Knows: the topology, and the fields of the heartbeat.  Does not know: faults and commits (`migrants.EpochProcess`).
-Invariant: a subtopology has one source topic, and its name.  So a task is a partition of that topic.
+It defines the topology and the heartbeats. Mishaps and commits are inherited from `migrants.EpochProcess`.
+
+Invariant: each subtopology has one source topic, and is named after it. So a task can be represented as a partition of
+that topic.
 """
 
 from collections.abc import Iterable
@@ -43,11 +45,12 @@ def _task_ids(tasks: list[Place]) -> tuple[StreamsGroupHeartbeatRequestTaskIds, 
 
 
 def _tasks(task_ids: Iterable[Any]) -> list[Place]:
-    return [(it.subtopology_id, index) for it in task_ids for index in it.partitions]
+    return [(entry.subtopology_id, index) for entry in task_ids for index in entry.partitions]
 
 
 class StreamThread(EpochProcess):
-    """`held` and `assigned` are its active tasks.  It gives up standby tasks as slowly as active ones."""
+    """This is one member of a streams group. The inherited `held` and `assigned` are its active tasks. It gives up
+    standby tasks as slowly as active ones."""
 
     group = GROUP
     heartbeat_version = 0
@@ -64,11 +67,11 @@ class StreamThread(EpochProcess):
 
     def _request(self) -> StreamsGroupHeartbeatRequest:
         tasks = {"active_tasks": _task_ids(self.held), "standby_tasks": _task_ids(self.standbys), "warmup_tasks": ()}
-        news: dict[str, Any] = {} if self.sent == tasks else dict(tasks)
+        changed: dict[str, Any] = {} if self.sent == tasks else dict(tasks)
         if not self.sent or not self.epoch:
-            news |= tasks | {"rebalance_timeout_ms": self.rebalance_ms, "process_id": self.process_id}
+            changed |= tasks | {"rebalance_timeout_ms": self.rebalance_ms, "process_id": self.process_id}
         self.sent = tasks
-        return self._from(self.epoch, topology=None if self.epoch else TOPOLOGY, **news)
+        return self._from(self.epoch, topology=None if self.epoch else TOPOLOGY, **changed)
 
     def _from(self, epoch: int, **fields: Any) -> StreamsGroupHeartbeatRequest:
         return StreamsGroupHeartbeatRequest(
@@ -92,5 +95,5 @@ class StreamThread(EpochProcess):
 
 
 def stream_thread(client: Client, holders: Holders) -> Program:
-    """A thread that is started again whenever it has stopped."""
+    """Run a stream thread, and start it again whenever it has stopped."""
     return processes(client, holders, SOURCES, lambda: StreamThread(client, holders))

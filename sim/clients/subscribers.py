@@ -1,7 +1,8 @@
-"""Scenes in groups of their own: what members must be given, and which of their requests must be refused.
+"""This module has scripted scenes for the group protocols. They check what members must be assigned, and which of their
+requests must be rejected.
 
-Knows: the topics that the coordinator's node shows to it.  Does not know: the state of a coordinator.
-Invariant: an attempt has a new group and one node, and ends at the first error.  So it knows all members of its group.
+Invariant: each attempt at a scene uses a new group and one node, and ends at the first error. So the client knows all
+members of the group.
 """
 
 import json
@@ -31,7 +32,7 @@ LATE_TOPIC: Final = "subscribed-before"
 BEAT_MS: Final = 400
 SESSION_MS: Final = 1000
 FORGOTTEN_MS: Final = SESSION_MS + 7000
-"""A node may pause for six seconds."""
+"""The time after which an unused member id must have expired. It allows for a node that pauses for six seconds."""
 FINAL_ATTEMPTS: Final = 2
 BATCHED_LEAVE_SINCE: Final = 3
 NEVER: Final = frozenset({one.code for one in malformed.MALFORMED})
@@ -42,7 +43,8 @@ Partitions = list[tuple[bytes, int]]
 
 
 class Subscriber:
-    """A member of KIP-848 that gives up partitions at once.  In version 0 the coordinator makes its id."""
+    """This is a member of a KIP-848 group that gives up revoked partitions at once. In version 0 of the heartbeat, the
+    coordinator generates its member id."""
 
     def __init__(self, group: str, name: str, version: int, **subscription: Any) -> None:
         self.version = version
@@ -51,7 +53,7 @@ class Subscriber:
         self.previous_epoch = 0
 
     def take(self, told: Any) -> None:
-        """Follow a response.  Each request says everything, so each response has the assignment."""
+        """Apply a heartbeat response. Each request has all fields, so each response must have the assignment."""
         request = self.request
         if told.assignment is None:
             raise Violation("GroupAnswers", f"{request.group_id}: a full heartbeat got no assignment")
@@ -64,8 +66,8 @@ class Subscriber:
 
 
 class Scenes:
-    """A scene that waits for an assignment goes on for as long as its heartbeats succeed, so a wrong assignment breaks
-    `EveryoneFinishes`."""
+    """This class plays the scenes for one client. A scene that waits for an assignment continues as long as its
+    heartbeats succeed, so a wrong assignment violates the rule `EveryoneFinishes`."""
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -95,37 +97,39 @@ class Scenes:
 
     def _ask(self, body: Any, version: int | None = None) -> Answer:
         client = self.client
-        told = (
+        response = (
             (yield from client.one(body, 10_000, version, self.node))
             if (yield from client.reached(self.node))
             else None
         )
-        if told is None or codes(told) & RETRIABLE:
+        if response is None or codes(response) & RETRIABLE:
             raise SceneOver
-        return told
+        return response
 
     def _done(self, body: Any, version: int | None = None) -> Answer:
-        told = yield from self._ask(body, version)
-        if wrong := sorted(codes(told) & NEVER):
+        response = yield from self._ask(body, version)
+        if wrong := sorted(codes(response) & NEVER):
             raise Violation("GroupAnswers", f"{ErrorCode(wrong[0]).name} for {body}")
-        if codes(told):
+        if codes(response):
             raise SceneOver
-        return told
+        return response
 
     def _refused(self, rule: str, why: str, body: Any, version: int | None = None) -> Program:
         if not codes((yield from self._ask(body, version))):
             raise Violation(rule, f"{self.group}: {type(body).__name__} succeeded {why}")
 
     def _shown(self, names: Sequence[str]) -> Generator[Wish, Any, dict[str, Partitions]]:
-        """Those of these topics that the node knows, and that the client may describe."""
+        """Return the partitions of those named topics that the node knows and that the client may describe."""
         client, topics = self.client, tuple(MetadataRequestTopic(name=name) for name in names)
         if not (yield from client.reached(self.node)):
             raise SceneOver
-        told = yield from client.one(MetadataRequest(topics=topics, allow_auto_topic_creation=False), at=self.node)
-        if told is None:
+        response = yield from client.one(MetadataRequest(topics=topics, allow_auto_topic_creation=False), at=self.node)
+        if response is None:
             raise SceneOver
-        known = [topic for topic in told.topics if topic.partitions]
-        return {it.name: [(bytes(it.topic_id), one.partition_index) for one in it.partitions] for it in known}
+        known = [topic for topic in response.topics if topic.partitions]
+        return {
+            it.name: [(bytes(it.topic_id), partition.partition_index) for partition in it.partitions] for it in known
+        }
 
     # Assignments -------------------------------------------------------------------------------------------------
 
@@ -138,7 +142,10 @@ class Scenes:
             for member in members:
                 member.take((yield from self._done(member.request, member.version)))
             shown = yield from self._shown(names)
-            held, sizes = sorted([it for one in members for it in one.held]), [len(one.held) for one in members]
+            held, sizes = (
+                sorted([it for subscriber in members for it in subscriber.held]),
+                [len(subscriber.held) for subscriber in members],
+            )
             whole = held == sorted([it for those in shown.values() for it in those])
             if whole and max(sizes) - min(sizes) <= 1:
                 return
@@ -156,8 +163,8 @@ class Scenes:
         names = (self.topics[0], LATE_TOPIC)
         member = self._subscriber("a", names)
         yield from self._settle([member], names)
-        told = yield from self._ask(creation(self.client, TopicPlan(name=LATE_TOPIC, partitions=1, config={})))
-        if codes(told):
+        response = yield from self._ask(creation(self.client, TopicPlan(name=LATE_TOPIC, partitions=1, config={})))
+        if codes(response):
             return
         while LATE_TOPIC not in (shown := (yield from self._shown(names))):
             yield Sleep(BEAT_MS)
@@ -178,13 +185,14 @@ class Scenes:
             yield from self._refused("MemberEpochFence", "in the previous epoch, with lost partitions", request)
 
     def _explained(self, member: Subscriber) -> Program:
-        """A history that begins with the join of the only member shows what it reads, and why the rest stands still."""
+        """Check the group's history, if it begins with the join of the only member: it must show which partitions the
+        member reads, and why the other partitions are not read."""
         self.client.client_id = HISTORY_QUERY
         try:
-            told = yield from self._done(DescribeGroupsRequest(groups=(self.group,)))
+            response = yield from self._done(DescribeGroupsRequest(groups=(self.group,)))
         finally:
             self.client.client_id = self.client.name
-        history = json.loads(bytes(told.groups[0].members[0].member_metadata))
+        history = json.loads(bytes(response.groups[0].members[0].member_metadata))
         texts = [text for _, text, _ in history["events"]]
         if events.JOINED not in texts or history["dropped"] or set(texts) & set(events.REMOVALS):
             return
@@ -206,11 +214,11 @@ class Scenes:
         request = first_heartbeat(STREAMS, self.group, {"topology": malformed.topology(*self.topics)})
         held: list[int] = []
         while True:
-            told = yield from self._done(request)
-            if told.active_tasks is not None:
-                held = sorted([index for it in told.active_tasks for index in it.partitions])
+            response = yield from self._done(request)
+            if response.active_tasks is not None:
+                held = sorted([index for it in response.active_tasks for index in it.partitions])
             owned = (StreamsGroupHeartbeatRequestTaskIds(subtopology_id="0", partitions=tuple(held)),)
-            request.member_epoch, request.topology, request.active_tasks = told.member_epoch, None, owned
+            request.member_epoch, request.topology, request.active_tasks = response.member_epoch, None, owned
             shown = yield from self._shown(self.topics)
             if len(shown) < len(self.topics) or held == list(range(max(map(len, shown.values())))):
                 return
@@ -226,12 +234,14 @@ class Scenes:
         return self.rejected([*rng.sample(malformed.MALFORMED, 8), *large])
 
     def rejected(self, requests: Sequence[malformed.Malformed]) -> Program:
-        """Each of these gets its error."""
-        for one in requests:
-            told = yield from self._ask(first_heartbeat(one.kind, self.group, one.fields))
-            if told.error_code != one.code:
-                what = f"{one.kind.__name__} with {str(one.fields)[:200]}"
-                raise Violation("GroupAnswers", f"{ErrorCode(told.error_code).name}, not {one.code.name}, for {what}")
+        """Send each malformed heartbeat, and check that it gets its expected error."""
+        for heartbeat in requests:
+            response = yield from self._ask(first_heartbeat(heartbeat.kind, self.group, heartbeat.fields))
+            if response.error_code != heartbeat.code:
+                what = f"{heartbeat.kind.__name__} with {str(heartbeat.fields)[:200]}"
+                raise Violation(
+                    "GroupAnswers", f"{ErrorCode(response.error_code).name}, not {heartbeat.code.name}, for {what}"
+                )
 
     def _classic_id(self, session_ms: int) -> Generator[Wish, Any, membership.JoinGroupRequest]:
         """Ask for a member id; returns the request that joins with it."""
@@ -242,10 +252,10 @@ class Scenes:
             protocol_type="consumer",
             protocols=(membership.JoinGroupRequestProtocol(name="range", metadata=words.subscription(self.topics)),),
         )
-        told = yield from self._ask(request)
-        if told.error_code != ErrorCode.MEMBER_ID_REQUIRED:
+        response = yield from self._ask(request)
+        if response.error_code != ErrorCode.MEMBER_ID_REQUIRED:
             raise SceneOver
-        request.member_id = told.member_id
+        request.member_id = response.member_id
         return request
 
     def unused_id(self) -> Program:
@@ -270,8 +280,8 @@ class Scenes:
         version, listed = between(self.client.rng, 0, 5), (membership.MemberIdentity(member_id=joined.member_id),)
         leaving = who if version < BATCHED_LEAVE_SINCE else {"group_id": self.group, "members": listed}
         yield from self._done(membership.LeaveGroupRequest(**leaving), version)
-        told = yield from self._ask(membership.HeartbeatRequest(**who, generation_id=joined.generation_id))
+        response = yield from self._ask(membership.HeartbeatRequest(**who, generation_id=joined.generation_id))
         # A classic group answers before it has stored the change.
         yield from self._done(other.request, other.version)
-        if told.error_code != ErrorCode.UNKNOWN_MEMBER_ID:
+        if response.error_code != ErrorCode.UNKNOWN_MEMBER_ID:
             raise Violation("GroupAnswers", f"{self.group} still has a member after its LeaveGroup v{version}")

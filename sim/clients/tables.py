@@ -1,7 +1,9 @@
-"""Clients of compacted topics: writers of a few keys, readers that jump about, and an admin that changes the policy.
+"""This module simulates the clients of compacted topics: writers of a few keys, readers that seek to random offsets,
+and an admin that changes the cleanup policy.
 
-Knows: the protocol.  Does not know: what compaction has removed; the history checker judges what was read.
-Invariant: every record names itself in a header, so that a tombstone can be told from any other.
+The clients cannot tell what compaction may have removed, so the history checker judges whether a read skipped too much.
+
+Invariant: every record has a unique name in a header, so that even a tombstone can be identified.
 """
 
 from collections.abc import Generator, Sequence
@@ -25,22 +27,23 @@ TABLE: Final = ("table", 0)
 """No fault within the budget may lose a record of this partition."""
 
 WINDOW: Final = ("window", 0)
-"""This one has retention too, and any durability."""
+"""The topic of this partition also has retention, and may have any durability."""
 
 PATIENCE_MS: Final = 3000
 
 
 class Tables:
-    """The programs of one run.  `beyond`: records may be lost, so none is reported to the history."""
+    """This class holds the programs and the shared state of the clients of compacted topics in one run."""
 
     def __init__(self, beyond: bool) -> None:
         self.beyond = beyond
+        """Whether the faults exceed the budget. Records may then be lost, so none is reported to the history."""
         self.sent: dict[str, Record] = {}
         self.end = 0
-        """Of the acknowledged records of TABLE."""
+        """The offset after the last acknowledged record of `TABLE`."""
 
     def writer(self, client: Client) -> Program:
-        """Sends each batch once."""
+        """Run a producer that sends each batch once."""
         while client.more():
             yield client.gap()
             place, process = chosen(client.rng, (TABLE, WINDOW)), client.history.process()
@@ -49,14 +52,14 @@ class Tables:
             self._completed(client, place, process, records, base)
 
     def duties(self, client: Client) -> Program:
-        """An idempotent producer.  It sometimes repeats a batch much later, when compaction may have emptied it."""
+        """Run an idempotent producer. It sometimes repeats a batch much later, when compaction may have emptied it."""
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0)
-        while (answer := (yield from client.one(request, PATIENCE_MS, 5))) is None or answer.error_code:
+        while (response := (yield from client.one(request, PATIENCE_MS, 5))) is None or response.error_code:
             yield client.pause()
         process, sequence = client.history.process(), 0
         while client.more():
             yield client.gap()
-            own = {"producer_id": answer.producer_id, "producer_epoch": 0, "base_sequence": sequence}
+            own = {"producer_id": response.producer_id, "producer_epoch": 0, "base_sequence": sequence}
             records, batch = self._batch(client, TABLE, process, **own)
             sequence += len(records)
             while (base := (yield from self._produce(client, TABLE, batch))) is None:
@@ -78,19 +81,24 @@ class Tables:
             self.sent[name] = Record(index, time_ms, key, value, ((b"name", name.encode()),))
             records.append(self.sent[name])
         sends = [
-            ["send", client.history.key(*place), _name(one), {"key": repr(one.key), "tombstone": one.value is None}]
-            for one in records
+            [
+                "send",
+                client.history.key(*place),
+                _name(record),
+                {"key": repr(record.key), "tombstone": record.value is None},
+            ]
+            for record in records
         ]
         self._record(client, place, "invoke", process, "send", sends)
         return records, bytes(build(records, compression=options["codec"], **more))
 
     def _produce(self, client: Client, place: Place, batch: bytes) -> Generator[Wish, Any, int | None]:
         node = yield from client.leader(place)
-        answer = yield from client.one(words.produce(place, batch, -1), PATIENCE_MS, words.BY_NAME, node)
-        code = ErrorCode.REQUEST_TIMED_OUT if answer is None else words.produced(answer).error_code
+        response = yield from client.one(words.produce(place, batch, -1), PATIENCE_MS, words.BY_NAME, node)
+        code = ErrorCode.REQUEST_TIMED_OUT if response is None else words.produced(response).error_code
         client.doing = f"writing to {place}: {ErrorCode(code).name}"
         if not code:
-            return int(words.produced(answer).base_offset)
+            return int(words.produced(response).base_offset)
         if code not in RETRIABLE and not self.beyond:
             raise Violation("RetryIsAnswered", f"{client.name} {client.doing}")
         client.guide.forget(place)
@@ -102,7 +110,7 @@ class Tables:
             return
         if place == TABLE:
             self.end = max(self.end, base + len(records))
-        sends = [["send", client.history.key(*place), [base + one.offset, _name(one)]] for one in records]
+        sends = [["send", client.history.key(*place), [base + record.offset, _name(record)]] for record in records]
         self._record(client, place, "ok", process, "send", sends)
 
     def reader(self, client: Client) -> Program:
@@ -145,28 +153,30 @@ class Tables:
         """Returns the offset after the last record, and the high watermark."""
         self._record(client, place, "invoke", process, "poll", [["poll"]])
         request = words.fetch([(place, words.Stand(offset))], words.Wants(100, 1, size))
-        answer = yield from client.one(request, PATIENCE_MS, words.BY_NAME, node)
-        part = answer.responses[0].partitions[0] if answer is not None and answer.responses else None
+        response = yield from client.one(request, PATIENCE_MS, words.BY_NAME, node)
+        part = response.responses[0].partitions[0] if response is not None and response.responses else None
         served = part is not None and not part.error_code
-        found = self._checked(place, bytes(part.records), offset) if part is not None and served else []
-        read = {str(client.history.key(*place)): [[one.offset, _name(one)] for one in found]}
+        records = self._checked(place, bytes(part.records), offset) if part is not None and served else []
+        read = {str(client.history.key(*place)): [[record.offset, _name(record)] for record in records]}
         self._record(client, place, "ok", process, "poll", [["poll", read]])
-        client.world.count("reads that began at a removed record", bool(found) and found[0].offset > offset)
-        return (found[-1].offset + 1 if found else offset), (part.high_watermark if part is not None and served else -1)
+        client.world.count("reads that began at a removed record", bool(records) and records[0].offset > offset)
+        return (records[-1].offset + 1 if records else offset), (
+            part.high_watermark if part is not None and served else -1
+        )
 
     def _checked(self, place: Place, data: bytes, offset: int) -> list[Record]:
         try:
-            found = [record for record, _ in words.fetched(data, offset)]
+            records = [record for record, _ in words.fetched(data, offset)]
         except words.Torn as torn:
             if self.beyond:
                 return []
             raise Violation("NeverWrongData", f"{place}: {torn}") from None
-        for one in found:
+        for one in records:
             if one[1:] != self.sent[_name(one)][1:]:
                 raise Violation("NeverWrongData", f"{place} has {one}, sent was {self.sent[_name(one)]}")
-        if found and not all(header.count for _, header in scan(data)):
+        if records and not all(header.count for _, header in scan(data)):
             raise Violation("NoEmptyBatchForConsumers", f"{place} from offset {offset}")
-        return found
+        return records
 
     def _record(self, client: Client, place: Place, kind: str, process: int, f: str, value: Any) -> None:
         if place == TABLE and not self.beyond:

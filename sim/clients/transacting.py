@@ -1,12 +1,16 @@
-"""A transactional producer, of transaction version 1 or 2.
+"""This module simulates a transactional producer, of transaction version 1 or 2.
 
-Knows: the protocol as a client must follow it.  Does not know: what its records mean, the coordinator's state.
-Invariant: it asks for a commit only after every part of the transaction was acknowledged, and it gets a new epoch after
-it gave up on a request (unless it is `careless`).
+Invariant: the producer requests a commit only after every part of the transaction was acknowledged. After it has given
+up on a request, it gets a new epoch (unless the option `careless` is set).
 
-Options, each a probability: `aborts` a transaction; `dies` in the middle of one; `stalls` for longer than its timeout,
-and goes on as a zombie; `delays`: the network holds a request back (only of the API `delayed`, if that is given), and
-`delivers` it before a later one; `gives_up` on a request without a response.
+These options of the client's plan are probabilities:
+
+* `aborts`: the producer aborts a transaction.
+* `dies`: the producer dies in the middle of a transaction.
+* `stalls`: the producer stalls for longer than its transaction timeout, and continues as a zombie.
+* `delays`: the network holds a request back (only of the API in the option `delayed`, if that is given).
+* `delivers`: the network delivers a delayed request before a later one.
+* `gives_up`: the producer gives up on a request that got no response.
 """
 
 from collections.abc import Generator
@@ -34,6 +38,7 @@ KEYS: Final = 3
 NO_MEMBER: Final = words.Membership(GROUP, "", -1)
 
 AGAIN: Final = RETRIABLE | {ErrorCode.CONCURRENT_TRANSACTIONS, ErrorCode.OPERATION_NOT_ATTEMPTED}
+"""Errors after which the producer retries the request."""
 OVER: Final = NOT_COMMITTED | {
     ErrorCode.PRODUCER_FENCED,
     ErrorCode.INVALID_PRODUCER_EPOCH,
@@ -47,7 +52,7 @@ Succeeds = Generator[Wish, Any, bool]
 
 
 class Transacting:
-    """One client, through all its epochs."""
+    """This is one transactional producer, through all its epochs."""
 
     def __init__(self, client: Client, atomicity: Atomicity, transactional_id: str) -> None:
         self.client = client
@@ -56,14 +61,15 @@ class Transacting:
         self.dialect = DIALECTS[self.options.get("dialect", "v2")]
         self.timeout_ms = int(self.options.get("timeout_ms", 30_000))
         self.who = Holder(transactional_id)
+        """The transactional id, with the current producer id and epoch."""
         self.ready = False
         """Whether the next transaction may use `who`."""
         self.since = 0
-        """When it was initialized."""
+        """When the last InitProducerId succeeded."""
         self.sequences: dict[Place, int] = {}
         self.delays = Delays(client)
         self.attempts = 0
-        """Of the last request."""
+        """How often the last request was sent."""
 
     def name(self) -> str:
         """A name for the next transaction."""
@@ -73,20 +79,20 @@ class Transacting:
         """Get a new epoch if one is needed: as the same producer (KIP-360), or else as a new one."""
         while not self.ready:
             fresh = Holder(self.who.transactional_id)
-            who, asked_at = self.who if self.dialect.init >= 3 else fresh, self.client.world.now
+            who, sent_at = self.who if self.dialect.init >= 3 else fresh, self.client.world.now
             request = InitProducerIdRequest(**who._asdict(), transaction_timeout_ms=self.timeout_ms)
-            answer = yield from self._ask(who.transactional_id, request, self.dialect.init)
-            if answer is None:
+            response = yield from self._ask(who.transactional_id, request, self.dialect.init)
+            if response is None:
                 self.who = fresh
                 yield self.client.pause()
                 continue
-            self._continue_as(answer)
+            self._continue_as(response)
             self.ready, self.since = True, self.client.world.now
             sessions = self.atomicity.sessions
-            sessions[who.transactional_id] = max(asked_at, sessions.get(who.transactional_id, 0))
+            sessions[who.transactional_id] = max(sent_at, sessions.get(who.transactional_id, 0))
 
     def perform(self, txn: Txn, member: words.Membership = NO_MEMBER) -> Succeeds:
-        """Write a transaction and end it; whether it is known to be committed."""
+        """Write a transaction and end it. Returns whether it is known to be committed."""
         client = self.client
         process = client.history.process()
         self.atomicity.begin(txn)
@@ -107,10 +113,10 @@ class Transacting:
         return self.ready and txn.standing is Standing.COMMITTED
 
     def _write(self, txn: Txn, member: words.Membership) -> Succeeds:
-        own, dialect = self.who.transactional_id, self.dialect
+        transactional_id, dialect = self.who.transactional_id, self.dialect
         for place, texts in txn.records.items():
             adding = txn_words.add_partitions(self.who, [place])
-            if not dialect.second and not (yield from self._ask(own, adding, dialect.add, gives_up=True)):
+            if not dialect.second and not (yield from self._ask(transactional_id, adding, dialect.add, gives_up=True)):
                 return False
             cut = between(self.client.rng, 1, len(texts))
             for some in filter(None, (texts[:cut], texts[cut:])):
@@ -119,7 +125,7 @@ class Transacting:
         if not txn.offsets:
             return True
         request = AddOffsetsToTxnRequest(**self.who._asdict(), group_id=GROUP)
-        if not dialect.second and not (yield from self._ask(own, request, dialect.add, gives_up=True)):
+        if not dialect.second and not (yield from self._ask(transactional_id, request, dialect.add, gives_up=True)):
             return False
         commit = txn_words.commit(self.who, member, txn.offsets)
         txn.offsets_acked = bool((yield from self._ask(GROUP, commit, dialect.offsets, gives_up=True)))
@@ -139,10 +145,10 @@ class Transacting:
         )
         request = words.produce(place, batch, -1)
         request.transactional_id = self.who.transactional_id
-        answer = yield from self._ask(place, request, self.dialect.produce, gives_up=True)
-        if answer is not None:
-            txn.acked |= {(place, text): at for at, text in enumerate(texts, words.produced(answer).base_offset)}
-        return answer is not None
+        response = yield from self._ask(place, request, self.dialect.produce, gives_up=True)
+        if response is not None:
+            txn.acked |= {(place, text): at for at, text in enumerate(texts, words.produced(response).base_offset)}
+        return response is not None
 
     def _commit(self, txn: Txn) -> Generator[Wish, Any, None]:
         yield from self._stall()
@@ -158,10 +164,10 @@ class Transacting:
         request = EndTxnRequest(**self.who._asdict(), committed=commit)
         if self.atomicity.witness is not None:
             self.atomicity.witness.ends(*self.who[1:], commit, self.dialect.second)
-        answer = yield from self._ask(self.who.transactional_id, request, self.dialect.end)
-        self.ready = answer is not None
+        response = yield from self._ask(self.who.transactional_id, request, self.dialect.end)
+        self.ready = response is not None
         if self.ready and self.dialect.second:
-            self._continue_as(answer)
+            self._continue_as(response)
         return self.ready
 
     def _continue_as(self, answer: Any) -> None:
@@ -181,20 +187,20 @@ class Transacting:
         self.attempts = 0
         while True:
             self.attempts += 1
-            answer = yield from self._attempt(to, body, version)
-            code = txn_words.error_of(answer) if answer is not None else ErrorCode.REQUEST_TIMED_OUT
+            response = yield from self._attempt(to, body, version)
+            code = txn_words.error_of(response) if response is not None else ErrorCode.REQUEST_TIMED_OUT
             if code == 0:
                 client.world.count("operations acknowledged")
-                return answer
+                return response
             client.doing = f"{what} of {self.who}: {ErrorCode(code).name}"
             client.world.count(f"{what} in a transaction: {ErrorCode(code).name}")
             if code not in AGAIN and code not in OVER and not self.options.get("careless"):
                 self.atomicity.broken("TxnAnswers", f"{client.name}: {client.doing}")
-            if code not in AGAIN or (answer is None and gives_up and self._happens("gives_up")):
+            if code not in AGAIN or (response is None and gives_up and self._happens("gives_up")):
                 return None
             if not isinstance(to, str):
                 client.guide.forget(to)
-            elif code in ELSEWHERE or answer is None:
+            elif code in ELSEWHERE or response is None:
                 client.coordinators.pop(to, None)
             yield client.pause() if self.attempts < 20 else Sleep(PATIENCE_MS)
 

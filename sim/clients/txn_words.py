@@ -1,7 +1,6 @@
-"""Builds the requests of transactions, and extracts what clients need from the responses.
+"""This module builds the requests of transactions, and extracts what simulated clients need from the responses.
 
-Knows: the structure of messages, the versions that clients send.  Does not know: which responses are correct.
-Invariant: `committed` filters a fetch as Kafka's consumer does: by its list of aborted transactions, and by markers.
+Invariant: `committed` filters a fetch as Kafka's consumer does, by the list of aborted transactions and by the markers.
 """
 
 from collections.abc import Iterable
@@ -20,13 +19,17 @@ ABORT_KEY: Final = bytes(4)
 
 
 class Dialect(NamedTuple):
-    """The versions of the requests that one kind of client sends."""
+    """This is the set of request versions that one kind of transactional client sends."""
 
     init: int
+    """The version of InitProducerId."""
     add: int
+    """The version of AddPartitionsToTxn and of AddOffsetsToTxn."""
     produce: int
     offsets: int
+    """The version of TxnOffsetCommit."""
     end: int
+    """The version of EndTxn."""
 
     @property
     def second(self) -> bool:
@@ -59,7 +62,8 @@ def add_partitions(who: Holder, places: Iterable[Place]) -> wire.AddPartitionsTo
 
 
 def commit(who: Holder, member: words.Membership, offsets: dict[Place, int]) -> wire.TxnOffsetCommitRequest:
-    """The metadata of each offset names the generation and the member, for checkers that read the log."""
+    """Build a TxnOffsetCommit request. The metadata of each offset names the generation and the member, for checkers
+    that read the log."""
     topics, by = [], f"{member.generation} {member.member}"
     for (name, at), offset in offsets.items():
         part = wire.TxnOffsetCommitRequestPartition(partition_index=at, committed_offset=offset, committed_metadata=by)
@@ -92,9 +96,9 @@ def committed(part: Any, position: int) -> tuple[list[Record], int]:
     """The records from `position` on that a fetched partition gives to the application, and the next position.  Raises
     Torn."""
     view = memoryview(bytes(part.records or b""))
-    ahead = sorted((one.first_offset, one.producer_id) for one in part.aborted_transactions or ())
+    ahead = sorted((aborted.first_offset, aborted.producer_id) for aborted in part.aborted_transactions or ())
     aborting: set[int] = set()
-    found: list[Record] = []
+    visible: list[Record] = []
     for at, header in scan(view):
         batch = view[at : at + header.size]
         if not check_crc(batch):
@@ -105,6 +109,6 @@ def committed(part: Any, position: int) -> tuple[list[Record], int]:
             if any(record.key == ABORT_KEY for record in records(batch)):
                 aborting.discard(header.producer_id)
         elif not (header.is_transactional and header.producer_id in aborting):
-            found += [record for record in records(batch) if record.offset >= position]
+            visible += [record for record in records(batch) if record.offset >= position]
         position = max(position, header.next_offset)
-    return found, position
+    return visible, position

@@ -1,7 +1,8 @@
-"""The records of a batch, for clients and checkers, which read the same batches many times.
+"""This module decodes the records of a batch, with a cache, because clients and checkers read the same batches many
+times.
 
-Knows: the batches that were read last.  Does not know: where they lie.
-Invariant: a batch is found by all of its bytes, so one that a fault or a bug has changed is read anew.
+Invariant: the key of the cache is all bytes of the batch, so a batch that a fault or a bug has changed is decoded
+again.
 """
 
 from functools import lru_cache
@@ -11,7 +12,7 @@ from odradek.core.records.build import Record, records
 
 
 def unpack(batch: bytes) -> tuple[Record, ...] | None:
-    """None if the CRC is wrong.  Raises Refused for a malformed batch."""
+    """Return the records of a batch, or None if its CRC is wrong. Raises Refused for a malformed batch."""
     return tuple(records(batch)) if check_crc(batch) else None
 
 

@@ -1,7 +1,6 @@
-"""Builds common requests, and extracts what clients need from the responses.
+"""This module builds the common requests of simulated clients, and extracts what they need from the responses.
 
-Knows: the structure of messages.  Does not know: which responses are correct.
-Invariant: a returned batch was complete, had a correct CRC, and all its records were decoded.
+Invariant: records are returned only from a batch that was complete, had a correct CRC, and was decoded entirely.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -44,7 +43,7 @@ _fetch = maker(FetchRequest)
 
 
 def batch(payloads: Sequence[Payload], times: Sequence[int], key: bytes, **more: Any) -> bytes:
-    """One record batch; `times` are those of its records, in ms."""
+    """Build a record batch. `times` are the timestamps of its records in ms, and `more` is passed to `build`."""
     records = [
         made(Record, (n, time_ms, key, payload.bytes, ((b"n", payload.text.encode()),)))
         for n, (payload, time_ms) in enumerate(zip(payloads, times, strict=True))
@@ -53,27 +52,30 @@ def batch(payloads: Sequence[Payload], times: Sequence[int], key: bytes, **more:
 
 
 def produce(place: Place, data: bytes, acks: int, topic_id: bytes = NO_ID, timeout_ms: int = 5000) -> ProduceRequest:
-    """One batch for one partition; a version that names topics by id takes `topic_id`."""
+    """Build a Produce request with one batch for one partition. Versions that name topics by id use `topic_id`."""
     part = _produce_part(index=place[1], records=data)
     topic = _produce_topic(name=place[0], topic_id=topic_id, partition_data=(part,))
     return _produce(acks=acks, timeout_ms=timeout_ms, topic_data=(topic,))
 
 
 def produced(answer: Any) -> Any:
-    """The only partition of a Produce answer."""
+    """Return the only partition of a Produce response."""
     return answer.responses[0].partition_responses[0]
 
 
 class Stand(NamedTuple):
-    """Where a consumer is in a partition: the next offset, the leader epoch it knows of, that of its last record."""
+    """This is the position of a consumer in a partition, as a fetch request states it."""
 
     offset: int
+    """The next offset to read."""
     leader_epoch: int = -1
+    """The current leader epoch as the consumer knows it, or -1."""
     last_epoch: int = -1
+    """The leader epoch of the last record read, or -1."""
 
 
 class Wants(NamedTuple):
-    """How a fetch is to be answered."""
+    """These are the limits of a fetch request. `part_bytes` is the maximum size for each partition."""
 
     max_wait_ms: int
     min_bytes: int
@@ -87,7 +89,8 @@ def fetch(
     given_up: Iterable[Place] = (),
     ids: Mapping[str, bytes] = NO_IDS,
 ) -> FetchRequest:
-    """A fetch of some partitions, within a session or without; `given_up` are those that leave the session."""
+    """Build a Fetch request. `session` is the id and the epoch of its fetch session, by default none; `given_up` are
+    the partitions that leave the session."""
     by_topic: dict[str, list[FetchPartition]] = {}
     for (topic, index), stand in positions:
         part = _fetch_part(
@@ -124,11 +127,11 @@ def fetched(data: Buffer | None, offset: int) -> list[tuple[Record, int]]:
     if not data:
         return []
     data = bytes(data)
-    found: list[tuple[Record, int]] = []
+    records: list[tuple[Record, int]] = []
     for at, header in scan(data):
         held = _held(data[at : at + header.size], header, unpacked)
-        found += [(record, header.leader_epoch) for record in held if record.offset >= offset]
-    return found
+        records += [(record, header.leader_epoch) for record in held if record.offset >= offset]
+    return records
 
 
 Text = tuple[int, int, int, str | None]
@@ -136,23 +139,24 @@ Text = tuple[int, int, int, str | None]
 
 
 def texts(data: Buffer, offset: int) -> list[Text]:
-    """As `fetched`, for the records of `batch`."""
+    """Return a `Text` for each fetched record from `offset` on. It is `fetched` for records that `batch` has built."""
     data = bytes(data)
-    found: list[Text] = []
+    records: list[Text] = []
     for at, header in scan(data):
-        found += _texts(data[at : at + header.size])
-    return [one for one in found if one[0] >= offset]
+        records += _texts(data[at : at + header.size])
+    return [record for record in records if record[0] >= offset]
 
 
 @lru_cache(maxsize=2048)
 def _texts(whole: bytes) -> tuple[Text, ...]:
-    """Many consumers read one batch.  It is found by all of its bytes."""
-    header, found = parse(whole), []
+    """Return a `Text` for each record of a batch. The result is cached by the batch's bytes, because many consumers
+    read it."""
+    header, records = parse(whole), []
     for offset, time_ms, _, value, headers in _held(whole, header, unpack):
         text = text_of(value)
         sent = text is not None and headers == ((b"n", text.encode()),)
-        found.append((offset, time_ms, header.leader_epoch, text if sent else None))
-    return tuple(found)
+        records.append((offset, time_ms, header.leader_epoch, text if sent else None))
+    return tuple(records)
 
 
 def _held(whole: bytes, header: Header, read: Callable[[bytes], tuple[Record, ...] | None]) -> tuple[Record, ...]:
@@ -174,7 +178,7 @@ def list_offsets(places: Iterable[Place], timestamp: int) -> ListOffsetsRequest:
 
 
 def listed(answer: Any) -> list[tuple[Place, int, int]]:
-    """(partition, error, offset) for each in a ListOffsets answer."""
+    """Return (partition, error code, offset) for each partition in a ListOffsets response."""
     return [
         ((topic.name, part.partition_index), part.error_code, part.offset)
         for topic in answer.topics
@@ -216,14 +220,15 @@ def fetch_offsets(group: str, places: Iterable[Place]) -> OffsetFetchRequest:
 
 
 def offsets_fetched(answer: Any) -> tuple[int, dict[Place, tuple[int, int]]]:
-    """(error of the group, (error, offset) by partition) of an OffsetFetch answer for one group."""
+    """Return the group's error code, and (error code, offset) by partition, from an OffsetFetch response for one
+    group."""
     group = answer.groups[0]
-    found = {
+    offsets = {
         (topic.name, part.partition_index): (part.error_code, part.committed_offset)
         for topic in group.topics
         for part in topic.partitions
     }
-    return group.error_code, found
+    return group.error_code, offsets
 
 
 _INT16 = Struct(">h")

@@ -1,8 +1,8 @@
-"""Members and producers that are still known, and send requests of an earlier generation or epoch.
+"""This module simulates zombies: group members and producers that send requests of an earlier generation or epoch while
+the coordinator still knows them.
 
-Knows: how each gets a later generation or epoch.  Does not know: the state of a coordinator.
-Invariant: once a later one was acknowledged, no request with the earlier one succeeds.  A scene ends at the first
-request whose outcome is unknown, so no scene depends on what a delayed request does.
+Invariant: once a later generation or epoch was acknowledged, no request with the earlier one succeeds. A scene ends at
+the first request whose outcome is unknown, so no scene depends on what a delayed request does.
 """
 
 from collections.abc import Generator, Iterable
@@ -42,7 +42,8 @@ class SceneOver(Exception):
 
 
 class Actor:
-    """What all scenes do: requests that must succeed, and transactions."""
+    """This is the base class of clients that play scripted scenes. It sends requests with retries, and runs
+    transactions."""
 
     def __init__(self, client: Client, witness: IdWalks | None) -> None:
         self.client = client
@@ -51,10 +52,11 @@ class Actor:
         self.node = ""
         """Where the last request went."""
         self.acked_by: dict[Place | str | Holder, str] = {}
+        """For each destination, the node that acknowledged the last request sent with `done`."""
 
     def ask(self, to: Place | str | Holder, body: Any, version: int | None = None) -> Answer:
-        """Ask a leader, or the coordinator of a group or a transactional id, until the answer is final.  Raises
-        `SceneOver`."""
+        """Send a request to the leader of a partition, or to the coordinator of a group or a transactional id, and
+        retry after retriable errors. Raises `SceneOver` if no response comes, or the attempts run out."""
         client = self.client
         client.doing = f"{type(body).__name__} to {to}"
         for _ in range(ATTEMPTS):
@@ -65,25 +67,26 @@ class Actor:
                 node = yield from client.leader(key)
             client.world.count("client operations")
             self.node = node
-            told = yield from client.one(body, PATIENCE_MS, version, node)
-            if told is not None and not codes(told) & AGAIN:
-                return told
+            response = yield from client.one(body, PATIENCE_MS, version, node)
+            if response is not None and not codes(response) & AGAIN:
+                return response
             if not isinstance(key, str):
                 client.guide.forget(key)
-            elif told is None or codes(told) & ELSEWHERE:
+            elif response is None or codes(response) & ELSEWHERE:
                 client.coordinators.pop(key, None)
-            if told is None:
+            if response is None:
                 break
             yield client.pause()
         raise SceneOver
 
     def done(self, to: Place | str | Holder, body: Any, version: int | None = None) -> Answer:
-        """The same for a request that the scene depends on."""
-        told = yield from self.ask(to, body, version)
-        if codes(told):
+        """Send a request that the scene depends on, as `ask` does. Raises `SceneOver` also if the response has an
+        error."""
+        response = yield from self.ask(to, body, version)
+        if codes(response):
             raise SceneOver
         self.acked_by[to] = self.node
-        return told
+        return response
 
     def initialized(self, transactional_id: str) -> Generator[Wish, Any, Holder]:
         """Begin as a new instance of a producer."""
@@ -98,11 +101,11 @@ class Actor:
         return (yield from self.ask(member.group, txn_words.commit(who, member, {PLACE: offset}), self.dialect.offsets))
 
     def ended(self, who: Holder, commit: bool) -> Generator[Wish, Any, Holder]:
-        """End a transaction; returns who begins the next."""
+        """End a transaction, and return the producer id and epoch for the next one."""
         if self.witness is not None:
             self.witness.ends(*who[1:], commit, self.dialect.second)
-        told = yield from self.done(who, EndTxnRequest(**who._asdict(), committed=commit), self.dialect.end)
-        return self._told(who, told) if self.dialect.second else who
+        response = yield from self.done(who, EndTxnRequest(**who._asdict(), committed=commit), self.dialect.end)
+        return self._told(who, response) if self.dialect.second else who
 
     def _told(self, who: Holder, told: Any) -> Holder:
         who = Holder(who.transactional_id, told.producer_id, told.producer_epoch)
@@ -116,10 +119,10 @@ Stale = tuple[Place | str | Holder, Any, int | None]
 
 
 class Zombie(Actor):
-    """Each scene has a group of its own."""
+    """This client gets a newer generation or epoch, and then uses the older one. Each scene has a group of its own."""
 
     def play(self) -> Program:
-        """`ops` scenes."""
+        """Play `ops` scenes."""
         client, scenes = self.client, (self._classic, self._static, self._consumer, self._producer)
         while client.more():
             yield client.gap()
@@ -130,11 +133,13 @@ class Zombie(Actor):
                 client.world.count("scenes of zombies that a fault ended")
 
     def _refused(self, rule: str, why: str, requests: Iterable[Stale]) -> Program:
-        """A group's coordinator that was replaced may not know it yet, and still answers heartbeats."""
+        """Send stale requests, and check that each is rejected. A group's response is checked only if it comes from the
+        node that acknowledged the change: a replaced coordinator may not know that yet, and still accepts
+        heartbeats."""
         for to, body, version in requests:
-            told = yield from self.ask(to, body, version)
+            response = yield from self.ask(to, body, version)
             if not isinstance(to, str) or self.acked_by.get(to) == self.node:
-                self._judge(rule, why, body, told)
+                self._judge(rule, why, body, response)
 
     def _judge(self, rule: str, why: str, body: Any, told: Any) -> None:
         if not codes(told):
@@ -155,26 +160,26 @@ class Zombie(Actor):
             protocol_type="consumer",
             protocols=(membership.JoinGroupRequestProtocol(name="range", metadata=topics),),
         )
-        told = yield from self.ask(who.group, request)
-        if told.error_code == ErrorCode.MEMBER_ID_REQUIRED:
-            request.member_id = told.member_id
-            told = yield from self.ask(who.group, request)
-        if told.error_code:
+        response = yield from self.ask(who.group, request)
+        if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
+            request.member_id = response.member_id
+            response = yield from self.ask(who.group, request)
+        if response.error_code:
             raise SceneOver
-        who = who._replace(member=told.member_id, generation=told.generation_id)
+        who = who._replace(member=response.member_id, generation=response.generation_id)
         yield from self.done(who.group, _sync(who))
         return who
 
     def _as_member(self, rule: str, why: str, old: Membership) -> Program:
         beat = membership.HeartbeatRequest(**_named(old))
         requests = [(beat, None), (_sync(old), None), (words.commit(old, {PLACE: 1}), BY_NAME)]
-        yield from self._refused(rule, why, [(old.group, *one) for one in self.client.rng.sample(requests, 3)])
+        yield from self._refused(rule, why, [(old.group, *request) for request in self.client.rng.sample(requests, 3)])
         yield from self._in_transaction(why, old)
 
     def _in_transaction(self, why: str, old: Membership) -> Program:
         producer = yield from self.initialized(f"{self.client.name}-offsets")
-        told = yield from self.offer(producer, old, 1)
-        self._judge("FencedByGeneration", why, txn_words.commit(producer, old, {}), told)
+        response = yield from self.offer(producer, old, 1)
+        self._judge("FencedByGeneration", why, txn_words.commit(producer, old, {}), response)
         yield from self.ended(producer, commit=False)
 
     def _classic(self, group: str) -> Program:
@@ -188,12 +193,12 @@ class Zombie(Actor):
     def _without_generation(self, who: Membership) -> Program:
         """Only an empty group takes offsets from a producer that names a member but no generation."""
         producer = yield from self.initialized(f"{self.client.name}-offsets")
-        told = yield from self.offer(producer, who._replace(generation=-1), 1)
+        response = yield from self.offer(producer, who._replace(generation=-1), 1)
         node = self.node
-        if not codes(told):
+        if not codes(response):
             yield from self.done(who.group, membership.HeartbeatRequest(**_named(who)))
         if node == self.node:
-            self._judge("FencedByGeneration", "no generation", txn_words.commit(producer, who, {}), told)
+            self._judge("FencedByGeneration", "no generation", txn_words.commit(producer, who, {}), response)
         yield from self.ended(producer, commit=False)
 
     def _static(self, group: str) -> Program:
@@ -218,12 +223,12 @@ class Zombie(Actor):
         look, why = words.fetch_offsets(group, [PLACE]), f"epoch {old.generation} of {epochs[1:]}"
         look.groups[0].member_id, look.groups[0].member_epoch = old.member, old.generation
         yield from self._refused("CommitFencedByMemberEpoch", why, [(group, words.commit(old, {PLACE: 1}), BY_NAME)])
-        told = yield from self.ask(group, look, BY_NAME)
+        response = yield from self.ask(group, look, BY_NAME)
         if self.acked_by[group] == self.node:
-            if not codes(told):  # A group that has expired tells anyone that it has no offsets.
+            if not codes(response):  # A group that has expired tells anyone that it has no offsets.
                 beat.member_epoch = epochs[3]
                 yield from self.done(group, beat)
-            self._judge("CommitFencedByMemberEpoch", why, look, told)
+            self._judge("CommitFencedByMemberEpoch", why, look, response)
         yield from self._in_transaction(why, old)
         beat.member_epoch = chosen(self.client.rng, (epochs[1], epochs[3] + 9))
         yield from self._refused(

@@ -1,8 +1,9 @@
-"""The workload `access`: nodes have an authorizer, and rights and quotas change while faults go on.
+"""The workload `access` gives the nodes an authorizer, and changes ACLs and quotas during the faults.
 
-Knows: which rights the warden asked for, and which were acknowledged.  Does not know: how a node decides.
-Invariant: a guest never has a right before it was granted, nor again at a node that has denied it since.  A node
-enforces each entry that it has, and at the end all that were acknowledged.
+One client, the warden, grants and denies rights. Another, the guest, observes which rights each node enforces.
+
+Invariant: the guest never has a right before it was granted, nor again at a node that has denied it since. A node
+enforces each ACL that it has, and at the end all ACLs that were acknowledged.
 """
 
 from collections.abc import Generator, Mapping
@@ -37,7 +38,8 @@ SETTINGS: Final = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": 
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """All other clients, and the nodes, are super users; quotas bind those clients too."""
+    """Add the authorizer, the warden and the guest. All other clients and the nodes are super users, but quotas limit
+    those clients too."""
     nodes = tuple(
         attrs.evolve(node, lives=tuple(attrs.evolve(life, config=life.config | SETTINGS) for life in node.lives))
         for node in plan.nodes
@@ -50,7 +52,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """Beyond the fault budget metadata may be lost, so only rights that were never granted are judged."""
+    """Register the programs and the watcher. Beyond the fault budget metadata may be lost, so there it is only checked
+    that the guest has no right that was never granted."""
     rights = GuestRights(run.plan, run.hosts)
     run.watch.others.append(rights)
     run.programs |= {"warden": rights.warden, GUEST: rights.guest}
@@ -58,8 +61,11 @@ def attach(run: "Run") -> None:
 
 
 class GuestRights:
-    """Step 2n of the warden allows the guest to describe topic n, and step 2n + 1 denies it for good.  This is also the
-    `Watcher` that gives connections their principal, where no login does."""
+    """This class has the programs of the warden and the guest, and checks what the guest may see.
+
+    Step 2n of the warden allows the guest to describe topic n, and step 2n + 1 denies it for good. The class is also
+    the `Watcher` that gives connections their principal where no login does.
+    """
 
     def __init__(self, plan: Plan, hosts: Mapping[str, Host]) -> None:
         self.hosts = hosts
@@ -81,13 +87,13 @@ class GuestRights:
                 session.principal = f"User:{user}"
 
     def warden(self, client: Client) -> Program:
-        """Each step is repeated until it is acknowledged."""
+        """Create the ACL of each step, repeating it until it is acknowledged, and change the default quotas."""
         while client.more():
             yield client.gap()
             self.asked = self.acked + 1
             creation = AclCreation(**as_fields(_entry(self.asked), CREATION))
-            told = yield from client.one(CreateAclsRequest(creations=(creation,)))
-            if told is not None and not told.results[0].error_code:
+            response = yield from client.one(CreateAclsRequest(creations=(creation,)))
+            if response is not None and not response.results[0].error_code:
                 self.acked = self.asked
             yield from client.one(_quotas(10**9 if client.final or not client.left else chosen(client.rng, (2e4, 1e5))))
 
@@ -113,10 +119,14 @@ class GuestRights:
             return
         applied = self._applied(node)
         topics = tuple(MetadataRequestTopic(name=_name(topic)) for topic in range(TOPICS))
-        told = yield from client.one(MetadataRequest(topics=topics, allow_auto_topic_creation=False), at=node)
-        if told is None:
+        response = yield from client.one(MetadataRequest(topics=topics, allow_auto_topic_creation=False), at=node)
+        if response is None:
             return
-        allowed = [at for at, one in enumerate(told.topics) if one.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED]
+        allowed = [
+            at
+            for at, topic_metadata in enumerate(response.topics)
+            if topic_metadata.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        ]
         steps = range(max(self.reached.get(node, -1), applied), self.asked + 1)
         fitting = [step for step in steps if allowed == ([] if step % 2 else [step // 2])]
         if any(2 * topic > self.asked for topic in allowed) or (self.lasting and not fitting):

@@ -1,7 +1,9 @@
-"""The workload `acls`, beside `access`: entries of every shape are created, and the guest tries what they forbid.
+"""The workload `acls` extends `access`. It creates ACLs of every shape, and the guest sends requests that they allow or
+forbid.
 
-Knows: Kafka's rules of authorization, computed independently of the core.  Does not know: the core's table of rights.
-Invariant: a node refuses a request exactly if the entries up to some step forbid it, and that step never goes back.
+It computes Kafka's rules of authorization independently of the core.
+
+Invariant: a node rejects a request exactly if the first n ACLs forbid it, for some number n that never decreases.
 """
 
 from collections.abc import Callable, Generator, Sequence
@@ -63,7 +65,7 @@ IMPLIED_BY: Final = {
 
 
 class Attempt(NamedTuple):
-    """A request about a named resource, and the one right that it needs."""
+    """This is a request about a named resource, with the one right that it needs."""
 
     resource: ResourceType
     operation: Operation
@@ -100,16 +102,16 @@ ATTEMPTS: Final = (
     Attempt(TXN, WRITE, lambda name: transactions.EndTxnRequest(transactional_id=name)),
     Attempt(TXN, DESCRIBE, lambda name: transactions.DescribeTransactionsRequest(transactional_ids=(name,))),
 )
-"""Requests that the node itself decides on: the controller, which decides on others, may know other entries."""
+"""Requests that the receiving node authorizes itself. The controller authorizes others, and may know other ACLs."""
 
 
 def fits(plan: Plan) -> bool:
-    """It needs the authorizer, and metadata that is never lost."""
+    """The workload needs the authorizer of `access`, and metadata that is never lost."""
     return "access" in plan.workloads and not plan.beyond
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """One client creates entries.  The name of the other makes it the guest."""
+    """Add a client that creates ACLs, and a client whose name makes it the guest."""
     clients = [
         ClientPlan(name=kind, kind=kind, start_ms=0, ops=ops, gap_ms=plan.safety_ms // ops, options={})
         for kind, ops in (("shaper", ENTRIES), (f"{GUEST}-shapes", 150))
@@ -128,15 +130,18 @@ def attach(run: "Run") -> None:
 
 def allows(entries: Sequence[Acl], resource: int, name: str, operation: Operation, user: str = GUEST) -> bool:
     """Whether a user may do this.  A denial wins, and implies no other denial."""
-    found = [
-        (one.permission, one.operation)
-        for one in entries
-        if one.resource_type == resource and one.host == "*" and one.principal in (f"User:{user}", "User:*")
-        if _covers(one, name)
+    matching = [
+        (acl.permission, acl.operation)
+        for acl in entries
+        if acl.resource_type == resource and acl.host == "*" and acl.principal in (f"User:{user}", "User:*")
+        if _covers(acl, name)
     ]
-    if any((Permission.DENY, one) in found for one in (operation, Operation.ALL)):
+    if any((Permission.DENY, denied) in matching for denied in (operation, Operation.ALL)):
         return False
-    return any((Permission.ALLOW, one) in found for one in (operation, Operation.ALL, *IMPLIED_BY.get(operation, ())))
+    return any(
+        (Permission.ALLOW, allowed) in matching
+        for allowed in (operation, Operation.ALL, *IMPLIED_BY.get(operation, ()))
+    )
 
 
 def selects(wanted: AclFilter, acl: Acl) -> bool:
@@ -147,7 +152,7 @@ def selects(wanted: AclFilter, acl: Acl) -> bool:
         named = wanted.name is None or _covers(acl, wanted.name)
     anything = AclFilter()
     fields = ("resource_type", "principal", "host", "operation", "permission")
-    return named and all(getattr(wanted, one) in (getattr(anything, one), getattr(acl, one)) for one in fields)
+    return named and all(getattr(wanted, field) in (getattr(anything, field), getattr(acl, field)) for field in fields)
 
 
 def _covers(acl: Acl, name: str) -> bool:
@@ -155,14 +160,15 @@ def _covers(acl: Acl, name: str) -> bool:
 
 
 def created(client: Client, entries: Sequence[Acl]) -> Generator[Wish, Any, bool]:
-    """Ask once for these entries; whether all were acknowledged."""
-    creations = tuple(AclCreation(**as_fields(one, CREATION)) for one in entries)
-    told = yield from client.one(CreateAclsRequest(creations=creations))
-    return told is not None and not codes(told)
+    """Send one CreateAcls request for these entries, and return whether all were acknowledged."""
+    creations = tuple(AclCreation(**as_fields(acl, CREATION)) for acl in entries)
+    response = yield from client.one(CreateAclsRequest(creations=creations))
+    return response is not None and not codes(response)
 
 
 class Shapes:
-    """The entries of one run, in the order of their creation."""
+    """This class holds the ACLs of one run in the order of their creation, and has the programs that create, test and
+    delete them."""
 
     def __init__(self) -> None:
         self.entries: list[Acl] = []
@@ -185,18 +191,20 @@ class Shapes:
             yield client.pause()
         for _ in range(FILTERS):
             wanted = _filter(client.rng, self.entries)
-            told = yield from client.one(DescribeAclsRequest(**as_fields(wanted, FILTER)))
-            if told is not None:
-                self._described(wanted, told)
+            response = yield from client.one(DescribeAclsRequest(**as_fields(wanted, FILTER)))
+            if response is not None:
+                self._described(wanted, response)
         filters = [_filter(client.rng, self.entries) for _ in range(2)]
-        request = DeleteAclsRequest(filters=tuple(DeleteAclsFilter(**as_fields(one, FILTER)) for one in filters))
-        while (told := (yield from client.one(request))) is None or codes(told):
+        request = DeleteAclsRequest(
+            filters=tuple(DeleteAclsFilter(**as_fields(acl_filter, FILTER)) for acl_filter in filters)
+        )
+        while (response := (yield from client.one(request))) is None or codes(response):
             yield client.pause()
-        self.entries = [acl for acl in self.entries if not any(selects(one, acl) for one in filters)]
+        self.entries = [acl for acl in self.entries if not any(selects(acl_filter, acl) for acl_filter in filters)]
         self.acked = len(self.entries)
 
     def _described(self, wanted: AclFilter, told: Any) -> None:
-        """Other workloads have entries too."""
+        """Check a DescribeAcls response against its filter. It may also contain ACLs of other workloads."""
         found = [
             Acl(at.resource_type, at.resource_name, at.pattern_type, *_fields(one))
             for at in told.resources
@@ -224,10 +232,10 @@ class Shapes:
         if not (yield from client.reached(node)):
             return
         request = attempt.request(name)
-        told = yield from client.one(request, version=attempt.version, at=node)
-        if told is None:
+        response = yield from client.one(request, version=attempt.version, at=node)
+        if response is None:
             return
-        allowed = REFUSALS[attempt.resource] not in codes(told)
+        allowed = REFUSALS[attempt.resource] not in codes(response)
         counts = range(self.reached.get(node, 0), len(self.entries) + 1)
         fitting = [n for n in counts if allows(self.entries[:n], attempt.resource, name, attempt.operation) == allowed]
         if not fitting:
@@ -242,7 +250,7 @@ def _fields(described: Any) -> tuple[str, str, int, int]:
 
 
 def _filter(rng: Random, entries: Sequence[Acl]) -> AclFilter:
-    """Like one of the entries, with some fields left open."""
+    """Draw a filter that resembles one of the entries, with some fields left open."""
     like = chosen(rng, entries or [_drawn(rng)])
     values: list[Any] = [own if rng.random() < 0.5 else free for own, free in zip(like, AclFilter(), strict=True)]
     wanted = AclFilter(*values)

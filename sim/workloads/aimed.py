@@ -1,7 +1,7 @@
-"""The workload `aimed`: faults that wait for a note of a node, and then strike within a narrow window.
+"""The workload `aimed` adds faults that wait for a note of a node, and then strike within a narrow window. The notes in
+`NOTES` mark moments at which an operation is half done.
 
-Knows: which notes mark something that is half done.  Does not know: what goes wrong then.
-Invariant: it adds only faults within the budget, and none of a kind that the seed has switched off.
+Invariant: the workload adds only faults within the budget, and none of a kind that the seed has switched off.
 """
 
 from random import Random

@@ -1,7 +1,7 @@
-"""The workload `compaction`: compacted topics with small segments, and a worker on every machine.
+"""The workload `compaction` adds compacted topics with small segments, and a worker on every machine. The programs are
+in `clients.tables`.
 
-Knows: what may be varied, and how far.  Does not know: what the programs do (`clients.tables`).
-Invariant: the final reading sees every living replica as compaction left it.
+Invariant: the final read sees every live replica as compaction left it.
 """
 
 from random import Random
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 GAPS_MS: Final = {"table-writer": 120, "table-keeper": 200, "table-reader": 400, "table-tuner": 10_000}
 
 SLOWER: Final = 4
-"""The clients of the standard profile do so much less, so that a run does not take twice as long."""
+"""The factor by which the standard clients do less, so that a run does not take twice as long."""
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
@@ -85,7 +85,7 @@ def attach(run: "Run") -> None:
     for host in run.hosts.values():
         host.worker = SimulatedWorker(host.timed_disk)
         workers.append(host.worker)
-    made = run.model.places.pop(TABLE, None) is not None
+    has_table = run.model.places.pop(TABLE, None) is not None
     run.model.places.pop(WINDOW, None)
     run.history.add("info", 0, "config", {"compacted": [run.history.key(*TABLE)]})
     tables = Tables(run.plan.beyond)
@@ -96,7 +96,7 @@ def attach(run: "Run") -> None:
             worker.frozen = True  # No tombstone may expire between two fetches.
         return tables.auditor(client, [name for name, host in run.hosts.items() if _has_table(host)])
 
-    if made:
+    if has_table:
         run.finals["table-auditor"] = auditor
     if run.plan.tied:
         tie = Compacting(run.world)
@@ -107,4 +107,4 @@ def attach(run: "Run") -> None:
 def _has_table(host: Host) -> bool:
     if host.node is None or not host.ready:
         return False
-    return any(one.name == TABLE[0] for one in host.node.broker.replicas.by_log.values())
+    return any(replica.name == TABLE[0] for replica in host.node.broker.replicas.by_log.values())

@@ -1,7 +1,7 @@
-"""The workload `controllers`: the nodes of the plan are only brokers, and further machines are only controllers.
+"""The workload `controllers` separates the roles: the nodes of the plan are only brokers, and additional machines are
+only controllers.
 
-Knows: the settings that give a node its roles.  Does not know: what a node does in its role.
-Invariant: a plan has as many faults as before; some of them move to the controllers.
+Invariant: the plan has as many faults as before. Some of them move to the controllers.
 """
 
 from random import Random
@@ -17,12 +17,12 @@ MOVED_SHARE: Final = 0.4
 
 
 def fits(plan: Plan) -> bool:
-    """Clusters with fixed voters: where voters change, every node may become one."""
+    """The workload fits clusters with fixed voters. Where voters change, every node may become one."""
     return len(plan.nodes) > 1 and not plan.voters
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """One controller or three."""
+    """Add one or three dedicated controllers."""
     return dedicated(plan, chosen(rng, (1, 3, 3)), rng)
 
 
@@ -39,7 +39,7 @@ def dedicated(plan: Plan, count: int, rng: Random) -> Plan:
         own = {"node.id": str(number), "listeners": f"CONTROLLER://{node.name}:{QUORUM_PORT}"}
         nodes.append(_with(node, {"process.roles": "controller", **own}, voters))
     names = [f"n{number}" for number in numbers]
-    return attrs.evolve(plan, nodes=tuple(nodes), faults=tuple(_moved(one, names, rng) for one in plan.faults))
+    return attrs.evolve(plan, nodes=tuple(nodes), faults=tuple(_moved(fault, names, rng) for fault in plan.faults))
 
 
 def _with(node: NodePlan, settings: dict[str, str], voters: str) -> NodePlan:
@@ -48,6 +48,7 @@ def _with(node: NodePlan, settings: dict[str, str], voters: str) -> NodePlan:
 
 
 def _moved(fault: FaultPlan, controllers: list[str], rng: Random) -> FaultPlan:
-    """The only controller keeps its disk: no other node could replace its vote."""
+    """Move some faults to a controller. A single controller never loses its disk, because no other node could replace
+    its vote."""
     moves, to = rng.random() < MOVED_SHARE, chosen(rng, controllers)
     return attrs.evolve(fault, on=to) if moves and (fault.kind != "wipe" or len(controllers) > 1) else fault

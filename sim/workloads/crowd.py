@@ -1,7 +1,8 @@
-"""The workload `crowd`: more producers write to one topic, and nodes get the frames that wait together (`Offered`) and
-the completions of appends (`AllDone`), as from a busy driver.
+"""The workload `crowd` adds producers to one topic, so that several requests meet in one step of a node.
 
-Knows: how to make requests meet in one step.  Does not know: what they share there; the usual checkers judge that.
+As from a busy driver, a node gets waiting frames together (`Offered`), and the completions of appends together
+(`AllDone`). The usual checkers judge the results.
+
 Invariant: no batch stays staged after a step.
 """
 
@@ -30,8 +31,8 @@ POSTPONED: Final = "steps with a postponed commit round"
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """A copy of each producer, which writes only to the first topic and fills its pipeline.  Some or all
-    appends count as large."""
+    """Add a copy of each producer, which writes only to the first topic and fills its pipeline. Set the limits so that
+    some or all appends count as large."""
     producers = [one for one in plan.clients if one.kind in ("plain", "idempotent")]
     more = []
     for number, one in enumerate(producers):
@@ -48,7 +49,8 @@ def attach(run: "Run") -> None:
 
 
 class Offers:
-    """A `Watcher`."""
+    """This `Watcher` makes each process gather frames, checks that no batch stays staged, and counts the steps that
+    requests share."""
 
     def began(self, host: Host) -> None:
         host.gather_ns = chosen(host.world.stream("gather", host.name, str(host.lives)), (1, 3, 10)) * MS

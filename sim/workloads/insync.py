@@ -1,10 +1,10 @@
-"""The workload `insync`: `min.insync.replicas` of a topic changes while it is written to.
+"""The workload `insync` changes `min.insync.replicas` of a topic while a client writes to it.
 
-Knows: the value that it has set, and the ISR of a leader.  Does not know: how a leader learns of the value.
-Invariant: a leader refuses `acks=all`, and commits nothing, just while its ISR is smaller than the value and than the
-number of replicas (`MinIsrAsSet`, KIP-966).  No change loses an acknowledged record (`AckedSurvives`).
+Its topics are not among those of the plan, because the specification PartitionReplication has a constant `MinIsr`. The
+specifications Controller and Elr follow the changes.
 
-Its topics are none of the plan's: PartitionReplication has a constant `MinIsr`.  Controller and Elr follow the changes.
+Invariant: a leader rejects `acks=all`, and commits nothing, exactly while its ISR is smaller than both the setting and
+the number of replicas (`MinIsrAsSet`, KIP-966). No change loses an acknowledged record (`AckedSurvives`).
 """
 
 from random import Random
@@ -34,16 +34,16 @@ MIN_ISR: Final = "min.insync.replicas"
 PLACE: Final = ("tuned", 0)
 TOO_FEW: Final = (ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
 BATCHES: Final = 4
-"""A throttled replica copies one in 11 s."""
+"""The number of batches that the new replica must copy. A throttled replica copies one in 11 s."""
 
 
 def fits(plan: Plan) -> bool:
-    """Clusters that lose no committed record."""
+    """The workload fits plans with several nodes that lose no committed record."""
     return len(plan.nodes) > 1 and not plan.beyond
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """One client writes, and one changes the setting."""
+    """Add one client that writes, and one that changes the setting."""
     clients = [
         ClientPlan(name=kind, kind=kind, start_ms=1000, ops=max(1, plan.safety_ms // gap_ms), gap_ms=gap_ms, options={})
         for kind, gap_ms in ((WRITER, 400), (TUNER, chosen(rng, (500, 3000))))
@@ -52,14 +52,14 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """The answers of a leader are judged when the cluster has settled."""
+    """Register the programs. The responses of a leader are checked only when the cluster has settled."""
     acked: dict[int, str] = {}
     run.programs |= {WRITER: lambda client: writer(client, acked), TUNER: tuner}
     run.lasts[:0] = [("insync-reader", lambda client: reader(client, acked)), *staged(run.hosts, {"short": short})]
 
 
 def tuner(client: Client) -> Program:
-    """The values go beyond the number of replicas."""
+    """Set `min.insync.replicas` to random values, some of them greater than the number of replicas."""
     while client.more() and not client.final:
         yield client.gap()
         done = yield from altered(
@@ -69,35 +69,41 @@ def tuner(client: Client) -> Program:
 
 
 def writer(client: Client, acked: dict[int, str]) -> Program:
-    """Each record is sent once, with `acks=all`."""
+    """Send each record once, with `acks=all`, and note the acknowledged records in `acked`."""
     yield from setup(client, (TopicPlan(name=PLACE[0], partitions=1, config={"durability": "sync"}),))
     while client.more() and not client.final:
         yield client.gap()
         payload = Payload(f"{WRITER}-{client.left}", 0)
         request = words.produce(PLACE, words.batch([payload], [EPOCH_WALL_MS], b""), -1)
         node = yield from client.leader(PLACE)
-        told = yield from client.one(request, version=words.BY_NAME, at=node)
-        if told is None or words.produced(told).error_code:
+        response = yield from client.one(request, version=words.BY_NAME, at=node)
+        if response is None or words.produced(response).error_code:
             client.guide.forget(PLACE)
-        elif (was := acked.setdefault(offset := words.produced(told).base_offset, payload.text)) != payload.text:
+        elif (was := acked.setdefault(offset := words.produced(response).base_offset, payload.text)) != payload.text:
             raise Violation("AckedSurvives", f"{was} and {payload.text} were acknowledged at {offset} of {PLACE}")
 
 
 def reader(client: Client, acked: dict[int, str]) -> Program:
-    """With a dead broker, a new leader commits the records of earlier ones only under a low value."""
+    """Read the partition, and check that it has every acknowledged record. A fetch without records makes the reader
+    lower the setting to 1: with a dead broker, a new leader commits the records of earlier leaders only under a low
+    value."""
     offset = 0
     while offset <= max(acked, default=-1):
         client.doing = f"reading {PLACE} at {offset}"
         node = yield from client.leader(PLACE)
         request = words.fetch([(PLACE, words.Stand(offset))], words.Wants(200, 1, 1 << 20))
-        told = yield from client.one(request, version=words.BY_NAME, at=node)
-        found = words.texts(told.responses[0].partitions[0].records or b"", offset) if told and told.responses else []
-        for at, _, _, text in found:
+        response = yield from client.one(request, version=words.BY_NAME, at=node)
+        records = (
+            words.texts(response.responses[0].partitions[0].records or b"", offset)
+            if response and response.responses
+            else []
+        )
+        for at, _, _, text in records:
             if at != offset or acked.get(at, text) != text:
                 raise Violation("AckedSurvives", f"{PLACE} has {text} at {at}, not {acked.get(offset)} at {offset}")
             client.world.count(KEPT, at in acked)
             offset += 1
-        if not found:
+        if not records:
             client.guide.forget(PLACE)
             yield from altered(client, TOPIC_RESOURCE, PLACE[0], {MIN_ISR: "1"})
             yield client.pause()
@@ -143,9 +149,9 @@ def _changed(operator: Operator, value: int) -> Program:
 
 
 def _end(operator: Operator) -> Answer:
-    """The high watermark."""
-    told = yield from operator.ask(operator.nodes[0], words.list_offsets([(operator.topic, 0)], words.LATEST))
-    ((_, code, offset),) = words.listed(told)
+    """Return the high watermark of the operator's partition."""
+    response = yield from operator.ask(operator.nodes[0], words.list_offsets([(operator.topic, 0)], words.LATEST))
+    ((_, code, offset),) = words.listed(response)
     if code:
         raise Abandoned
     return offset

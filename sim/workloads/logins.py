@@ -1,8 +1,9 @@
-"""The workload `logins`: every listener has SASL, sessions are short, and users are created meanwhile.
+"""The workload `logins` gives every listener SASL with short sessions, and creates users during the faults. TLS belongs
+to the real driver, and is not simulated.
 
-Knows: the passwords.  Does not know: how a node checks them.  TLS belongs to the real driver, and is not simulated.
-Invariant: only a connection that has logged in is served; a wrong password never logs in; within the fault budget, the
-right one of a first user always does, and at the end that of every user whose creation was acknowledged.
+Invariant: only a connection that has logged in is served, and a wrong password never logs in. Within the fault budget,
+the right password of an initial user always logs in, and at the end so does that of every user whose creation was
+acknowledged.
 """
 
 from collections.abc import Generator
@@ -37,11 +38,12 @@ KEPT: Final = "created users that logged in at the end"
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Nodes use one mechanism each; two more clients create users and guess passwords."""
-    nodes = tuple(attrs.evolve(node, lives=tuple(_life(one, rng) for one in node.lives)) for node in plan.nodes)
+    """Configure SASL on the nodes, and add one client that creates users and one that guesses passwords."""
+    nodes = tuple(attrs.evolve(node, lives=tuple(_life(life, rng) for life in node.lives)) for node in plan.nodes)
     gap_ms = plan.safety_ms // 10
     more = (
-        ClientPlan(name=one, kind=one, start_ms=0, ops=10, gap_ms=gap_ms, options={}) for one in ("enroller", "guesser")
+        ClientPlan(name=kind, kind=kind, start_ms=0, ops=10, gap_ms=gap_ms, options={})
+        for kind in ("enroller", "guesser")
     )
     return attrs.evolve(plan, nodes=nodes, clients=(*plan.clients, *more))
 
@@ -82,7 +84,7 @@ def _upsertion(name: str) -> ScramCredentialUpsertion:
 
 
 class Logins:
-    """The logins of all clients of a run."""
+    """This class performs the logins of all clients of a run, and has the programs of the workload."""
 
     def __init__(self, run: "Run") -> None:
         self.world = run.world
@@ -102,18 +104,18 @@ class Logins:
             self._credentials[key] = OwnCredentials(settings, self._entropy)
         attempt = self._credentials[key].attempt(0)
         while attempt.request is not None:
-            answer = yield from client.one(attempt.request, at=node)
-            if answer is None:
+            response = yield from client.one(attempt.request, at=node)
+            if response is None:
                 return None
             try:
-                attempt.answered(answer)
+                attempt.answered(response)
             except LoginFailed:
                 return False
         self._renew_at[channel] = self.world.now + attempt.renew_ms * MS if attempt.renew_ms else None
         return True
 
     def when_due(self, client: Client, node: str) -> Generator[Wish, Any, bool]:
-        """See `Login`."""
+        """Log in if the connection is new or its session must be renewed. This is the `Login` of the clients."""
         due = self._renew_at.get(client.channels[node], 0)
         if due is None or self.world.now < due:
             return True
@@ -129,12 +131,12 @@ class Logins:
         while client.more():
             yield client.gap()
             name = f"user-{client.left}"
-            answer = yield from client.one(AlterUserScramCredentialsRequest(upsertions=(_upsertion(name),)))
-            if answer is not None and not answer.results[0].error_code:
+            response = yield from client.one(AlterUserScramCredentialsRequest(upsertions=(_upsertion(name),)))
+            if response is not None and not response.results[0].error_code:
                 self.created.append(name)
 
     def guesser(self, client: Client) -> Program:
-        """Ask without a login, or after one with a wrong password."""
+        """Send a request without a login, or after a login with a wrong password, and check that it is not served."""
         while client.more():
             yield client.gap()
             node, mechanism = chosen(client.rng, client.nodes), chosen(client.rng, (*MECHANISMS, ""))

@@ -1,7 +1,7 @@
-"""The workload `mirror`: the plan's cluster is the source of a move to a second one, which has faults of its own.
+"""The workload `mirror` makes the plan's cluster the source of a migration to a second cluster, which has faults of its
+own. The programs of the migration are in `clients.moving`.
 
-Knows: what may be varied, and how the second cluster is put together.  Does not know: what the mirror does.
-Invariant: the second cluster is a function of the options of one client, so a plan without that client has none.
+Invariant: the options of one client determine the second cluster, so a plan without that client has no second cluster.
 """
 
 from collections.abc import Callable
@@ -48,16 +48,18 @@ AIMS: Final = ("log of a mirror reset", "copied transaction aborted", "copied pr
 LOSSY: Final = ("power", "fsync_fail")
 
 TOMBSTONES_MS_MIN: Final = 3000
-"""A mirror cannot keep up with tombstones that expire at once."""
+"""The smallest `delete.retention.ms` of a mirrored topic. A mirror cannot keep up with tombstones that expire at
+once."""
 
 
 def fits(plan: Plan) -> bool:
-    """The mirror does not log in, and silent damage leaves nothing to compare with."""
+    """The workload fits plans within the fault budget, and without `access` and `logins`. The mirror does not log in,
+    and silent damage leaves nothing to compare with."""
     return not plan.beyond and not {"access", "logins"} & set(plan.workloads)
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """The plan with the operator of the mirror, whose options describe the second cluster."""
+    """Add the operator of the mirror, whose options describe the second cluster."""
     count = chosen(rng, (1, 3, 3))
     kinds = [kind for kind in FAULTS if rng.random() < 0.7 and (count > 1 or kind not in ("part", "alone"))]
     faults = [
@@ -83,7 +85,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
         nodes = tuple(attrs.evolve(node, skew_ms=0) for node in plan.nodes)
         clients = tuple(client for client in plan.clients if client.kind != "table-tuner")
         plan = attrs.evolve(
-            plan, nodes=nodes, clients=clients, faults=tuple(one for one in plan.faults if one.kind != "skew")
+            plan, nodes=nodes, clients=clients, faults=tuple(fault for fault in plan.faults if fault.kind != "skew")
         )
     return attrs.evolve(plan, topics=tuple(map(_patient, plan.topics)), clients=(*plan.clients, operator))
 
@@ -124,8 +126,9 @@ def _target(plan: Plan, operator: ClientPlan) -> Plan:
 
 
 def _tied(run: "Run", target: Plan) -> dict[tuple[str, int], MirroredPartition]:
-    """A power cut may take committed records that are not synced.  It also sets a machine's clock back, and then its
-    delete horizons are early for the others."""
+    """Return a checker for each partition that can lose no committed record. A power cut may lose committed records
+    that are not synced. It also sets a machine's clock back, which makes its delete horizons early for the other
+    machines."""
     plan = run.plan
     cut = any(fault.kind in LOSSY for fault in plan.faults)
     timely = len(plan.nodes) == 1 or not any(fault.kind in (*LOSSY, "wipe") for fault in plan.faults)
@@ -192,8 +195,8 @@ def _waiting(begin: Callable[[], Client], client: Client) -> Program:
 
 
 class TargetWatch:
-    """The `Watcher` of the second cluster.  A reset takes committed records away, so the checks of replicas that judge
-    the first cluster do not hold here; the tie does their work."""
+    """This is the `Watcher` of the second cluster. Resetting a copy removes committed records, so the checks of
+    replicas that apply to the first cluster do not hold here. The checker `Mirrored` replaces them."""
 
     def __init__(self, tie: Mirrored) -> None:
         self.tie = tie

@@ -1,7 +1,8 @@
-"""The workload `mixed`: members of KIP-848 and classic members share one group, which changes its type with them.
+"""The workload `mixed` puts members of KIP-848 and classic members into one group, whose type changes with its members.
+The programs are in `clients.migrants`.
 
-Knows: what may be varied, and how far.  Does not know: what the members do (`clients.migrants`).
-Invariant: all members have the same timeouts, so each knows how long it cannot be removed, whatever the group's type.
+Invariant: all members have the same timeouts, so each knows for how long it cannot be removed, whatever the group's
+type.
 """
 
 from collections.abc import Callable
@@ -29,7 +30,7 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Two topics without records, and two to four consumers."""
+    """Add two topics without records, and two to four consumers."""
     session_ms = drawn_session_ms(plan, rng)
     config = timeouts("consumer", session_ms, rng)
     topics = [TopicPlan(name=name, partitions=between(rng, 1, 3), config={"durability": "sync"}) for name in TOPICS]
@@ -38,8 +39,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def drawn_session_ms(plan: Plan, rng: Random) -> int:
-    """A heartbeat that changes the group is answered after about ten messages among the nodes.  With a shorter session
-    the members would expire in turn for ever."""
+    """Draw a session timeout that is long enough for the network. A heartbeat that changes the group gets its response
+    after about ten messages among the nodes, and with a shorter session the members would expire in turn for ever."""
     slowest_ms = plan.net["delay_us_max"] // 1000 if len(plan.nodes) > 1 else 0
     return max(between(rng, 1500, 4000), 20 * slowest_ms)
 
@@ -56,7 +57,7 @@ def timeouts(group_type: str, session_ms: int, rng: Random) -> dict[str, str]:
 
 
 def members(plan: Plan, rng: Random, kind: str, prefix: str, session_ms: int) -> list[ClientPlan]:
-    """Two to four clients, with the chances of their mishaps."""
+    """Draw the plans of two to four clients, with the probabilities of their mishaps."""
     shared: Options = {
         "alone": len(plan.nodes) == 1,
         "session_ms": session_ms,

@@ -1,8 +1,10 @@
-"""The workload `oauth`, beside `logins`: when the cluster has settled, one client logs in with OAUTHBEARER.
+"""The workload `oauth` extends `logins` with one client that logs in with OAUTHBEARER when the cluster has settled.
 
-Knows: the issuer, and one node's wall clock.  Does not know: how keys reach a driver; it hands them to the node itself.
-Invariant: a token logs its subject in, while it is valid and its key is trusted, for a session that ends with it
-(`TokensAsIssued`).  No other one does (`ForgedLoginIsRefused`), and nothing is served then (`NoServiceWithoutLogin`).
+It passes the issuer's keys directly to the node, so the way in which a driver fetches keys is not simulated.
+
+Invariant: a token logs its subject in while the token is valid and its key is trusted, for a session that ends with the
+token (`TokensAsIssued`). No other token logs in (`ForgedLoginIsRefused`), and nothing is served after such an attempt
+(`NoServiceWithoutLogin`).
 """
 
 from collections.abc import Callable, Generator
@@ -31,12 +33,12 @@ PARTS: Final = 2
 
 
 def fits(plan: Plan) -> bool:
-    """It needs listeners with SASL, and a node that serves at the end."""
+    """The workload needs the SASL listeners of `logins`, and a node that serves at the end."""
     return "logins" in plan.workloads and not plan.beyond
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """The listeners get one more mechanism."""
+    """Add the mechanism OAUTHBEARER to the listeners."""
     config = {
         "sasl.enabled.mechanisms": ",".join((*MECHANISMS, OAUTHBEARER)),
         KEYS_URL: "file:/keys.json",
@@ -48,7 +50,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """After the faults no clock jumps.  Each scene is short enough for the slowest network."""
+    """Schedule the scenes after the faults, when no clock jumps. Each scene is short enough for the slowest network."""
     holder = TokenHolder(run)
     forging: list[Callable[[], Program]] = [partial(holder.forge, part) for part in range(PARTS)]
     minute = [holder.wait] * (2 if len(run.hosts) == 1 else 0)
@@ -57,7 +59,7 @@ def attach(run: "Run") -> None:
 
 
 class TokenHolder:
-    """Each login has a new connection to one node."""
+    """This class plays the scenes of the workload against one broker, with a new connection for each login."""
 
     client: Client
 
@@ -74,7 +76,7 @@ class TokenHolder:
         yield from scene() if self.host.ready else ()
 
     def first(self) -> Program:
-        """Before the node has keys, and after."""
+        """Check that a token is rejected before the node has keys, and that valid tokens are accepted afterwards."""
         yield from self._refused("a token before it had any key", message(self.issuer.token()))
         self._trust(TRUSTED)
         for what, login in self.issuer.valid().items():
@@ -85,7 +87,8 @@ class TokenHolder:
             yield from self._refused(what, login)
 
     def times(self) -> Program:
-        """On both sides of the end and of the beginning, and a session that is used after its token."""
+        """Try tokens just before and after their expiry and their start, and use a session after its token has
+        expired."""
         long_ago_s = -MARGIN_S - 2 * self.skew_s
         for off_s in (-MARGIN_S, MARGIN_S):
             yield from self._timed(long_ago_s, off_s - self.skew_s)
@@ -96,7 +99,8 @@ class TokenHolder:
             yield from self._unserved("the end of a token")
 
     def wait(self) -> Program:
-        """Half a minute.  After a whole one, a node must warn of the same failure again.  It costs a cluster more."""
+        """Wait half a minute. After a whole minute, a node must warn of the same failure again. Only plans with one
+        node wait, because it costs more in a cluster."""
         yield Sleep(30_000)
 
     def rotate(self) -> Program:
@@ -113,25 +117,25 @@ class TokenHolder:
         """The last response; None if the connection ended."""
         if not (yield Connect(self.node)):
             return None
-        told = yield from self.client.one(SaslHandshakeRequest(mechanism=OAUTHBEARER), at=self.node)
-        if told is None or told.error_code:
-            return told
+        response = yield from self.client.one(SaslHandshakeRequest(mechanism=OAUTHBEARER), at=self.node)
+        if response is None or response.error_code:
+            return response
         return (yield from self.client.one(SaslAuthenticateRequest(auth_bytes=login), at=self.node))
 
     def _accepted(self, what: str, login: bytes) -> Program:
-        told = yield from self._log_in(login)
-        if told is None or self.host.node is None:
+        response = yield from self._log_in(login)
+        if response is None or self.host.node is None:
             return
         sessions = self.host.node.broker.sessions.values()
-        if told.error_code or not any(one.principal == f"User:{SUBJECT}" for one in sessions):
-            raise Violation("TokensAsIssued", f"{self.node} did not log {SUBJECT} in with {what}: {told}")
+        if response.error_code or not any(session.principal == f"User:{SUBJECT}" for session in sessions):
+            raise Violation("TokensAsIssued", f"{self.node} did not log {SUBJECT} in with {what}: {response}")
         self.client.world.count(ACCEPTED)
 
     def _refused(self, what: str, login: bytes) -> Program:
-        told = yield from self._log_in(login)
-        if told is not None and not told.error_code:
+        response = yield from self._log_in(login)
+        if response is not None and not response.error_code:
             raise Violation("ForgedLoginIsRefused", f"{self.node} accepted {what}")
-        self.client.world.count(REFUSED, told is not None)
+        self.client.world.count(REFUSED, response is not None)
         if self.rng.random() < 0.1:
             yield from self._unserved(what)
 
@@ -140,18 +144,21 @@ class TokenHolder:
             raise Violation("NoServiceWithoutLogin", f"{self.node} answered a request after {what}")
 
     def _timed(self, begins_s: float, ends_s: float) -> Generator[Wish, Any, int]:
-        """A token with these times from now on.  Returns the milliseconds of its session, or 0."""
+        """Log in with a token whose start and end are these seconds from now. Returns the session lifetime in ms, or
+        0."""
         sent = self.host.now.wall
         token = self.issuer.token(nbf=sent / 1000 + begins_s, exp=sent / 1000 + ends_s)
-        told = yield from self._log_in(message(token))
-        if told is None:
+        response = yield from self._log_in(message(token))
+        if response is None:
             return 0
         took_ms = self.host.now.wall - sent
         first_ms, last_ms = (begins_s - self.skew_s) * 1000, (ends_s + self.skew_s) * 1000
         what = f"a token for {begins_s} to {ends_s} s from now, with a skew of {self.skew_s} s"
-        if told.error_code and first_ms < 0 and took_ms + 1 < last_ms:
+        if response.error_code and first_ms < 0 and took_ms + 1 < last_ms:
             raise Violation("TokensAsIssued", f"{self.node} refused {what}")
-        if not told.error_code and (took_ms + 1 < first_ms or not 0 < told.session_lifetime_ms <= last_ms + 1):
-            raise Violation("TokensAsIssued", f"{self.node} gave a session of {told.session_lifetime_ms} ms to {what}")
-        self.client.world.count(REFUSED if told.error_code else ACCEPTED)
-        return 0 if told.error_code else int(told.session_lifetime_ms)
+        if not response.error_code and (took_ms + 1 < first_ms or not 0 < response.session_lifetime_ms <= last_ms + 1):
+            raise Violation(
+                "TokensAsIssued", f"{self.node} gave a session of {response.session_lifetime_ms} ms to {what}"
+            )
+        self.client.world.count(REFUSED if response.error_code else ACCEPTED)
+        return 0 if response.error_code else int(response.session_lifetime_ms)

@@ -1,7 +1,10 @@
-"""The workload `quotas`: when the cluster has settled, one client sets quotas and exceeds them under several names.
+"""The workload `quotas` has one client that sets quotas when the cluster has settled, and exceeds them as several users
+and client ids.
 
-Knows: one node's clock, and which connections it reads.  Does not know: the node's allowances.
-Invariant: the node has the quotas that were set (`QuotasAsSet`).  Each response names the delay that they imply, and
+The client sees one node's clock, and which connections that node reads. It computes the expected delays independently
+of the node.
+
+Invariant: the node has the quotas that were set (`QuotasAsSet`). Each response reports the delay that they imply, and
 the connection is not read for that long, and no longer (`ThrottledByQuota`).
 """
 
@@ -44,7 +47,7 @@ ROUND_MS_MAX: Final = 15_000
 PAYLOAD_BYTES: Final = 150
 BATCH_BYTES_MAX: Final = 300
 SLACK: Final = 2 * MS
-"""For the rounding of delays, and the drift of a clock."""
+"""The tolerance for the rounding of delays, and for the drift of a clock."""
 LATE_MS: Final = 30
 """A node that is not paused takes an event within this time."""
 FREE: Final = ApiVersionsRequest(client_software_name="a", client_software_version="1")
@@ -71,7 +74,7 @@ class Unanswered(Exception):
 
 
 def fits(plan: Plan) -> bool:
-    """No other client may set quotas or use them, and metadata must never be lost."""
+    """The workload fits plans in which no other client sets or uses quotas, and metadata is never lost."""
     return not plan.beyond and not {"access", "mirror"} & {*plan.workloads}
 
 
@@ -83,14 +86,16 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """Its scenes run alone, one after the other.  Each has quotas of its own, and none is left at the end."""
+    """Schedule the scenes, which run alone, one after the other. Each has quotas of its own, and none is left at the
+    end."""
     payer = Payer(run)
     scenes = (payer.prepare, *[payer.round] * ROUNDS, payer.mutations, payer.connections, payer.lifted, payer.clear)
     run.lasts += [(IDS[0], partial(payer.play, scene)) for scene in scenes]
 
 
 class Payer:
-    """The name of its client is its address, and at first its client id."""
+    """This class plays the scenes of the workload against one broker. The name of its client is the client's address,
+    and at first also its client id."""
 
     client: Client
 
@@ -123,22 +128,24 @@ class Payer:
             raise Unanswered
 
     def _ask(self, *requests: Any) -> Answer:
-        """The response to the first."""
-        told = yield Ask(tuple((self.node, one) for one in requests), 10_000)
-        if None in told:
+        """Send the requests, and return the response to the first. Raises Unanswered if any response is missing."""
+        responses = yield Ask(tuple((self.node, request) for request in requests), 10_000)
+        if None in responses:
             raise Unanswered
-        return told[0]
+        return responses[0]
 
     def _altered(self, quotas: Quotas) -> Generator[Wish, Any, bool]:
         """Replace all quotas.  Until that is acknowledged, the old and the new ones may exist."""
         old = self.quotas
-        self.quotas = {one: {**old.get(one, {}), **quotas.get(one, {})} for one in (*old, *quotas)}
-        changes = {one: {key: quotas.get(one, {}).get(key) for key in keys} for one, keys in self.quotas.items()}
+        self.quotas = {entity: {**old.get(entity, {}), **quotas.get(entity, {})} for entity in (*old, *quotas)}
+        changes = {
+            entity: {key: quotas.get(entity, {}).get(key) for key in keys} for entity, keys in self.quotas.items()
+        }
         self.client.hang_up()
-        told = yield from self.client.one(_alteration(changes))
-        if told is not None and ErrorCode.INVALID_REQUEST in codes(told):
+        response = yield from self.client.one(_alteration(changes))
+        if response is not None and ErrorCode.INVALID_REQUEST in codes(response):
             raise Violation(AS_SET, f"valid quotas were refused: {changes}")
-        if told is None or codes(told):
+        if response is None or codes(response):
             return False
         self.quotas = quotas
         return True
@@ -152,10 +159,10 @@ class Payer:
             tuple((kind, ADDRESS if name == SPELLED else name) for kind, name in one): quotas[one] for one in quotas
         }
         for _ in range(100):
-            told = yield from self._ask(wire.DescribeClientQuotasRequest())
+            response = yield from self._ask(wire.DescribeClientQuotasRequest())
             found = {
                 tuple((part.entity_type, part.entity_name) for part in one.entity): {v.key: v.value for v in one.values}
-                for one in told.entries or ()
+                for one in response.entries or ()
             }
             if found == wanted:
                 return
@@ -174,7 +181,8 @@ class Payer:
         return node is not None and self.host.sockets[conn].paused and conn not in node.broker.backlog.starved
 
     def _wait_out(self, delay_ms: int, sent: Instant) -> Program:
-        """The delay began between the sending of the request and now."""
+        """Wait until a delay is over, and check that the connection is muted during it and not after it. The delay
+        began between `sent` and now."""
         over = self.host.now.mono + (delay_ms + LATE_MS) * MS
         left_ms = (sent - SLACK - self.host.now.mono) // MS + delay_ms
         if left_ms > 0:
@@ -192,19 +200,20 @@ class Payer:
     def _creation(self, name: str, partitions: int) -> topics.CreateTopicsRequest:
         here = (int(self.host.plan.lives[0].config.get("node.id", 1)),)
         placed = tuple(topics.CreatableReplicaAssignment(partition_index=n, broker_ids=here) for n in range(partitions))
-        one = topics.CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=placed)
-        return topics.CreateTopicsRequest(topics=(one,), timeout_ms=5000)
+        topic = topics.CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=placed)
+        return topics.CreateTopicsRequest(topics=(topic,), timeout_ms=5000)
 
     def prepare(self) -> Program:
         """Create the topic, and ask for quotas that are not valid."""
         yield from self._connect(self.user)
         self.topic_id = bytes((yield from self._ask(self._creation(PLACE[0], 1))).topics[0].topic_id)
-        for one in (yield from self._ask(_alteration(INVALID))).entries:
-            if not one.error_code:
-                raise Violation(AS_SET, f"an invalid quota of {one.entity} was accepted")
+        for entry in (yield from self._ask(_alteration(INVALID))).entries:
+            if not entry.error_code:
+                raise Violation(AS_SET, f"an invalid quota of {entry.entity} was accepted")
 
     def round(self) -> Program:
-        """Bytes and time, as several users and client ids.  No two rates are equal, so each allowance is new."""
+        """Exceed byte and request-time quotas as several users and client ids. No two rates are equal, so each
+        allowance is new."""
         rng, quotas = self.rng, dict[Entity, dict[str, float]]()
         for key in (PRODUCED, FETCHED, TIME):
             for entity in entities(self.users[0], IDS[0]):
@@ -226,7 +235,8 @@ class Payer:
             self._report(conn, MS)
 
     def _report(self, conn: ConnId, nanoseconds: int) -> None:
-        """What a driver does for a node that has asked for it, even just after the connection closed."""
+        """Report request time to the node, as a driver does when the node has requested it, even just after the
+        connection closed."""
         if MEASURE in self.host.notes and self.host.ready:
             self.host.post(ev.Spent(conn, nanoseconds))
 
@@ -240,19 +250,23 @@ class Payer:
             requests = [words.fetch([(PLACE, words.Stand(0))], wants, ids={PLACE[0]: self.topic_id})]
             requests += [FREE] * chosen(self.rng, (0, 1))
         sent = host.now.mono
-        told = yield from self._ask(*requests)
+        response = yield from self._ask(*requests)
         now = host.now.mono
 
         ends = [(min(time.earliest, sent + self.window), min(time.latest, now + self.window))] if time else []
         if own is not None and key != TIME:
-            own.charge(self._fetched(told, own) if key == FETCHED else _size(requests[0], client.client_id), sent, now)
+            own.charge(
+                self._fetched(response, own) if key == FETCHED else _size(requests[0], client.client_id), sent, now
+            )
             ends.append((own.earliest, own.latest))
         least = max([0, *[earliest - now for earliest, _ in ends]])
         most = max([0, *[latest - sent for _, latest in ends]])
-        if not least - SLACK <= told.throttle_time_ms * MS <= most + SLACK:
-            what = f"{type(requests[0]).__name__} of {self.user} as {client.client_id} by {told.throttle_time_ms} ms"
+        if not least - SLACK <= response.throttle_time_ms * MS <= most + SLACK:
+            what = (
+                f"{type(requests[0]).__name__} of {self.user} as {client.client_id} by {response.throttle_time_ms} ms"
+            )
             raise Violation(THROTTLED, f"{self.node} delays {what}, not {least // MS} to {most // MS}: {self.quotas}")
-        yield from self._wait_out(told.throttle_time_ms, sent)
+        yield from self._wait_out(response.throttle_time_ms, sent)
 
         if key == TIME and time is not None:
             spent = int(time.rate * (self.burst / SECOND + chosen(self.rng, (-0.5, 0.2, 0.4))))
@@ -265,14 +279,16 @@ class Payer:
         return words.produce(PLACE, batch, 1, self.topic_id)
 
     def _fetched(self, told: Any, debt: Debt) -> int:
-        """The bytes of a response.  It has what is saved, or what a tenth of a second allows, or one batch."""
+        """Return the size of the records in a fetch response. It may be the saved allowance, or what a tenth of a
+        second allows, plus one batch."""
         size = sum(len(part.records or b"") for topic in told.responses for part in topic.partitions)
         if size > max(debt.saved(self.host.now.mono), debt.rate / 10) + BATCH_BYTES_MAX:
             raise Violation(THROTTLED, f"{self.node} sends {size} bytes at once under a quota of {debt.rate:g}")
         return size
 
     def mutations(self) -> Program:
-        """Three partitions at two a second, of which one second is saved: half a second without another one."""
+        """Create three partitions under a quota of two a second. One second is saved up, so no further mutation is
+        allowed for half a second."""
         yield from self._set({(("user", self.user),): {MUTATIONS: 2}})
         sent = self.host.now.mono
         told = yield from self._ask(self._creation(f"{PLACE[0]}-more", 3))
@@ -289,7 +305,7 @@ class Payer:
             raise Violation(THROTTLED, f"{self.node} creates a topic for a user who is over {MUTATIONS}")
 
     def connections(self) -> Program:
-        """One connection more than is saved, at two a second."""
+        """Open one connection more than is saved up, under a quota of two a second."""
         yield from self._set({(("ip", chosen(self.rng, (ADDRESS, SPELLED, None))),): {CONNECTIONS: 2}})
         self.client.name, debt = ADDRESS, Debt(2, self.burst)
         for _ in range(2 * self.burst // SECOND + 1):
@@ -325,14 +341,14 @@ class Payer:
 
 
 def _size(request: Any, client_id: str) -> int:
-    """Of the frame of a Produce, without its length."""
+    """Return the size of the frame of a Produce request, without its length prefix."""
     api = NAMES["Produce"]
     chunks: Any = encode_request(api.key, api.highest, 0, client_id, request)
     return sum(map(len, chunks)) - 4
 
 
 def _alteration(changes: Mapping[Entity, Mapping[str, float | None]]) -> wire.AlterClientQuotasRequest:
-    """The value None removes a quota."""
+    """Build an AlterClientQuotas request. The value None removes a quota."""
     part, entries = wire.AlterClientQuotasRequestEntityData, []
     for entity, values in changes.items():
         ops = tuple(wire.OpData(key=key, value=value or 0.0, remove=value is None) for key, value in values.items())

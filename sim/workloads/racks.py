@@ -1,9 +1,9 @@
-"""The workload `racks`: brokers have racks, and a consumer reads from a replica in its own (KIP-392).
+"""The workload `racks` gives the brokers racks, and adds a consumer that reads from a replica in its own rack
+(KIP-392).
 
-Knows: the rack of each broker, and the ISR of a leader.  Does not know: how a replica is chosen or placed.
-Invariant: a leader names only an in-sync follower in the consumer's rack, and does so unless it is in that rack itself
-(`NearestReplica`).  A follower serves only committed records (`FollowerServesCommitted`).  Metadata name the racks, and
-the replicas of a new partition are on as many as possible (`RacksAsSet`).
+Invariant: a leader directs a consumer only to an in-sync follower in the consumer's rack, and does so unless it is in
+that rack itself (`NearestReplica`). A follower serves only committed records (`FollowerServesCommitted`). Metadata
+responses report the racks, and the replicas of a new partition are in as many racks as possible (`RacksAsSet`).
 """
 
 from random import Random
@@ -38,17 +38,19 @@ TRIES: Final = 50
 
 
 def fits(plan: Plan) -> bool:
-    """Clusters that lose no committed record."""
+    """The workload fits plans with several nodes that lose no committed record."""
     return len(plan.nodes) > 1 and not plan.beyond
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Most brokers have the selector."""
+    """Assign racks to the brokers, give most of them the rack-aware replica selector, and add the consumer."""
     layout, nodes = chosen(rng, LAYOUTS), []
     for at, node in enumerate(plan.nodes):
         rack = layout[at % len(layout)]
         own = ({} if rack == "-" else {RACK: rack}) | ({SELECTOR: RACK_AWARE} if rng.random() < 0.85 else {})
-        nodes.append(attrs.evolve(node, lives=tuple(attrs.evolve(one, config=one.config | own) for one in node.lives)))
+        nodes.append(
+            attrs.evolve(node, lives=tuple(attrs.evolve(life, config=life.config | own) for life in node.lives))
+        )
     gap_ms, options = 400, {"topic": plan.topics[0].name, "partitions": plan.topics[0].partitions}
     ops = max(1, plan.safety_ms // gap_ms)
     client = ClientPlan(name=KIND, kind=KIND, start_ms=2000, ops=ops, gap_ms=gap_ms, options=options)
@@ -56,14 +58,15 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """That a consumer must be directed is judged when the cluster has settled."""
+    """Register the consumer and the scenes. That a leader must redirect a consumer is checked only when the cluster has
+    settled."""
     racks = Racks(run)
     run.programs[KIND] = racks.consumer
     run.lasts[:0] = staged(run.hosts, {"directed": racks.directed, "spread": racks.spread})
 
 
 class Racks:
-    """The racks of one run."""
+    """This class holds the rack of each broker in one run, and has the programs of the workload."""
 
     def __init__(self, run: "Run") -> None:
         self.hosts, self.model = run.hosts, run.model
@@ -92,10 +95,10 @@ class Racks:
         if not (yield from client.reached(node)):
             return None
         before = self._leading(node, place)
-        told = yield from client.one(request, version=words.BY_NAME, at=node)
-        if told is None or not told.responses:
+        response = yield from client.one(request, version=words.BY_NAME, at=node)
+        if response is None or not response.responses:
             return None
-        part = told.responses[0].partitions[0]
+        part = response.responses[0].partitions[0]
         if (named := part.preferred_read_replica) >= 0:
             lags = before is not None and before == self._leading(node, place) and named not in before[0].isr
             if named not in self._near(node, rack) or lags or part.records:
@@ -105,7 +108,8 @@ class Racks:
         return part
 
     def consumer(self, client: Client) -> Program:
-        """It stays with a follower until that refuses, or for a few fetches, and sometimes moves to another rack."""
+        """Run a consumer that fetches from the follower to which it is directed, until a fetch fails. It sometimes
+        moves to another rack."""
         rng, options = client.rng, client.plan.options
         offsets = {(options["topic"], index): 0 for index in range(options["partitions"])}
         rack, near = chosen(rng, RACKS), dict[Place, str]()
@@ -128,7 +132,7 @@ class Racks:
                 offsets[place] = self._take(client, node, place, offsets[place], part)
 
     def _take(self, client: Client, node: str, place: Place, offset: int, part: Any) -> int:
-        """Returns the next offset."""
+        """Check and record the fetched records of a partition, and return the next offset."""
         for at, _, _, text in words.texts(part.records or b"", offset):
             if at >= part.high_watermark:
                 raise Violation(COMMITTED, f"{node} serves {at} of {place}, and has committed {part.high_watermark}")
@@ -138,7 +142,7 @@ class Racks:
         return offset
 
     def _compare(self) -> None:
-        """With what the last reader got from the leaders."""
+        """Compare the records that followers served with those that the final reader got from the leaders."""
         for place, offset, text, node in self.read:
             kept = self.model.places[place]
             if kept.survives_power and kept.seen.get(offset, text) != text:
@@ -178,12 +182,12 @@ class Racks:
         yield from operator.create(2, {})
         request = MetadataRequest(topics=(MetadataRequestTopic(name=operator.topic),), allow_auto_topic_creation=False)
         yield Sleep(500)
-        told = yield from operator.ask(operator.nodes[0], request)
-        for broker in told.brokers:
+        response = yield from operator.ask(operator.nodes[0], request)
+        for broker in response.brokers:
             if broker.rack != self.racks[broker.node_id]:
                 raise Violation(AS_SET, f"Metadata name the rack {broker.rack} for {broker.node_id}: {self.racks}")
         living = {self.racks[number_of(node)] for node in operator.nodes}
-        for part in told.topics[0].partitions if None not in self.racks.values() else ():
+        for part in response.topics[0].partitions if None not in self.racks.values() else ():
             if len({self.racks[number] for number in part.replica_nodes}) < min(2, len(living)):
                 raise Violation(AS_SET, f"the replicas {part.replica_nodes} share a rack: {self.racks}")
             operator.client.world.count(PLACED)

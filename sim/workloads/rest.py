@@ -1,8 +1,10 @@
-"""The workload `rest`: after the last reading, one client repeats the same requests, and then nothing happens.
+"""The workload `rest` looks for leaks and busy loops. After the final read, one client repeats the same requests, and
+then the cluster is left idle.
 
-Knows: what a node may keep of a finished request (nothing), and do without one (little).  Does not know: its tables.
-Invariant: within the fault budget no table gains an entry for each round (`BuffersShrink`), and a node at rest sends
-and writes little (`LoopsProgress`).
+A node may keep nothing of a finished request, and may do little without requests.
+
+Invariant: within the fault budget no table of a node gains an entry for each round of requests (`BuffersShrink`), and
+an idle node sends and writes little (`LoopsProgress`).
 """
 
 from collections import Counter
@@ -25,7 +27,8 @@ if TYPE_CHECKING:
 GROUP: Final = "resting"
 PERIODS: Final = 3
 PERIODS_MAX: Final = 7
-"""A queue of work, such as the scrub's, may be longer by chance at the end of a few periods.  A leak goes on."""
+"""The number of periods for which a table must grow to count as a leak. A work queue, such as the scrub's, may be
+longer by chance at the end of a few periods, but a leak continues."""
 ROUNDS: Final = 8
 CALM_MS: Final = 3_000
 REST_MS: Final = 5_000
@@ -35,27 +38,28 @@ SENDS_PER_PEER_MAX: Final = 400
 """At rest, each of two nodes fetches from the other every 50 ms at most.  This allows twice as many frames."""
 
 STEPS_MAX: Final = 10_000
-"""Of one node at rest.  Most are reads of the scrub."""
+"""The most steps that one idle node may take. Most of them are reads of the scrub."""
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """It needs nothing in the plan."""
+    """Return the plan unchanged: the workload needs nothing in it."""
     return plan
 
 
 def fits(plan: Plan) -> bool:
-    """Beyond the fault budget, nodes may retry for ever."""
+    """The workload fits plans within the fault budget. Beyond it, nodes may retry for ever."""
     return not plan.beyond
 
 
 def attach(run: "Run") -> None:
-    """Its programs are the last.  They have one address, because nodes keep caches by address."""
+    """Schedule the programs at the end of the run. They share one address, because nodes keep caches by address."""
     rest = Rest(run)
     run.lasts += [(GROUP, program) for program in (*[rest.rounds] * PERIODS_MAX, rest.rest)]
 
 
 class Rest:
-    """A `Watcher` while the cluster is at rest."""
+    """This class has the programs of the workload. It is also the `Watcher` that counts steps and frames while the
+    cluster is idle."""
 
     def __init__(self, run: "Run") -> None:
         self.run = run
@@ -65,16 +69,17 @@ class Rest:
         self.sends: Counter[str] = Counter()
 
     def rounds(self, client: Client) -> Program:
-        """One period.  Each round has new connections, on which it asks about the cluster and commits an offset."""
+        """Run one period of rounds, and sample the sizes of the nodes' tables. Each round commits and fetches an
+        offset, requests the metadata, and opens a new connection."""
         if self.periods >= PERIODS and not any(growing(samples, ROUNDS) for samples in self.samples.values()):
             return
         self.periods += 1
-        place = (self.run.plan.topics[0].name, 0)
+        partition = (self.run.plan.topics[0].name, 0)
         for _ in range(ROUNDS):
             node = yield from client.coordinator(GROUP)
-            yield from client.one(words.commit(words.Membership(GROUP, "", -1, None), {place: 0}), at=node)
-            yield from client.one(words.fetch_offsets(GROUP, [place]), version=9, at=node)
-            node = yield from client.leader(place)
+            yield from client.one(words.commit(words.Membership(GROUP, "", -1, None), {partition: 0}), at=node)
+            yield from client.one(words.fetch_offsets(GROUP, [partition]), version=9, at=node)
+            node = yield from client.leader(partition)
             yield from client.one(MetadataRequest(topics=None), at=node)
             yield Connect(node)
         for name, host in self.run.hosts.items():

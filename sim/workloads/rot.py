@@ -1,7 +1,7 @@
-"""The workload `rot`: bits of the journal flip, shortly before a crash makes the node read it.
+"""The workload `rot` flips bits in a node's journal, shortly before a crash makes the node read the journal.
 
-Knows: the names of a journal's files.  Does not know: their format.
-Invariant: it fits only plans beyond the fault budget, and strikes in their second half, as other silent faults do.
+Invariant: the workload fits only plans beyond the fault budget, and strikes in their second half, as other silent
+faults do.
 """
 
 from random import Random
@@ -18,7 +18,7 @@ FLIPS_MAX: Final = 3
 
 
 def fits(plan: Plan) -> bool:
-    """A flipped bit may lose what was durable."""
+    """The workload fits plans beyond the fault budget, because a flipped bit may lose data that was durable."""
     return plan.beyond
 
 

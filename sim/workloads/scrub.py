@@ -1,8 +1,10 @@
-"""The workload `scrub`: every node scrubs every few seconds, and begins journals and reads ahead as a busy node does.
+"""The workload `scrub` makes every node scrub its logs every few seconds, and begin journals and read ahead as a busy
+node does.
 
-Knows: which bytes of a simulated disk are corrupt, and since when.  Does not know: how the scrub goes through the logs.
-Invariant: after a pass, no served record has damage from before the pass.  Within the fault budget the scrub
-quarantines nothing.
+The simulated disk records which bytes are corrupt and since when, so each pass can be checked.
+
+Invariant: after a pass, no served record has damage from before the pass. Within the fault budget the scrub quarantines
+nothing.
 """
 
 from random import Random
@@ -27,13 +29,14 @@ JUDGED: Final = "scrubs judged"
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Short periods for all processes; beyond the fault budget also flipped bits, early enough to be found."""
-    nodes = tuple(attrs.evolve(node, lives=tuple(_life(one, rng) for one in node.lives)) for node in plan.nodes)
+    """Give all processes short scrub intervals. Beyond the fault budget, also flip bits early enough for a pass to find
+    them."""
+    nodes = tuple(attrs.evolve(node, lives=tuple(_life(life, rng) for life in node.lives)) for node in plan.nodes)
     flips = [
         FaultPlan(at_ms=between(rng, 2000, plan.safety_ms), kind="flip_rest", on=chosen(rng, nodes).name, options={})
         for _ in range(FLIPS if plan.beyond else 0)
     ]
-    return attrs.evolve(plan, nodes=nodes, faults=tuple(sorted([*plan.faults, *flips], key=lambda one: one.at_ms)))
+    return attrs.evolve(plan, nodes=nodes, faults=tuple(sorted([*plan.faults, *flips], key=lambda fault: fault.at_ms)))
 
 
 def _life(life: Life, rng: Random) -> Life:
@@ -49,7 +52,8 @@ def attach(run: "Run") -> None:
 
 
 class ScrubbedLogs:
-    """A `Watcher`.  The first pass of a process is not judged: an earlier process may have done a part of it."""
+    """This `Watcher` checks the logs of a node after each pass of the scrub. The first pass of a process is not
+    checked, because an earlier process may have done a part of it."""
 
     def __init__(self, world: World, beyond: bool) -> None:
         self.world = world

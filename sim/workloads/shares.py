@@ -1,7 +1,8 @@
-"""The workload `shares`: the members of a share group (KIP-932) work off the topic that all producers write to.
+"""The workload `shares` adds a share group (KIP-932) that consumes the topic to which all producers write. The programs
+of the members are in `clients.sharers`.
 
-Knows: what may be varied, and how far.  Does not know: what the members do (`clients.sharers`).
-Invariant: every offset of that topic has a record, and none is deleted, so each must be finished for a reason.
+Invariant: every offset of that topic has a record, and no record is deleted, so the group must finish each offset for a
+reason.
 """
 
 from functools import partial
@@ -25,13 +26,14 @@ DRAINERS, DRAIN_MS = 5, 30_000
 TOPIC: Final = "firm"
 SHARDS: Final = 2
 SLOW_US: Final = 100_000
-"""With a limit above 2, or little memory, records travel nearly alone: that takes too long on a slower network."""
+"""The network delay above which a plan has the delivery limit 2 and ample memory. With a higher limit or little memory,
+records are delivered nearly one at a time, which takes too long on such a network."""
 
 LIMIT: Final = "group.share.delivery.count.limit"
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Two to four members with short locks; in half of the plans a dead-letter topic."""
+    """Add two to four members with short record locks, and in half of the plans a dead-letter topic."""
     config = mixed.timeouts("share", between(rng, 1500, 4000), rng) | {
         "group.share.record.lock.duration.ms": str(between(rng, 1000, 3000)),
         "group.share.partition.max.record.locks": "100",
@@ -66,7 +68,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def _beside(client: ClientPlan) -> ClientPlan:
-    """The mover moves share coordinators too."""
+    """Let the client that reassigns partitions also reassign those of the share coordinators."""
     if client.kind != "mover":
         return client
     return attrs.evolve(
@@ -77,7 +79,7 @@ def _beside(client: ClientPlan) -> ClientPlan:
 def attach(run: "Run") -> None:
     """Give a run the programs of the members, and its tie.  `Model` does not judge the dead letters."""
     plan = run.plan
-    places = [place for place in run.model.places if place[0] == TOPIC]
+    places = [partition for partition in run.model.places if partition[0] == TOPIC]
     has_letters = run.model.places.pop((LETTERS, 0), None) is not None
     settings = {"share.auto.offset.reset": "earliest"}
     if has_letters:
@@ -92,5 +94,5 @@ def attach(run: "Run") -> None:
         run.finals["q-last"] = queue.drainer
     if plan.tied:
         tie = SharePartitions(run.world, GROUP, queue.limit, has_letters)
-        queue.accepted = lambda place, offsets: tie.accepted(place[1], offsets)
+        queue.accepted = lambda partition, offsets: tie.accepted(partition[1], offsets)
         run.tie(tie, lasting=True)

@@ -1,7 +1,8 @@
-"""The workload `streams`: threads of Kafka Streams share the tasks of a streams group (KIP-1071).
+"""The workload `streams` adds threads of Kafka Streams that share the tasks of a streams group (KIP-1071).
 
-Knows: topics, standbys and processes.  Does not know: timeouts, mishaps and checkers, which are those of `mixed`.
-Invariant: the changelog topic exists from the start, with one partition for each task with state.
+Its timeouts, mishaps and checkers are those of the workload `mixed`.
+
+Invariant: the changelog topic exists from the start, with one partition for each stateful task.
 """
 
 from random import Random
@@ -21,7 +22,7 @@ KIND: Final = "stream thread"
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Two subtopologies without records, and two to four threads, of which some share a process."""
+    """Add two subtopologies whose topics have no records, and two to four threads, some of which share a process."""
     session_ms = mixed.drawn_session_ms(plan, rng)
     config = mixed.timeouts("streams", session_ms, rng) | {
         "group.streams.initial.rebalance.delay.ms": str(chosen(rng, (0, 500))),
@@ -30,9 +31,9 @@ def extend(plan: Plan, rng: Random) -> Plan:
     sizes = dict.fromkeys((STATEFUL, CHANGELOG), between(rng, 1, 3)) | {STATELESS: between(rng, 1, 3)}
     topics = [TopicPlan(name=name, partitions=size, config={"durability": "sync"}) for name, size in sizes.items()]
     clients = []
-    for one in mixed.members(plan, rng, KIND, "thread", session_ms):
+    for client in mixed.members(plan, rng, KIND, "thread", session_ms):
         own: Options = {"process": f"process{between(rng, 0, 2)}", "loses_state": 0.3}
-        clients.append(attrs.evolve(one, options={**one.options, **own}))
+        clients.append(attrs.evolve(client, options={**client.options, **own}))
     return attrs.evolve(configured(plan, config, {}), topics=(*plan.topics, *topics), clients=(*plan.clients, *clients))
 
 

@@ -1,7 +1,7 @@
-"""The workload `subscribers`: short scenes with the members of small groups, and malformed heartbeats.
+"""The workload `subscribers` plays short scenes with the members of small groups, and sends malformed heartbeats. The
+scenes are in `clients.subscribers`.
 
-Knows: its clients, and the rights of one of them.  Does not know: their scenes (`clients.subscribers`).
-Invariant: it uses groups of its own, and reads no records.
+Invariant: the workload uses groups of its own, and reads no records.
 """
 
 from random import Random
@@ -23,7 +23,8 @@ KIND, MATCHER = "subscriber", "matcher"
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """One client subscribes by name.  The other uses an expression, and with `access` it has few rights."""
+    """Add a client that subscribes by name, and the matcher, which subscribes by a regular expression. With the
+    workload `access`, the matcher has few rights."""
     options: Options = {"topics": [topic.name for topic in plan.topics[:3]]}
     user: Options = {USER: MATCHER} if "access" in plan.workloads else {}
     clients = [
@@ -40,22 +41,24 @@ def attach(run: "Run") -> None:
 
 
 class Cast:
-    """`allowed`: the matcher may use its groups, and describe the first topic."""
+    """This class has the programs of the two clients, and the state that they share."""
 
     def __init__(self, allowed: bool) -> None:
         self.allowed = allowed
+        """Whether the matcher may use its groups and describe the first topic."""
 
     def subscriber(self, client: Client) -> Program:
         """Grant the matcher's rights, and play each scene once."""
         own = Scenes(client)
         named = ((ResourceType.TOPIC, own.topics[0]), (ResourceType.GROUP, MATCHER))
         acls = [
-            Acl(*one, PatternType.PREFIXED, f"User:{MATCHER}", "*", Operation.READ, Permission.ALLOW) for one in named
+            Acl(*resource, PatternType.PREFIXED, f"User:{MATCHER}", "*", Operation.READ, Permission.ALLOW)
+            for resource in named
         ]
         request = CreateAclsRequest(creations=tuple(AclCreation(**as_fields(acl, CREATION)) for acl in acls))
         while not self.allowed and not client.final:
-            told = yield from client.one(request)
-            self.allowed = told is not None and not codes(told)
+            response = yield from client.one(request)
+            self.allowed = response is not None and not codes(response)
             yield client.pause()
         scenes = [own.second_member, own.new_topic, own.new_subscription, own.tasks, own.bad_heartbeats]
         scenes.append(own.classic_leave)

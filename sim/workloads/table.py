@@ -1,7 +1,8 @@
-"""The table of workloads, from which a seed draws.  A feature of the broker joins the draw with a row here.
+"""This module is the table of the optional workloads, from which each seed draws some. To have a feature of the broker
+simulated, add its workload to `WORKLOADS`.
 
-Knows: their names and shares.  Does not know: what they add to a plan or to a run.
-Invariant: a workload draws from streams of its own, so the plan of a seed without it does not depend on it.
+Invariant: a workload draws from random streams of its own, so it has no influence on the plan of a seed that does not
+use it.
 """
 
 from collections.abc import Callable, Iterable
@@ -45,21 +46,23 @@ if TYPE_CHECKING:
     from odradek.sim.run import Run
 
 DRAWN: Final = "drawn"
-"""Stands for the workloads that the seed draws."""
+"""The name that stands for the workloads that the seed draws."""
 
 NONE: Final = "none"
-"""Stands for no workload."""
+"""The name that stands for no workload."""
 
 
 class Workload(NamedTuple):
-    """`extend` adds topics, clients, settings and faults to a drawn plan.  `attach` adds programs and checkers to a run
-    of such a plan, before any node starts.  Of the seeds whose plans it `fits`, this `share` draws it.  Workloads
-    extend a plan in the order of their names."""
+    """This is an optional addition to a simulated run. Workloads extend a plan in the order of their names."""
 
     extend: Callable[[Plan, Random], Plan]
+    """Adds topics, clients, settings and faults to a drawn plan."""
     attach: Callable[["Run"], None] = lambda run: None
+    """Adds programs and checkers to a run of such a plan, before any node starts."""
     share: float = 0.35
+    """The share of seeds that draw the workload, among those whose plans it fits."""
     fits: Callable[[Plan], bool] = lambda plan: True
+    """Returns whether the workload can be added to a plan."""
 
 
 WORKLOADS: Final[dict[str, Workload]] = {
@@ -97,7 +100,9 @@ def extended(plan: Plan, names: Iterable[str]) -> Plan:
     wanted = set(names)
     if DRAWN in wanted:
         wanted.remove(DRAWN)
-        wanted |= {name for name, one in WORKLOADS.items() if stream(plan.seed, "draws", name).random() < one.share}
+        wanted |= {
+            name for name, workload in WORKLOADS.items() if stream(plan.seed, "draws", name).random() < workload.share
+        }
     for name in sorted(wanted):
         if not WORKLOADS[name].fits(plan):
             continue
@@ -108,8 +113,8 @@ def extended(plan: Plan, names: Iterable[str]) -> Plan:
 
 def known(names: Iterable[str]) -> tuple[str, ...]:
     """The names, sorted and without `NONE`.  Raises ValueError for one that is not in the table."""
-    found = tuple(sorted(set(names) - {NONE}))
-    for name in found:
+    sorted_names = tuple(sorted(set(names) - {NONE}))
+    for name in sorted_names:
         if name != DRAWN and name not in WORKLOADS:
             raise ValueError(f"no workload is called {name!r}; there are: {', '.join([*WORKLOADS, DRAWN, NONE])}")
-    return found
+    return sorted_names

@@ -1,8 +1,7 @@
-"""The workload `tampering`, beside `logins`: forged logins, sessions that end, and delegation tokens.
+"""The workload `tampering` extends `logins` with forged logins, sessions that expire, and delegation tokens.
 
-Knows: the passwords, and the wall clocks of the nodes.  Does not know: how a node checks a login.
-Invariant: no forged login is accepted (`ForgedLoginIsRefused`), and nothing is served after one or after the end of a
-session (`NoServiceWithoutLogin`).  A token serves only its owner, and only until it ends (`TokensAsIssued`).
+Invariant: no forged login is accepted (`ForgedLoginIsRefused`), and nothing is served after a forged login or after the
+end of a session (`NoServiceWithoutLogin`). A token serves only its owner, and only until it expires (`TokensAsIssued`).
 """
 
 from base64 import b64encode
@@ -41,12 +40,12 @@ Scene = Callable[[Client, str], Program]
 
 
 def fits(plan: Plan) -> bool:
-    """It needs listeners with SASL."""
+    """The workload needs the SASL listeners of `logins`."""
     return "logins" in plan.workloads
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """One client forges logins, one lets its sessions end, one has tokens."""
+    """Add one client that forges logins, one that lets its sessions expire, and one that uses delegation tokens."""
     clients = [
         ClientPlan(name=kind, kind=kind, start_ms=0, ops=ops, gap_ms=plan.safety_ms // ops, options={USER: OWN.user})
         for kind, ops in (("forger", 30), ("sleeper", 2), ("bearer", 6))
@@ -63,7 +62,7 @@ def attach(run: "Run") -> None:
 
 
 class Forger:
-    """Its programs log in by themselves, each time on a new connection."""
+    """This class has the programs of the workload. They log in by themselves, each time on a new connection."""
 
     def __init__(self, run: "Run") -> None:
         self.run = run
@@ -88,26 +87,27 @@ class Forger:
     # Exchanges: each returns the last response, or None if the connection ended ------------------------------------
 
     def _begin(self, client: Client, node: str, mechanism: str, message: bytes) -> Answer:
-        told = yield from client.one(SaslHandshakeRequest(mechanism=mechanism), at=node)
-        if not _accepted(told):
-            return told
+        response = yield from client.one(SaslHandshakeRequest(mechanism=mechanism), at=node)
+        if not _accepted(response):
+            return response
         return (yield from client.one(SaslAuthenticateRequest(auth_bytes=message), at=node))
 
     def _scram(self, client: Client, node: str, login: ScramLogin, last: list[bytes] | None = None) -> Answer:
-        """`last` receives the last message; if it has one, that is sent instead."""
-        told = yield from self._begin(client, node, SCRAM_256, login.first(client.name))
-        if not _accepted(told):
-            return told
+        """Perform a SCRAM exchange. The final message is appended to `last`; if `last` already has one, that one is
+        replayed instead."""
+        response = yield from self._begin(client, node, SCRAM_256, login.first(client.name))
+        if not _accepted(response):
+            return response
         last = [] if last is None else last
-        last.append(login.last(client.name, bytes(told.auth_bytes)))
+        last.append(login.last(client.name, bytes(response.auth_bytes)))
         return (yield from client.one(SaslAuthenticateRequest(auth_bytes=last[0]), at=node))
 
     def _logged_in(self, client: Client, node: str, login: ScramLogin = OWN) -> Answer:
-        """On a new connection; None unless it succeeds."""
-        told = (yield from self._scram(client, node, login)) if (yield Connect(node)) else None
-        if told is not None and told.error_code and login is OWN and not self.run.plan.beyond:
+        """Log in on a new connection. Returns the last response, or None if the login did not succeed."""
+        response = (yield from self._scram(client, node, login)) if (yield Connect(node)) else None
+        if response is not None and response.error_code and login is OWN and not self.run.plan.beyond:
             raise Violation("RightPasswordLogsIn", f"{node} refused {client.name}")
-        return told if _accepted(told) else None
+        return response if _accepted(response) else None
 
     def _refused(self, client: Client, node: str, what: str, told: Any) -> Program:
         """After a refusal, neither a request nor a correct login is answered."""
@@ -129,40 +129,41 @@ class Forger:
 
     def _plain(self, what: str, client: Client, node: str) -> Program:
         message = PLAIN_FORGERIES[what].format(user=OTHER, password=PASSWORD).encode()
-        told = yield from self._begin(client, node, PLAIN, message)
-        yield from self._refused(client, node, f"PLAIN with {what}", told)
+        response = yield from self._begin(client, node, PLAIN, message)
+        yield from self._refused(client, node, f"PLAIN with {what}", response)
 
     def _replayed(self, client: Client, node: str) -> Program:
         last: list[bytes] = []
         if _accepted((yield from self._scram(client, node, OWN, last))) and (yield Connect(node)):
-            told = yield from self._scram(client, node, OWN, last)
-            yield from self._refused(client, node, "the messages of an earlier login", told)
+            response = yield from self._scram(client, node, OWN, last)
+            yield from self._refused(client, node, "the messages of an earlier login", response)
 
     def _half_done(self, client: Client, node: str) -> Program:
         yield from self._begin(client, node, SCRAM_256, OWN.first(client.name))
         yield from self._unserved(client, node, "half a login")
 
     def _without_handshake(self, client: Client, node: str) -> Program:
-        told = yield from client.one(SaslAuthenticateRequest(auth_bytes=f"\0{OTHER}\0{PASSWORD}".encode()), at=node)
-        yield from self._refused(client, node, "a login without a handshake", told)
+        response = yield from client.one(SaslAuthenticateRequest(auth_bytes=f"\0{OTHER}\0{PASSWORD}".encode()), at=node)
+        yield from self._refused(client, node, "a login without a handshake", response)
 
     def _other_mechanism(self, client: Client, node: str) -> Program:
-        told = yield from client.one(SaslHandshakeRequest(mechanism=SCRAM_512), at=node)
-        yield from self._refused(client, node, "a mechanism that is not enabled", told)
+        response = yield from client.one(SaslHandshakeRequest(mechanism=SCRAM_512), at=node)
+        yield from self._refused(client, node, "a mechanism that is not enabled", response)
 
     def _renewed(self, what: str, login: ScramLogin, client: Client, node: str) -> Program:
-        told = yield from self._logged_in(client, node)
-        if told is not None and told.session_lifetime_ms:
+        response = yield from self._logged_in(client, node)
+        if response is not None and response.session_lifetime_ms:
             yield from self._refused(client, node, what, (yield from self._scram(client, node, login)))
 
     def sleeper(self, client: Client) -> Program:
-        """Ask after the end of a session.  A node that was paused may read that before it looks at its timers."""
+        """Send a request after the end of a session, and check that it is not served. A node that was paused is
+        excused, because it may read the request before it checks its timers."""
         while client.more() and not client.final:
             node = chosen(client.rng, client.nodes)
-            told = yield from self._logged_in(client, node)
-            if told is not None and told.session_lifetime_ms:
+            response = yield from self._logged_in(client, node)
+            if response is not None and response.session_lifetime_ms:
                 began = client.world.now
-                yield Sleep(told.session_lifetime_ms + 100)
+                yield Sleep(response.session_lifetime_ms + 100)
                 client.world.count(ENDED, node in client.channels)
                 served = yield from client.one(MetadataRequest(topics=()), at=node)
                 if served is not None and self.run.hosts[node].stood_until < began:
@@ -205,8 +206,8 @@ class Forger:
             if not (yield from self._logged_in(client, node, who)):
                 continue
             for request in (renew, revoke, *((create, describe) if guarded or who is login else ())):
-                told = yield from client.one(request, at=node)
-                if _accepted(told) and getattr(told, "tokens", True):
+                response = yield from client.one(request, at=node)
+                if _accepted(response) and getattr(response, "tokens", True):
                     name = "a token's session" if who is login else who.user
                     raise Violation("TokensAsIssued", f"{node} served {type(request).__name__} of {name}")
 
@@ -215,21 +216,22 @@ class Forger:
         host = self.run.hosts[node]
         yield Sleep(TOKEN_MS + 100)
         clock, over = (host.skew_ms, host.boots), host.now.wall > end_ms
-        told = yield from self._logged_in(client, node, login)
+        response = yield from self._logged_in(client, node, login)
         if over and clock == (host.skew_ms, host.boots):
-            if told is not None:
+            if response is not None:
                 raise Violation("TokensAsIssued", f"{node} accepted a token after its end")
             client.world.count(ENDED)
 
     def last(self, client: Client) -> Program:
-        """The user is deleted too.  Beyond the fault budget a revocation may be lost."""
+        """Delete the user, and check that neither it nor a revoked token can log in. This is skipped beyond the fault
+        budget, where a revocation may be lost."""
         if self.run.plan.beyond:
             return
         request = AlterUserScramCredentialsRequest(deletions=(ScramCredentialDeletion(name=OWN.user, mechanism=1),))
-        told = yield from client.one(request)
+        response = yield from client.one(request)
         yield Sleep(SPREAD_MS)
         for node in client.nodes:
-            if told is not None and _accepted(told.results[0]) and (yield Connect(node)):
+            if response is not None and _accepted(response.results[0]) and (yield Connect(node)):
                 yield from self._forged("a user that was deleted", OWN, client, node)
             for login in self.revoked:
                 if (yield from self._logged_in(client, node, login)):

@@ -1,10 +1,10 @@
-"""The workload `throttles`: replication is throttled while replicas move and catch up (KIP-73).
+"""The workload `throttles` throttles replication while replicas move and catch up (KIP-73).
 
-Knows: the rates that it has set, and how much a new replica has copied.  Does not know: how a node counts bytes.
-Invariant: a throttled replica copies no faster than the rate (`ThrottleHolds`).  It copies at about that rate, without
+During the faults it only changes the throttles, and the other checkers judge the run. Rates are checked when the
+cluster has settled.
+
+Invariant: a throttled replica copies no faster than the rate (`ThrottleHolds`). It copies at about that rate, without
 delay once it is in sync, and freely when the throttle is lifted (`ThrottleYields`).
-
-During the faults the throttles only change, and the other checkers judge.  Rates are judged in a settled cluster.
 """
 
 from random import Random
@@ -43,23 +43,28 @@ BATCHES: Final = 10
 BURST_MS: Final = 2000
 """For how long unused bytes may be saved up."""
 COPY_MS_MAX: Final = 45_000
-"""For all batches: Kafka's window of 11 s, the time that the rate needs, and a slow fetch for each batch."""
+"""The longest time to copy all batches. It covers Kafka's window of 11 s, the time that the rate needs, and a slow
+fetch for each batch."""
 ACK_MS: Final = 8000
-"""Less than the window, for which a throttle that is far overdrawn delays a replica."""
+"""The timeout of a produce request. It is less than the window, for which a far exceeded throttle delays a replica."""
 BUSY_SHARE: Final = 0.75
-"""Of the time of the faults.  After it nothing is throttled, so that replicas catch up in the usual time."""
+"""The share of the fault phase in which throttles change. After it nothing is throttled, so that replicas catch up in
+the usual time."""
 
 
 def fits(plan: Plan) -> bool:
-    """Clusters whose metadata are never lost."""
+    """The workload fits plans with several nodes whose metadata is never lost."""
     return len(plan.nodes) > 1 and not plan.beyond
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """It throttles the standard topics, whose replicas the mover reassigns.  Followers have backlogs, and in half of
-    the plans they take a response in several steps."""
+    """Add a client that throttles the standard topics, whose replicas the mover reassigns. Followers then have
+    backlogs, and in half of the plans they process a response in several steps."""
     gap_ms = chosen(rng, (300, 1500))
-    options = {"topics": [[one.name, one.partitions] for one in plan.topics[:3]], "ms": plan.safety_ms * BUSY_SHARE}
+    options = {
+        "topics": [[topic.name, topic.partitions] for topic in plan.topics[:3]],
+        "ms": plan.safety_ms * BUSY_SHARE,
+    }
     ops = max(1, plan.safety_ms // gap_ms)
     client = ClientPlan(name=KIND, kind=KIND, start_ms=1000, ops=ops, gap_ms=gap_ms, options=options)
     plan = configured(plan, {}, {"replica_batches_per_step": chosen(rng, (1, 2000))})
@@ -97,7 +102,8 @@ def throttler(client: Client) -> Program:
 
 
 class Copy:
-    """A second replica is added to a full partition, under the throttle of one side."""
+    """This is a scene in which a second replica is added to a filled partition, under the throttle of the leader or of
+    the follower."""
 
     def __init__(self, operator: Operator) -> None:
         self.operator = operator
@@ -121,8 +127,8 @@ class Copy:
     @property
     def size(self) -> int:
         """The bytes that the new replica has."""
-        found = self.operator.replica(self.pair[1])
-        return 0 if found is None else found.log.size
+        replica = self.operator.replica(self.pair[1])
+        return 0 if replica is None else replica.log.size
 
     def fail(self, rule: str, what: str) -> None:
         """Raises Violation, unless the leader or the settings have changed."""

@@ -1,7 +1,7 @@
-"""The workload `tiering`: a bucket with its faults, and topics of the plan that keep little on their disks.
+"""The workload `tiering` adds a bucket with faults of its own, and makes topics of the plan tiered, with a short local
+retention.
 
-Knows: what may be varied, and how far.  Does not know: what clients do with these topics.
-Invariant: the checkers of clients judge a tiered topic as any other.
+Invariant: the checkers of the clients judge a tiered topic like any other.
 """
 
 from random import Random
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 STANDARD: Final = ("firm", "loose", "brief")
 SWITCHED: Final = "brief"
-"""Its clients expect records to go, so tiering may be switched off."""
+"""The topic whose tiering may be switched off. Its clients expect that records are deleted."""
 SWITCH: Final = "tier-switch"
 SWITCH_GAP_MS: Final = 8000
 
@@ -48,7 +48,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def tiered(rng: Random, topic: TopicPlan) -> TopicPlan:
-    """The same topic, tiered."""
+    """Return the topic with tiering enabled and a random local retention."""
     config = {
         ENABLE: "true",
         "remote.log.delete.on.disable": "true",

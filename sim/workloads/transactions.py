@@ -1,7 +1,7 @@
-"""The workload `transactions`: a consume-transform-produce pipeline whose output must be exactly its input.
+"""The workload `transactions` adds a consume-transform-produce pipeline whose output must be exactly its input. The
+programs are in `clients.pipeline`.
 
-Knows: what may be varied, and how far.  Does not know: what the programs do (`clients.pipeline`).
-Invariant: no fault within the budget may lose a record of its topics, or an offset of its group.
+Invariant: no fault within the budget may lose a record of the pipeline's topics, or an offset of its group.
 """
 
 from random import Random
@@ -29,7 +29,7 @@ KINDS: Final = ("source", "copier", "observer")
 SHARDS: Final = 2
 
 SLOWER: Final = 4
-"""The clients of the standard profile do so much less, so that a run does not take twice as long."""
+"""The factor by which the standard clients do less, so that a run does not take twice as long."""
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
@@ -69,7 +69,7 @@ def _topics(plan: Plan, rng: Random) -> list[TopicPlan]:
 
 
 def _beside(client: ClientPlan, topics: list[TopicPlan]) -> ClientPlan:
-    """A client of the standard profile, beside the pipeline."""
+    """Adapt a client of the standard profile to run beside the pipeline."""
     options = dict(client.options)
     if client.kind == "mover":
         more = [[topic.name, topic.partitions] for topic in topics]
@@ -91,15 +91,15 @@ def _clients(rng: Random, source: TopicPlan) -> list[tuple[str, str, Options]]:
         "vanish": 0.0,
     }
     members = rng.random() < 0.6
-    found: list[tuple[str, str, Options]] = [("t-reader", "observer", {})]
+    clients: list[tuple[str, str, Options]] = [("t-reader", "observer", {})]
     for number in (1, 2):
-        found.append((f"t-s{number}", "source", _producing(rng, f"source-{number}", tuple(DIALECTS))))
+        clients.append((f"t-s{number}", "source", _producing(rng, f"source-{number}", tuple(DIALECTS))))
         if members:
             options = group | _producing(rng, f"copier-{number}", ("v1", "v2"))
         else:
             options = _producing(rng, "copier", tuple(DIALECTS))
-        found.append((f"t-c{number}", "copier", options))
-    return found
+        clients.append((f"t-c{number}", "copier", options))
+    return clients
 
 
 def _producing(rng: Random, transactional_id: str, dialects: tuple[str, ...]) -> Options:

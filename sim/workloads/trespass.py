@@ -1,8 +1,10 @@
-"""The workload `trespass`, beside `access`: principals send every served API without a right that it needs.
+"""The workload `trespass` extends `access` with principals that send every served API without a right that it needs.
 
-Knows: the APIs and versions of the dispatch table.  Does not know: the core's table of rights (see `clients.needs`).
-Invariant: such a request is refused (`RightsAsGranted`), and the step that takes it writes to no log and sends nothing
-to anyone else (`RefusalChangesNothing`).  It names the topic and the group that the other checkers judge.
+The APIs and versions come from the core's dispatch table, and the required rights from the independent list in
+`clients.needs`. The requests name the topic and the group that the other checkers judge.
+
+Invariant: such a request is rejected (`RightsAsGranted`), and the step that handles it writes to no log and sends
+nothing on another connection (`RefusalChangesNothing`).
 """
 
 from collections.abc import Generator, Sequence
@@ -47,7 +49,7 @@ NEARLY: Final = 3
 
 
 class Trespass(NamedTuple):
-    """A request that a principal may not send."""
+    """This is a request that a principal is not authorized to send."""
 
     api: ApiSchema
     version: int
@@ -55,7 +57,7 @@ class Trespass(NamedTuple):
 
 
 def fits(plan: Plan) -> bool:
-    """It needs the authorizer."""
+    """The workload needs the authorizer of `access`."""
     return "access" in plan.workloads
 
 
@@ -68,7 +70,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def with_trespassers(plan: Plan, wanted: Sequence[tuple[str, bool, int]]) -> Plan:
-    """For each: the need that it lacks (empty: all), whether it asks controllers, and the number of its requests."""
+    """Add a client for each item of `wanted`: the right that it lacks (empty: all rights), whether it connects to
+    controllers, and the number of its requests."""
     clients = [ClientPlan(name="grantor", kind="grantor", start_ms=0, ops=20, gap_ms=100, options={})]
     for number, (lacks, direct, ops) in enumerate(wanted):
         name = f"{KIND}-{number}"
@@ -79,7 +82,7 @@ def with_trespassers(plan: Plan, wanted: Sequence[tuple[str, bool, int]]) -> Pla
 
 
 def attach(run: "Run") -> None:
-    """Its programs, and the watcher of their steps."""
+    """Register the programs, and the watcher of the steps that handle their requests."""
     trespassers = Trespassers(run)
     run.watch.others.append(trespassers)
     run.programs |= {"grantor": trespassers.grantor, KIND: trespassers.trespasser}
@@ -88,14 +91,14 @@ def attach(run: "Run") -> None:
 def entries_of(client: ClientPlan) -> list[Acl]:
     """The entries of a principal.  The denials come first, so it never has the right that it is to lack."""
     lacks = client.options["lacks"]
-    rights = [(one, Permission.DENY) for one in lacks.split("|")] + [
-        (f"ALL {one}", Permission.ALLOW) for one in RESOURCES
+    rights = [(denied, Permission.DENY) for denied in lacks.split("|")] + [
+        (f"ALL {resource_type}", Permission.ALLOW) for resource_type in RESOURCES
     ]
-    principal, found = f"User:{client.name}", []
+    principal, acls = f"User:{client.name}", []
     for right, permission in rights if lacks else ():
         resource, name, operation = _parsed(right)
-        found.append(Acl(resource, name, PatternType.LITERAL, principal, "*", operation, permission))
-    return found
+        acls.append(Acl(resource, name, PatternType.LITERAL, principal, "*", operation, permission))
+    return acls
 
 
 def _parsed(right: str) -> tuple[ResourceType, str, Operation]:
@@ -104,28 +107,31 @@ def _parsed(right: str) -> tuple[ResourceType, str, Operation]:
 
 
 def forbidden(client: ClientPlan) -> list[list[Trespass]]:
-    """By API and form, in each of its versions: all that this principal may not send."""
+    """Return all requests that this principal may not send: a list for each form of each API, with an item for each
+    version."""
     own, direct = entries_of(client), client.options["direct"]
-    lacking = {need for need in NEEDS if not any(allows(own, *_parsed(one), client.name) for one in need.split("|"))}
-    found: dict[tuple[int, int], list[Trespass]] = {}
+    lacking = {
+        need for need in NEEDS if not any(allows(own, *_parsed(right), client.name) for right in need.split("|"))
+    }
+    by_form: dict[tuple[int, int], list[Trespass]] = {}
     keys = CONTROLLER_APIS if direct else CLIENT_APIS
     served = [(key, version) for key in keys for version in range(APIS[key].lowest, APIS[key].settled + 1)]
     for key, version in served:
         for number, form in enumerate(forms(APIS[key].name, direct)):
             if version in form.versions and (not own or not lacking.isdisjoint(form.needs)):
-                found.setdefault((key, number), []).append(Trespass(APIS[key], version, form))
-    return list(found.values())
+                by_form.setdefault((key, number), []).append(Trespass(APIS[key], version, form))
+    return list(by_form.values())
 
 
 class Trespassers:
-    """Also the `Watcher` of the steps that take their requests."""
+    """This class has the programs of the workload. It is also the `Watcher` of the steps that handle their requests."""
 
     def __init__(self, run: "Run") -> None:
         self.run = run
         self.topic = run.plan.topics[0].name
         self.plans = [client for client in run.plan.clients if client.kind == KIND]
         self.conns: dict[str, dict[int, str]] = {}
-        """By node, its connections from them."""
+        """For each node, the name of the trespasser on each of its connections."""
 
     def began(self, host: Host) -> None:
         self.conns[host.name] = {}
@@ -169,23 +175,24 @@ class Trespassers:
 
     def _try(self, client: Client, node: str, trespass: Trespass) -> Generator[Wish, Any, None]:
         api, version, form = trespass
-        told = yield from client.one(self._request(trespass), version=version, at=node)
-        if told is None:
+        response = yield from client.one(self._request(trespass), version=version, at=node)
+        if response is None:
             return
-        found = codes(told)
-        denials = {ErrorCode(code).name for code in found & DENIALS}
+        error_codes = codes(response)
+        denials = {ErrorCode(code).name for code in error_codes & DENIALS}
         if form.denials and not denials <= form.denials:
             what = f"{node} refuses {api.name} v{version} {dict(form.values)} with {sorted(denials)}"
             raise Violation("RightsAsGranted", f"{what}, not with one of {sorted(form.denials)}")
-        if denials or (form.hidden and not entries(told, form.hidden)):
+        if denials or (form.hidden and not entries(response, form.hidden)):
             client.world.count(REFUSED)
-        elif not found or not found <= EARLIER.get(api.name, {ErrorCode.UNKNOWN_TOPIC_ID}):
+        elif not error_codes or not error_codes <= EARLIER.get(api.name, {ErrorCode.UNKNOWN_TOPIC_ID}):
             lacks = client.plan.options["lacks"] or "every right"
-            what = f"{node} answers {api.name} v{version} {dict(form.values)} with the errors {sorted(found)}"
+            what = f"{node} answers {api.name} v{version} {dict(form.values)} with the errors {sorted(error_codes)}"
             raise Violation("RightsAsGranted", f"{what}, though {client.name} lacks {lacks}")
 
     def _request(self, trespass: Trespass) -> Any:
-        """It knows the id of the topic, as if it had once been allowed to ask."""
+        """Build the request. It has the real id of the topic, as if the principal had once been allowed to describe
+        it."""
         serving = [host.node.broker.topics for host in self.run.hosts.values() if host.node is not None and host.ready]
         topic_id = next((topics[self.topic].id for topics in serving if self.topic in topics), NO_ID[1:] + b"?")
         batch = words.batch([Payload("trespassed", 0)], [EPOCH_WALL_MS], b"")

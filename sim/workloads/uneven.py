@@ -1,7 +1,6 @@
-"""The workload `uneven`: settings that usually are the same on all nodes differ from node to node.
+"""The workload `uneven` gives the nodes different values for settings that usually are the same on all nodes.
 
-Knows: which settings may differ, and how far.  Does not know: which node's value counts.
-Invariant: every combination is one with which a cluster must keep its guarantees.
+Invariant: a cluster must keep its guarantees with every combination of these values.
 """
 
 from random import Random
@@ -13,7 +12,7 @@ from odradek.sim.plans.plan import NodePlan, Plan, configured
 from odradek.sim.world.chance import chosen
 
 HEARTBEAT_MS: Final = 375
-"""Often enough for the shortest session."""
+"""A broker heartbeat interval that is short enough for the shortest session timeout in `VALUES`."""
 
 VALUES: Final[dict[str, tuple[int, ...]]] = {
     "broker.session.timeout.ms": (1500, 3000, 9000),
@@ -31,16 +30,16 @@ VALUES: Final[dict[str, tuple[int, ...]]] = {
 
 
 def fits(plan: Plan) -> bool:
-    """Clusters."""
+    """The workload fits plans with several nodes."""
     return len(plan.nodes) > 1
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """About half of the settings differ."""
+    """Choose about half of the settings in `VALUES`, and draw their values for each node separately."""
     names = [name for name in VALUES if rng.random() < 0.5]
     if "min.insync.replicas" in names:
         # With one replica in sync, a power cut loses unsynced records that another replica still serves for a while.
-        topics = tuple(attrs.evolve(one, config=one.config | {"durability": "sync"}) for one in plan.topics)
+        topics = tuple(attrs.evolve(topic, config=topic.config | {"durability": "sync"}) for topic in plan.topics)
         plan = attrs.evolve(plan, topics=topics)
     if "broker.session.timeout.ms" in names:
         plan = configured(plan, {"broker.heartbeat.interval.ms": str(HEARTBEAT_MS)}, {})

@@ -1,7 +1,7 @@
-"""The workload `zombies`, beside `transactions`: requests of earlier generations and epochs, and mixed commits.
+"""The workload `zombies` extends `transactions` with requests of earlier generations and epochs, and with interleaved
+plain and transactional commits. The scenes are in `clients.zombies` and `clients.interleavers`.
 
-Knows: its topic and clients.  Does not know: their scenes (`clients.zombies`, `clients.interleavers`).
-Invariant: it uses groups, transactional ids and a topic of its own.
+Invariant: the workload uses groups, transactional ids and a topic of its own.
 """
 
 from random import Random
@@ -19,12 +19,12 @@ if TYPE_CHECKING:
 
 
 def fits(plan: Plan) -> bool:
-    """It needs the settings of transactions, and coordinators that lose nothing."""
+    """The workload needs the settings of `transactions`, and coordinators that lose nothing."""
     return "transactions" in plan.workloads and not plan.beyond
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Two clients and their topic."""
+    """Add the two clients and their topic."""
     clients = [
         ClientPlan(name=kind, kind=kind, start_ms=1000, ops=ops, gap_ms=plan.safety_ms // (2 * ops), options={})
         for kind, ops in (("zombie", 8), ("interleaver", 4))
@@ -34,7 +34,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """`Model` does not judge its partition: it expects a record at every offset."""
+    """Register the programs. `Model` does not judge the workload's partition, because it expects a record at every
+    offset."""
     run.model.places.pop(PLACE, None)
     witness = next((tie.ids for tie in run.ties if isinstance(tie, Transactions)), None)
     finished: list[Round] = []

@@ -1,7 +1,7 @@
-"""The simulated object store: what it holds, how long it takes, and how it fails.
+"""This module simulates an object store, with its contents, its latency and its failures. It implements clauses 11 to
+17 of the contract in `core/effects.py`.
 
-Knows: clauses 11 to 17 of the contract in `core/effects.py`.  Does not know: what an object means.
-Invariant: an object appears whole; a request takes effect at most once, possibly after its failure was reported or its
+Invariant: an object appears whole. A request takes effect at most once, possibly after its failure was reported or its
 process died.
 """
 
@@ -39,14 +39,14 @@ def damaged(data: bytes) -> bytes:
 
 
 class Objects(dict[str, bytes]):
-    """The objects by name: a store that never fails, and takes no time."""
+    """This is an object store that never fails and takes no time: a dictionary of the objects by name."""
 
     def _is_damaged(self, name: str, data: bytes) -> bool:
         """Whether the object is `data` after `damaged`.  Putting it again changes nothing that anyone relies on."""
         return name in self and self[name] == damaged(data)
 
     def perform(self, effect: ObjectEffect, read: Callable[[Chunk], bytes]) -> ObjectDone | ObjectFailed:
-        """`read` gives the bytes of a chunk of a put."""
+        """Apply an effect, and return its completion event. `read` returns the bytes of a chunk of a put."""
         if not NAME.fullmatch(effect[0]):
             raise Violation("ObjectContract", f"{effect[0]!r} is not the name of an object")
         match effect:
@@ -83,13 +83,14 @@ class GetHistory:
 
 
 class SimulatedBucket:
-    """The store of all machines of a world.  `on_change` is called after each put or delete that takes effect."""
+    """This is the object store that all machines of a simulation share. It adds latency and faults to `Objects`."""
 
     def __init__(self, world: World) -> None:
         self.world = world
         self.rng = world.stream("bucket")
         self.objects = Objects()
         self.on_change: list[Callable[[PutObject | DeleteObject], None]] = []
+        """The callbacks that are called after each put or delete that takes effect."""
         self.rotten: set[str] = set()
         """Objects that were put from bytes which a fault had changed on the disk."""
         self.served: set[tuple[str, str, int]] = set()
@@ -111,13 +112,14 @@ class SimulatedBucket:
         self.until.clear()
 
     def _has(self, kind: str, machine: str) -> bool:
-        found = self.world.now < max(self.until.get((kind, ""), 0), self.until.get((kind, machine), 0))
-        if found:
+        active = self.world.now < max(self.until.get((kind, ""), 0), self.until.get((kind, machine), 0))
+        if active:
             self.world.felt(kind)
-        return found
+        return active
 
     def ask(self, effect: ObjectEffect, disk: TimedDisk, timeout_ms: int) -> None:
-        """Take up an effect of the process that uses this disk."""
+        """Start an effect of the process that uses this disk: draw its latency and its fault, and schedule its
+        completion."""
         rng, life, machine = self.rng, disk.life, disk.name
         there, back = skewed(rng, 1, LATENCY_MS_MAX), skewed(rng, 1, LATENCY_MS_MAX)
         why, arrives, gets = "", True, self.gets_of(disk)
@@ -178,13 +180,13 @@ class SimulatedBucket:
 
 
 def _is_rotten(effect: PutObject, disk: TimedDisk, now: Instant) -> bool:
-    return any(disk.disk.rotten(*one, now + 1) is not None for one in effect.chunks if isinstance(one, FileSlice))
+    return any(disk.disk.rotten(*chunk, now + 1) is not None for chunk in effect.chunks if isinstance(chunk, FileSlice))
 
 
 def _read(effect: ObjectEffect, disk: TimedDisk) -> ObjectEffect | None:
     """The effect with bytes in place of its slices; None if they cannot be read."""
     if not isinstance(effect, PutObject):
         return effect
-    parts = [disk.send_slice(*one) if isinstance(one, FileSlice) else bytes(one) for one in effect.chunks]
+    parts = [disk.send_slice(*chunk) if isinstance(chunk, FileSlice) else bytes(chunk) for chunk in effect.chunks]
     whole = tuple(part for part in parts if isinstance(part, bytes))
     return effect._replace(chunks=whole) if len(whole) == len(parts) else None

@@ -1,10 +1,10 @@
-"""Puts off checks that read only values which never change, and runs many of a kind in a row.
+"""This module defers checks that read only immutable values, and runs many of the same kind in succession.
 
-Knows: the checks that wait.  Does not know: what they check, or the step to which they belong.
-Invariant: every check that was put off has run when `batched` ends.
+The result of such a check does not depend on when it runs. In succession the checks take less time, because their code
+stays in the processor's caches. A run that fails in a deferred check must be repeated without a backlog to find the
+failing step.
 
-The verdict of such a check is the same at any time.  In a row they take less time, because the processor keeps
-their code in its caches.  A run that fails so must be repeated without a backlog, to find the step.
+Invariant: every deferred check has run when `batched` ends.
 """
 
 from collections import defaultdict
@@ -21,11 +21,12 @@ Given = TypeVarTuple("Given")
 
 
 class BrokenEarlier(Exception):
-    """A rule did not hold in an earlier step.  It is no `Violation`: ties catch those to try other actions."""
+    """This error reports that a rule did not hold in an earlier step. It is not a `Violation`, because the mappings
+    catch those in order to try other actions."""
 
 
 class Backlog:
-    """The checks of one run."""
+    """A backlog holds the deferred checks of one run."""
 
     def __init__(self) -> None:
         self._waiting: dict[Callable[..., object], list[Any]] = defaultdict(list)
@@ -50,7 +51,7 @@ class Backlog:
 
 
 BACKLOG: Final[ContextVar[Backlog | None]] = ContextVar("backlog", default=None)
-"""That of the walks that begin now."""
+"""The backlog that new walks use, or None if they check at once."""
 
 
 @contextmanager

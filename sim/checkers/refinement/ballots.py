@@ -1,12 +1,12 @@
-"""Explains the steps of one voter by actions of KRaft.
+"""This module explains each step of one voter by actions of the specification KRaft.
 
-Knows: the voter's state before and after a step, the notes of its roles, the sender of the message.  Does not know: how
-nodes are read.
-Invariant: the module allows each action, and together they lead to the voter's new state.
+A voter emits a note for each change of its role, so several changes within one step are explained in order.
 
-A voter notes each change of its role, so several changes in one step are explained in order.  An action reads the
-sender's state from when it made the message.  The message may have left later: a response waits for the vote file, a
-request for its connection.  So the sender's last state with the epoch or vote of the message is used.
+An action reads the state that the sender had when it built the message. The message may have been sent later: a
+response waits until the vote file is written, and a request waits for its connection. So the sender's last state that
+has the epoch or the vote of the message is used.
+
+Invariant: the specification allows each action, and together the actions lead to the voter's new state.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -30,15 +30,19 @@ Speaker = tuple[int, Part]
 
 
 class Heard(NamedTuple):
-    """The sender of this step's message, and the step in which the frame left."""
+    """This class identifies the sender of the current step's message."""
 
     who: int
+    """The node id of the sender."""
     name: str
+    """The name of the sender's host."""
     step: int
+    """The step in which the frame was sent."""
 
 
 class Ballots:
-    """The actions of one voter.  `parts`: the state of each voter; `place` converts one to the walk's values."""
+    """This class takes the actions of the voter `me`. `parts` holds the state of each voter, and `place` converts such
+    a state to the values of the walk."""
 
     def __init__(
         self, walk: Walk, past: Past[Part], parts: dict[int, Part], place: Callable[[Part], Seen], me: int
@@ -52,15 +56,15 @@ class Ballots:
         self.seen: Seen = {}
         self.step = 0
         self.votes = [self.my("vote")]
-        """What it held in memory since the file was written last."""
+        """The voter's election states in memory since its vote file was last written."""
         self.asked_at = 0
-        """The step in which it began to ask for pre-votes."""
+        """The step in which the voter began to request pre-votes."""
         self.grants: dict[int, Part] = {}
         """The voters that granted a pre-vote, with their states at that time."""
         self.told: Speaker | None = None
-        """Its leader, with the state in which it sent its high watermark."""
+        """The voter's leader, with the state in which it sent its high watermark."""
         self.cuts: list[Part] = []
-        """Its state before each truncation.  One may outlive a kill, and still not be durable."""
+        """The voter's state before each truncation. A truncation may survive a kill and still not be durable."""
         self.meanwhile: Part | None = None
         """Its state in the middle of the last step, if it changed its role afterwards."""
 
@@ -78,11 +82,11 @@ class Ballots:
     def _as_were(self, speakers: Iterable[Speaker]) -> Seen:
         """The variables with the earlier states of these senders."""
         were: Seen = {}
-        for who, part in speakers:
-            for variable, value in self.place(part).items() if part is not self.parts[who] else ():
+        for sender, part in speakers:
+            for variable, value in self.place(part).items() if part is not self.parts[sender] else ():
                 now = were.get(variable, self.walk[variable])
-                if apply(now, who) != value:
-                    were[variable] = placed(now, who, value)
+                if apply(now, sender) != value:
+                    were[variable] = placed(now, sender, value)
         return were
 
     def speaker(self, fits: Fits, since: int = 0) -> Speaker:
@@ -157,8 +161,8 @@ class Ballots:
             case "Unattached":
                 self._unattached(epoch)
             case "Follower":
-                who = self.speaker(lambda one: (one.vote["epoch"], one.vote["leader"]) == (epoch, leader))
-                self.act("Attend", me, who[0], heard=[who])
+                speaker = self.speaker(lambda one: (one.vote["epoch"], one.vote["leader"]) == (epoch, leader))
+                self.act("Attend", me, speaker[0], heard=[speaker])
             case "Prospective":
                 self.act("Timeout", me)
                 self.asked_at, self.grants = self.step, {}
@@ -173,17 +177,18 @@ class Ballots:
                 self.act("Resign", me)
 
     def _unattached(self, epoch: int) -> None:
-        """It has no leader, for one of four reasons."""
+        """Explains why the voter has no leader: it has learned of a higher epoch, left its epoch, granted a vote, or
+        given up its role."""
         mine, now, me = self.my("vote"), self.seen["vote"], self.me
         if epoch > mine["epoch"]:
-            who = self.speaker(lambda one: one.vote["epoch"] == epoch) if self.heard is not None else None
-            if who is not None and who[1].vote["epoch"] == epoch:
-                self.act("Learn", me, who[0], heard=[who])
+            speaker = self.speaker(lambda one: one.vote["epoch"] == epoch) if self.heard is not None else None
+            if speaker is not None and speaker[1].vote["epoch"] == epoch:
+                self.act("Learn", me, speaker[0], heard=[speaker])
             else:
                 self.act("Leave", me)
         elif now["epoch"] == epoch and now["voted"] not in (NO_ONE, mine["voted"]):
-            who = self.speaker(lambda one: one.role == "candidate" and one.vote["epoch"] == epoch)
-            self.act("Grant", me, who[0], heard=[who])
+            speaker = self.speaker(lambda one: one.role == "candidate" and one.vote["epoch"] == epoch)
+            self.act("Grant", me, speaker[0], heard=[speaker])
         elif self.my("role") != "unattached":
             self.act("GiveUp", me)
 
@@ -196,20 +201,22 @@ class Ballots:
         """A leader that has resigned may grant a pre-vote, and leave its epoch in the same step."""
         if self.heard is not None:
             epoch = self.my("vote")["epoch"]
-            who, part = self.speaker(lambda one: not one.hears_leader and one.vote["epoch"] <= epoch, self.asked_at)
-            self.grants.setdefault(who, part)
+            voter, part = self.speaker(lambda one: not one.hears_leader and one.vote["epoch"] <= epoch, self.asked_at)
+            self.grants.setdefault(voter, part)
 
     def _polls(self, voters: Iterable[int]) -> None:
         """Count new votes.  A vote may be sent once its voter's file has it."""
         me = self.me
         cast = (self.my("vote")["epoch"], me)
-        for who in voters:
-            if who in self.my("polled"):
+        for voter in voters:
+            if voter in self.my("polled"):
                 continue
-            vote = Fn({"voter": who, "to": me, "epoch": cast[0]})
+            vote = Fn({"voter": voter, "to": me, "epoch": cast[0]})
             if vote not in self.walk["sent"]:
-                has_it = self.speaker(lambda one: (one.file["epoch"], one.file["voted"]) == cast) if who != me else None
-                self.act("SendVote", who, heard=[has_it] if has_it is not None else [])
+                has_it = (
+                    self.speaker(lambda one: (one.file["epoch"], one.file["voted"]) == cast) if voter != me else None
+                )
+                self.act("SendVote", voter, heard=[has_it] if has_it is not None else [])
             self.act("ReceiveVote", me, vote)
 
     # The log ---------------------------------------------------------------------------------------------------------
@@ -246,8 +253,8 @@ class Ballots:
             return
         if now.role == "leader":
             known = self.my("pos")
-            for who, end in now.pos:
-                if who in self.parts and apply(self.seen["pos"], who) != apply(known, who):
+            for follower, end in now.pos:
+                if follower in self.parts and apply(self.seen["pos"], follower) != apply(known, follower):
                     self._fetched(partial(eq, end))
         elif self.heard is not None and self.seen["hw"] > self.my("hw"):
             self._fetched(partial(le, now.hw))
@@ -255,11 +262,11 @@ class Ballots:
     def _fetched(self, reaches: Callable[[int], bool]) -> None:
         """The sender fetched in this epoch, from a log end that satisfies `reaches`."""
         epoch = self.my("vote")["epoch"]
-        who = self.speaker(lambda one: one.fetches and one.vote["epoch"] == epoch and reaches(one.length))
-        self.act("Fetch", who[0], self.me, heard=[who])
+        speaker = self.speaker(lambda one: one.fetches and one.vote["epoch"] == epoch and reaches(one.length))
+        self.act("Fetch", speaker[0], self.me, heard=[speaker])
 
     def _commits(self) -> None:
-        """The high watermark has moved."""
+        """Explains an advance of the high watermark."""
         high, me = self.seen["hw"], self.me
         if high <= self.my("hw"):
             return

@@ -1,9 +1,10 @@
-"""How often runs pass each branch of the specifications that they are compared with.
+"""This module counts how often a run passes each branch of the specifications that it is checked against.
 
-Knows: marks of compiled specifications.  Does not know: which of them a run should pass (`coverage`).
-Invariant: a specification counts for its whole process, a run only what was passed since it began to follow it.
+A branch is a disjunct, or an arm of an IF, within an action. It is named by its first line. `coverage.py` says which
+branches the runs should pass.
 
-A branch is a part of a disjunction, or of an IF, in an action: it is named by how it begins.
+Invariant: the counters of a specification accumulate over the whole process, so a run reports only their increase since
+it began to follow that specification.
 """
 
 from collections.abc import Iterable
@@ -27,17 +28,17 @@ class Branches:
 
     def passed(self) -> dict[str, int]:
         """How often each branch was passed, by its name in the tallies."""
-        found: dict[str, int] = {}
+        counts: dict[str, int] = {}
         for spec, before in self.before.items():
             for mark, count in spec.coverage():
-                now = count - before.get(mark, 0)
-                if now and not mark.is_action:
+                increase = count - before.get(mark, 0)
+                if increase and not mark.is_action:
                     name = f"spec {mark.label}.{branch(spec, mark)}"
-                    found[name] = found.get(name, 0) + now
-        return found
+                    counts[name] = counts.get(name, 0) + increase
+        return counts
 
 
 def branch(spec: Spec, mark: Mark) -> str:
-    """How a branch begins: its first line, without the bullet of a list and without its comment."""
+    """Returns the name of a branch: its first line, without the bullet of a list and without its comment."""
     line = spec.modules.root.module.source[mark.at.line - 1]
     return line[mark.at.column - 1 :].partition("\\*")[0].strip().removeprefix("/\\").strip()

@@ -1,10 +1,11 @@
-"""Which logs of a node a step may have changed.
+"""This module finds the logs of a node that a step may have changed.
 
-Knows: every attribute that a walk reads, and which events concern few logs or none.  Does not know: what they mean.
-Invariant: a log that changes is named in that step; if the event should not have affected it, in the next step that
-reads all logs.
+Most steps touch one log or none, and examining all logs after every step would be a large part of the cost of the
+refinement checks. So the kind of the event narrows the search, and a snapshot of every attribute that a walk reads
+shows whether a log has changed.
 
-Most steps touch one log or none, and looking at all would be much of what the tie costs.
+Invariant: a log that changes is reported in that step. If the event should not have affected the log, it is reported in
+the next step that examines all logs.
 """
 
 from collections.abc import Sequence
@@ -21,7 +22,7 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 
 APART: Final = frozenset([ReadFor, FrameWritten])
-"""Tokens of what changes no log."""
+"""The types of the tokens whose completion changes no log."""
 
 READS: Final = frozenset([1, 2, 3, 9, 10, 12, 15, 16, 18, 23, 32, 60, 75])
 """The keys of read-only requests: Fetch, ListOffsets, Metadata, OffsetFetch, Heartbeat, and the like."""
@@ -30,7 +31,8 @@ SERVING: Final = Stage.SERVING
 
 
 class LogView:
-    """What a walk reads of a log, as it was when the log was named last."""
+    """This is a snapshot of the attributes that a walk reads of a log, taken when the log was last reported as
+    changed."""
 
     def __init__(self, log: Log, leader: Leader | Follower | None) -> None:
         self.end, self.written, self.durable = log.end, log.written, log.durable
@@ -60,7 +62,7 @@ class LogView:
 
 
 class ChangedLogs:
-    """What one process showed last, log by log."""
+    """This class detects the changed logs of one process."""
 
     def __init__(self) -> None:
         self.whole: tuple[Any, ...] = ()
@@ -69,31 +71,31 @@ class ChangedLogs:
         self.shown: dict[str, LogView] = {}
 
     def changed(self, node: Node, event: ev.Event) -> Sequence[str]:
-        """Names of logs."""
+        """Returns the names of the logs that may have changed in the step that handled `event`."""
         logs, applied = node.store.logs, node.broker.metadata.applied
         before, self.applied = self.applied, applied
         if logs != self.logs:
             self.logs = dict(logs)
             self.shown = {name: shown for name, shown in self.shown.items() if name in logs}
-            found = self._of_all(node)
+            names = self._of_all(node)
         elif applied != before:  # A committed upload lets a tiered log delete segments.
-            found = self._of_all(node)
+            names = self._of_all(node)
         elif type(event) is ev.Done and node.life.stage is SERVING:
             if type(event.then) in APART:
                 return ()
-            found = self._done(event.then)
+            names = self._done(event.then)
         elif is_read(event.frame) if type(event) is ev.Received else type(event) in (ev.Opened, ev.Closed):
             return ()
         else:
-            found = self._of_all(node)
-        for name in found:
+            names = self._of_all(node)
+        for name in names:
             self.shown[name] = LogView(logs[name], node.broker.replicas.by_log.get(name))
-        return found
+        return names
 
     def _done(self, token: object) -> list[str]:
-        """A completion concerns the log that its token names, else those that have something to make durable, and that
-        of the metadata: an epoch of the quorum begins when a vote is durable.
-        """
+        """Returns the logs that a completion may have changed. That is the log that its token names, if any. Otherwise
+        the candidates are the logs that have data to make durable, and the metadata log, because an epoch of the quorum
+        begins when a vote is durable."""
         named = getattr(token, "name", None)
         if named in self.logs:
             return [named]
@@ -113,7 +115,7 @@ class ChangedLogs:
         if whole != self.whole:
             self.whole = whole
             return list(self.logs)
-        found = []
+        names = []
         for name, log in self.logs.items():
             shown, leader = self.shown.get(name), leaders.get(name)
             if (
@@ -124,8 +126,8 @@ class ChangedLogs:
                 # There is a list of verdicts where a walk follows the producers.
                 or (log.producers.verdicts is not None and count(log) != shown.producers)
             ):
-                found.append(name)
-        return found
+                names.append(name)
+        return names
 
 
 def is_read(frame: memoryview) -> bool:
@@ -134,14 +136,14 @@ def is_read(frame: memoryview) -> bool:
 
 
 def count(log: Log) -> int:
-    """The number of its producers."""
+    """Returns the number of producers of a log."""
     table = log.producers.table
     return len(table._awake) + len(table._asleep)
 
 
 def reached(log: Log) -> int:
-    """Grows whenever bytes of the log are written, or synced."""
+    """Returns a number that grows whenever bytes of the log are written or synced."""
     total = 0
-    for one in log.segments:
-        total += one.covered + one.written.position
+    for segment in log.segments:
+        total += segment.covered + segment.written.position
     return total

@@ -1,7 +1,7 @@
-"""The ties of a cluster whose voters change: the set of voters, logs that begin with snapshots, and the controllers.
+"""This module combines the refinement checks for a cluster whose voters change: those of the voter set, of metadata
+logs that begin with a snapshot, and of the controllers' decisions.
 
-Knows: which modules apply.  Does not know: how each is tied.
-Invariant: each tie sees every step, also after a disk was lost.
+Invariant: each check sees every step, also after a disk was lost.
 """
 
 from functools import partial
@@ -20,7 +20,7 @@ from odradek.sim.world.host import Host
 
 
 class Changing:
-    """The quorum of one run."""
+    """This class passes the events of one run to each check of its quorum."""
 
     def __init__(self, world: World, plan: Plan) -> None:
         self.world = world
@@ -31,7 +31,7 @@ class Changing:
 
     @property
     def spent_ns(self) -> int:
-        """The time that they took."""
+        """The total time that the checks have taken."""
         return self.decisions.spent_ns + sum([part.spent_ns for part in self.parts])
 
     def ends(self) -> None:

@@ -1,13 +1,13 @@
-"""Maps a consumer group (KIP-848), or the active tasks of a streams group (KIP-1071), to the module GroupConsumer.
+"""This module maps a consumer group (KIP-848), or the active tasks of a streams group (KIP-1071), to the specification
+GroupConsumer.
 
-Knows: which attribute of a `ConsumerGroup` is which variable.  Does not know: the rules.
-Invariant: every step that writes a row of the group is compared, except those after which a walk begins.
+    epoch, targetEpoch, members    the `ConsumerGroup` or `StreamsGroup`, including its uncommitted records
+    reads                          stays empty: `checkers/holders.py` checks the clients
 
-    epoch, targetEpoch, members    the `ConsumerGroup` or `StreamsGroup`, with its uncommitted rows
-    reads                          stays empty: `checkers/holders.py` judges the clients
+A new walk begins when the group is created, converted or loaded, and when records are undone. At that point only the
+invariants are checked.
 
-A walk begins, and only the invariants are judged, when the group is created, converted or loaded, and when rows are
-taken back.
+Invariant: every step that writes a record of the group is compared, except those after which a new walk begins.
 """
 
 from collections.abc import Iterable, Mapping
@@ -57,26 +57,27 @@ def _active(duties: Mapping[Any, Any]) -> dict[Task, Any]:
 
 
 def _held(held: Mapping[Any, int]) -> Value:
-    return function({_part(place): since for place, since in held.items()})
+    return function({_part(partition): since for partition, since in held.items()})
 
 
 def seen(group: ConsumerGroup | StreamsGroup) -> Seen:
     """The variables of the coordinator."""
     own: Any = _active if isinstance(group, StreamsGroup) else dict
     members = {
-        one.id: Fn(
-            epoch=one.epoch,
-            assigned=_held(own(one.assigned)),
-            revoking=_held(own(one.revoking)),
-            target=_parts(own(one.target)),
+        member.id: Fn(
+            epoch=member.epoch,
+            assigned=_held(own(member.assigned)),
+            revoking=_held(own(member.revoking)),
+            target=_parts(own(member.target)),
         )
-        for one in group.members.values()
+        for member in group.members.values()
     }
     return {"epoch": group.epoch, "targetEpoch": group.target_epoch, "members": function(members)}
 
 
 def action(name: str, *given: Any) -> Label:
-    """A label of the shard in the words of the specification.  A consumer group omits what only streams groups have."""
+    """Translates a label of the shard into an action of the specification. The labels of a consumer group omit the
+    arguments that only streams groups have."""
     if name == "Replace":
         old, new, inherits = (*given, True)[:3]
         return name, (old, new, boolean(inherits))
@@ -92,12 +93,13 @@ def action(name: str, *given: Any) -> Label:
 
 
 class ConsumerGroups:
-    """A `Tie` for the group with this id, on every node that coordinates it.  `clears`: no other tie reads labels."""
+    """This `Tie` checks the group `group_id` on every node that coordinates it."""
 
     def __init__(self, world: World, group_id: str, clears: bool) -> None:
         self.world = world
         self.group_id = group_id
         self.clears = clears
+        """Whether this tie clears the labels of the shards, because no other tie reads them."""
         self.walks: dict[str, tuple[ConsumerGroup | StreamsGroup, Walk]] = {}
         self.spent_ns = 0
 
@@ -114,19 +116,24 @@ class ConsumerGroups:
             group = shard.groups.get(self.group_id)
             if shard.serving and isinstance(group, ConsumerGroup | StreamsGroup):
                 began = perf_counter_ns()
-                self._follow(host.name, group, [one for one in shard.labels or () if one.group == group.id])
+                self._follow(host.name, group, [label for label in shard.labels or () if label.group == group.id])
                 self.spent_ns += perf_counter_ns() - began
             if self.clears:
                 shard.labels = []
 
     def _follow(self, node: str, group: ConsumerGroup | StreamsGroup, labels: list[GroupAction]) -> None:
-        own = [one.witnesses for one in labels if one.action == LABEL]
+        own = [label.witnesses for label in labels if label.action == LABEL]
         last, walk = self.walks.get(node, (None, None))
-        if walk is None or last is not group or (TAKEN_BACK,) in own or any(one.action == "Refused" for one in labels):
+        if (
+            walk is None
+            or last is not group
+            or (TAKEN_BACK,) in own
+            or any(label.action == "Refused" for label in labels)
+        ):
             values: Seen = {"reads": frozenset(), **seen(group)}
             state = tuple([values[name] for name in module().variables])
             walk = Walk(module(), f"{node} group {group.id}", state, self.world.count)
             walk.take([], {})
             self.walks[node] = (group, walk)
         elif labels:
-            walk.take([action(*one) for one in own], seen(group))
+            walk.take([action(*witnesses) for witnesses in own], seen(group))

@@ -1,19 +1,20 @@
-"""Maps the decisions about one partition and the brokers to the module Controller.
+"""This module maps the controller's decisions about one partition and about the brokers to the specification
+Controller.
 
-Knows: which part of the metadata is which field.  Does not know: the rules, in which log a decision is (`decisions`).
-Invariant: it reads images; it changes nothing.
+    log          the brokers' registrations and the partition, after each decision that concerns either
+    high, seen   how many of these decisions are committed, and how many each broker has applied, in any process
+    life         the epoch with which a broker's process is registered, once it has applied that registration
+    led          gets its value from the actions; a broker that acts as leader must be in it
 
-    log          the brokers' registrations and the partition, after each decision that is about either
-    high, seen   how many of these are committed, and how many each broker has applied, in any process
-    life         the epoch in which a broker's process is registered, once it has applied that
-    led          follows the actions; a broker that acts as leader must be in it
+Every decision must be the action with which the controller labels it. An ISR change must have been requested in a
+committed state that matches the request: the argument `k` is the last such state in which no member is fenced or
+shutting down.
 
-Every decision must be the action that the controller labels it with.  A leader must have asked for an ISR in a
-committed state that matches its request: `k` is the last such state in which no member is fenced or stopping.
+Decisions about other things are left out. Once the log is long, so are those that every broker has applied, except the
+decision that a controlled shutdown waits for. NobodyIsMissed is not checked, because the session of a real broker can
+expire while it waits to stop. The guard of Go is checked.
 
-Decisions about other things are left out.  Once the log is long, so are those that every broker has applied, except the
-one that a controlled shutdown waits for.  NobodyIsMissed is not checked, because the session of a real broker can
-expire while it waits to stop.  The guard of Go is checked.
+Invariant: the mapping only reads metadata images.
 """
 
 from bisect import bisect_right
@@ -51,19 +52,21 @@ def module(brokers: frozenset[int], min_isr: int, unclean: bool) -> Spec:
 
 
 def registrations(image: Image, brokers: Collection[int]) -> dict[str, Value]:
-    """What the log says of the brokers.  One that never registered counts as fenced."""
+    """Returns the brokers' epochs, and the brokers that are fenced or shutting down. A broker that has never registered
+    counts as fenced."""
     known = [(one.node_id, one.epoch, one.fenced, one.in_controlled_shutdown) for one in image.brokers.values()]
     return dict(_registrations(tuple(known), frozenset(brokers)))
 
 
 @lru_cache(maxsize=1)
 def _registrations(known: tuple[tuple[int, int, bool, bool], ...], brokers: frozenset[int]) -> dict[str, Value]:
-    """A decision about a broker is mapped for every partition."""
-    epochs = {one: epoch for one, epoch, _, _ in known}
+    """Computes `registrations`. The result is cached, because a decision about a broker is mapped for every
+    partition."""
+    epochs = {broker: epoch for broker, epoch, _, _ in known}
     return {
-        "reg": function({one: epochs.get(one, 0) for one in brokers}),
-        "fenced": brokers - {one for one, _, fenced, _ in known if not fenced},
-        "leaving": brokers & {one for one, _, _, leaving in known if leaving},
+        "reg": function({broker: epochs.get(broker, 0) for broker in brokers}),
+        "fenced": brokers - {broker for broker, _, fenced, _ in known if not fenced},
+        "leaving": brokers & {broker for broker, _, _, leaving in known if leaving},
     }
 
 
@@ -85,12 +88,17 @@ def shown(image: Image, brokers: Collection[int], partition: PartitionImage) -> 
 
 
 def newest(name: str, value: Value) -> Value:
-    """For `log`: the last decision, without its ghost."""
-    return Fn({field: one for field, one in value[-1].items() if field != "since"}) if name == "log" else value
+    """Returns the observable part of a variable. For `log` this is the last decision, without its ghost field
+    `since`."""
+    return (
+        Fn({field: field_value for field, field_value in value[-1].items() if field != "since"})
+        if name == "log"
+        else value
+    )
 
 
 class Decided:
-    """One partition and the brokers (see `decisions.Case`)."""
+    """This class checks one partition and the brokers against Controller. It implements `decisions.Case`."""
 
     def __init__(self, start: Start, count: Callable[[str], None]) -> None:
         self.count = count
@@ -127,14 +135,18 @@ class Decided:
         if label.action != "AlterIsr":
             return label.witnesses
         leader, epoch, isr = label.witnesses
-        told = {one.broker_id: one.broker_epoch for one in isr}
-        for place in range(self.walk["high"], 0, -1):
-            then = self.walk["log"][place - 1]
-            epochs = all(one in (ANY_EPOCH, apply(then["reg"], node)) for node, one in told.items())
+        proposed = {member.broker_id: member.broker_epoch for member in isr}
+        for position in range(self.walk["high"], 0, -1):
+            then = self.walk["log"][position - 1]
+            epochs = all(
+                broker_epoch in (ANY_EPOCH, apply(then["reg"], node)) for node, broker_epoch in proposed.items()
+            )
             # A member may have been fenced and unfenced since.  A leader asks for none that it knows as fenced.
-            if then["pepoch"] == epoch and epochs and (then["fenced"] | then["leaving"]).isdisjoint(told):
-                return (leader, place, frozenset(told))
-        what = f"leader {leader} asks for the ISR {told} in partition epoch {epoch}, which matches no committed state"
+            if then["pepoch"] == epoch and epochs and (then["fenced"] | then["leaving"]).isdisjoint(proposed):
+                return (leader, position, frozenset(proposed))
+        what = (
+            f"leader {leader} asks for the ISR {proposed} in partition epoch {epoch}, which matches no committed state"
+        )
         raise Violation("StepAllowed", f"{self.walk.name}: {what}")
 
     def undone(self, upto: int) -> None:

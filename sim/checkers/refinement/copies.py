@@ -1,7 +1,8 @@
-"""A replicated log as specifications of replication see it: one position for each batch.
+"""This module represents the copies of a replicated log as the replication specifications do, with one position for
+each batch.
 
-Knows: which batches each copy has, and where each ends; which of them all copies have.  Does not know: which copy
-leads.
+To keep states small, a long prefix that all copies share can be left out.
+
 Invariant: two copies have the same value at a position if and only if they have the same batch there.
 """
 
@@ -20,7 +21,7 @@ BATCHES_MAX: Final = 24
 """When a log has more batches than this, those that all copies have are left out."""
 
 BATCHES_KEPT: Final = 6
-"""How many of these stay."""
+"""The number of shared batches that stay when the others are left out."""
 
 
 @lru_cache(maxsize=4096)
@@ -30,16 +31,17 @@ def record(epoch: int, what: str) -> Value:
 
 
 class Batches:
-    """Batches in order.  `ends`: the offset after each."""
+    """This class holds a sequence of batches as values of the specification."""
 
     __slots__ = ("ends", "values")
 
     def __init__(self) -> None:
         self.values: list[Value] = []
         self.ends: list[int] = []
+        """The end offset of each batch."""
 
     def at(self, offset: int) -> int:
-        """How many lie below an offset."""
+        """Returns the number of batches that lie entirely below an offset."""
         return bisect_right(self.ends, offset)
 
     def cut(self, end: int) -> None:
@@ -55,21 +57,21 @@ class Batches:
             self.ends.append(piece.next)
 
     def extend(self, other: "Batches", upto: int) -> None:
-        """Take what another has beyond these, as far as its `upto`-th."""
+        """Appends the batches that `other` has beyond this sequence, up to a total of `upto` batches."""
         start = len(self.ends)
         self.values += other.values[start:upto]
         self.ends += other.ends[start:upto]
 
 
 class Copy:
-    """The log of one replica: what is written of it, and up to which offset it is durable."""
+    """A copy is the log of one replica, with the offsets up to which it is written and durable."""
 
     __slots__ = ("alive", "batches", "disk", "synced", "written")
 
     def __init__(self) -> None:
         self.batches = Batches()
         self.alive = False
-        """Whether its process was looked at."""
+        """Whether the log of the current process has been read."""
         self.written = 0
         self.disk = 0
         self.synced = 0
@@ -84,7 +86,7 @@ class Copy:
         return max(0, self.batches.at(offset) - first)
 
     def beyond(self, first: int) -> Value:
-        """The log without these."""
+        """Returns the written batches, without the first `first` of them."""
         return tuple(self.batches.values[first : self.length])
 
     def look(self, log: Log, disk: Disk, new: Sequence[Piece], committed: Batches) -> None:
@@ -119,9 +121,9 @@ def shared(copies: Iterable[Copy], most: int) -> int:
 
 
 def alike(logs: Sequence[Sequence[Value]]) -> int:
-    """How many batches at their beginning are the same."""
-    found = min(map(len, logs)) if logs else 0
+    """Returns the length of the common prefix of the logs."""
+    length = min(map(len, logs)) if logs else 0
     for log in logs[1:]:
-        if log[:found] != logs[0][:found]:
-            found = next((at for at in range(found) if log[at] != logs[0][at]), found)
-    return found
+        if log[:length] != logs[0][:length]:
+            length = next((at for at in range(length) if log[at] != logs[0][at]), length)
+    return length

@@ -1,10 +1,10 @@
-"""Which actions and branches of the specifications runs have taken, and which they should take.
+"""This module compares the actions and branches of the specifications that simulated runs have taken with those that
+they should take.
 
-Knows: every action that `Next` of a tied module reaches, and why runs are not expected to take some.  Does not know:
-runs; it is given their tallies.
-Invariant: an action is expected unless it has a reason here; every reason names an existing action or branch.
+It works on the tallies of the runs. `branches.py` defines how branches are named.
 
-`branches` says how branches are named.
+Invariant: every action that Next reaches in a checked module is expected, unless `UNSEEN` gives a reason why not. Every
+entry of `UNSEEN` names an existing action or branch.
 """
 
 from collections.abc import Mapping
@@ -28,7 +28,7 @@ from odradek.sim.checkers.refinement.branches import branch
 from odradek.specs.checker.spec import Spec
 
 MIN_ISR: Final = 2
-"""What the topics of simulated clusters ask for."""
+"""The `min.insync.replicas` of the topics of simulated clusters."""
 
 UNSEEN: Final[dict[str, dict[str, str]]] = {
     "LogStorage": {
@@ -128,11 +128,13 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
 
 
 class Share(NamedTuple):
-    """One module: actions and branches that were taken, and that never were though they could be."""
+    """This class holds the coverage of one module."""
 
     module: str
     fired: tuple[str, ...]
+    """The expected actions and branches that were taken."""
     never: tuple[str, ...]
+    """The expected actions and branches that were never taken."""
 
     def __str__(self) -> str:
         count = len(self.fired) + len(self.never)
@@ -163,7 +165,7 @@ def of_transactions() -> tuple[Spec, ...]:
 def expected(spec: Spec) -> tuple[str, ...]:
     """Actions that enough runs must take, in the order of `Next`; those that only try witnesses are left out."""
     unseen = UNSEEN[spec.modules.root.name]
-    names = [one.definition.name for one in spec.actions()]
+    names = [action.definition.name for action in spec.actions()]
     return tuple([name for name in names if not name.startswith("Next") and name not in unseen])
 
 
@@ -171,18 +173,20 @@ def branches(spec: Spec) -> tuple[str, ...]:
     """The branches of these actions that enough runs must pass."""
     for name in expected(spec):
         spec.steps.generator(spec.operator(name))
-    places = [one.definition.at for one in spec.actions()]
-    inside = [mark for mark, _ in spec.coverage() if any(at.line <= mark.at.line <= at.end_line for at in places)]
+    source_ranges = [action.definition.at for action in spec.actions()]
+    inside = [
+        mark for mark, _ in spec.coverage() if any(at.line <= mark.at.line <= at.end_line for at in source_ranges)
+    ]
     names = [branch(spec, mark) for mark in inside if not mark.is_action]
     return tuple([name for name in dict.fromkeys(names) if name not in UNSEEN[spec.modules.root.name]])
 
 
 def shares(tallies: Mapping[str, int], nodes: int = 1) -> list[Share]:
-    """Of each module; `tallies` may be the sum over many runs of so many nodes."""
-    found = []
+    """Returns the coverage of each module. `tallies` may be the sum over many runs with this number of nodes."""
+    coverage = []
     for spec in (*tied(nodes), *(of_transactions() if tallies.get("spec TxnPartition.Load") else ())):
         name = spec.modules.root.name
         wanted = expected(spec) + branches(spec)
-        fired = tuple([one for one in wanted if tallies.get(f"spec {name}.{one}")])
-        found.append(Share(name, fired, tuple([one for one in wanted if one not in fired])))
-    return found
+        fired = tuple([point for point in wanted if tallies.get(f"spec {name}.{point}")])
+        coverage.append(Share(name, fired, tuple([point for point in wanted if point not in fired])))
+    return coverage

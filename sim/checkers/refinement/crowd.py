@@ -1,11 +1,12 @@
-"""The replicas of a cluster in a module that describes all of them; checks the actions of one replica at a time.
+"""This module checks the actions of one replica at a time against a specification that describes all replicas of a
+cluster.
 
-Knows: which variables have a value for each replica.  Does not know: what the replicas are, where a view comes from.
-Invariant: the state is what the replicas show now.  Actions of the module explain each change, each in a state where
-the sender of a message is as it was when it sent it.
+A view is one replica's part of the state. There are three kinds of variable. A function on the replicas gives each view
+one value. For a set of replicas, each view says whether its replica is a member. A ghost variable is in no view, and
+only the actions change it.
 
-A variable is a function of the replicas, a set of replicas (a view then says whether its replica is a member), or a
-ghost, which only the actions change.
+Invariant: the state consists of the replicas' current views. Actions of the specification explain each change, in a
+state in which the sender of a message has the view that it had when it sent the message.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -17,14 +18,14 @@ from odradek.specs.checker.spec import Spec, State
 from odradek.specs.tla.values import Value, apply, domain, from_python, function, show
 
 View = dict[str, Value]
-"""What one replica shows, by variable."""
+"""One replica's value of each variable."""
 
 Others = Mapping[str, View]
 """Replicas with the states in which they sent their messages."""
 
 
 class Crowd:
-    """`sets` are the variables that are sets of replicas, `ghosts` those that no replica shows."""
+    """A crowd holds the views of all replicas, and their common walk through a specification."""
 
     def __init__(
         self, spec: Spec, name: str, sets: Collection[str], ghosts: Collection[str], count: Callable[[str], None]
@@ -32,9 +33,11 @@ class Crowd:
         self.walk = Walk(spec, name, spec.initial()[0], count)
         self.spec = spec
         self.sets = sets
+        """The variables that are sets of replicas."""
         self.ghosts = ghosts
+        """The variables that cannot be observed on any replica."""
         self.count = count
-        self.shown = [one for one in spec.variables if one not in ghosts]
+        self.shown = [variable for variable in spec.variables if variable not in ghosts]
         self.views = {name: self.view(self.walk.state, name) for name in sorted(domain(self.walk["log"]))}
         self._blank = next(iter(self.views.values()))
         self.uncut: dict[str, list[Value]] = {}
@@ -42,11 +45,11 @@ class Crowd:
 
     def view(self, state: State, name: str) -> View:
         """What a state says of one replica."""
-        found: View = {}
+        values: View = {}
         for variable in self.shown:
             value = state[self.spec.index[variable]]
-            found[variable] = from_python(name in value) if variable in self.sets else apply(value, name)
-        return found
+            values[variable] = from_python(name in value) if variable in self.sets else apply(value, name)
+        return values
 
     def among(self, others: Others) -> State:
         """The state with these earlier views."""
@@ -62,11 +65,11 @@ class Crowd:
         return function({name: view[variable] for name, view in views.items()})
 
     def silent(self, name: str) -> dict[str, View]:
-        """All other replicas in their initial states."""
+        """Returns the initial view for every replica other than `name`."""
         return {other: self._blank for other in self.views if other != name}
 
     def ghost(self, name: str) -> Value:
-        """What actions have made of a ghost."""
+        """Returns the current value of a ghost variable."""
         return self.walk[name]
 
     def does(self, name: str, action: str, witnesses: Sequence[Any], others: Others | None = None) -> None:
@@ -89,15 +92,15 @@ class Crowd:
         for variable, value in shows.items():
             wanted = self.views[name][variable]
             if wanted != value:
-                told = f"{variable} of {name} is {show(value)}, the specification says {show(wanted)}"
-                raise Violation("StepAllowed", f"{self.walk.name}: {told}")
+                difference = f"{variable} of {name} is {show(value)}, the specification says {show(wanted)}"
+                raise Violation("StepAllowed", f"{self.walk.name}: {difference}")
         after, self.walk.state = self.among({}), before
-        self.walk.show({one: after[index] for one, index in self.spec.index.items()})
+        self.walk.show({state_variable: after[index] for state_variable, index in self.spec.index.items()})
         self.count(f"spec {self.spec.modules.root.name} states")
 
 
 class Replica:
-    """One replica, while its step is explained."""
+    """This class takes the actions of one replica while its step is being explained."""
 
     def __init__(self, crowd: Crowd, name: str) -> None:
         self.crowd = crowd
@@ -105,7 +108,7 @@ class Replica:
 
     @property
     def here(self) -> View:
-        """Where its actions have led so far."""
+        """The replica's view after the actions so far."""
         return self.crowd.views[self.name]
 
     def does(self, action: str, *witnesses: Any, others: Others | None = None) -> None:
@@ -125,10 +128,10 @@ class Replica:
 
 
 def common(one: Sequence[Value], other: Sequence[Value]) -> int:
-    """How many values at their beginning are the same."""
-    found = 0
+    """Returns the length of the common prefix of two sequences."""
+    length = 0
     for left, right in zip(one, other, strict=False):
         if left != right:
             break
-        found += 1
-    return found
+        length += 1
+    return length

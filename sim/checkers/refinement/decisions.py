@@ -1,13 +1,11 @@
-"""Passes the decisions of a cluster's controllers to their checkers, in the order of the metadata log.
+"""This module passes the decisions of a cluster's controllers to their checkers, in the order of the metadata log.
 
-Knows: which decisions the log of the newest controller holds, what each changed, how much each broker has applied.
-Does not know: the rules.
-Invariant: a decision is passed on when it is the next one of the log; a committed decision is never undone.
+A controller decides on the basis of its whole log, including the uncommitted part. When another controller takes over,
+or a log is truncated, the decisions that are missing are undone, and additional decisions are passed on. A lost
+decision may therefore come back. The decisions of a deposed controller count only when they are found in the log of a
+newer controller, or are committed. Decisions are recorded when they are made, so snapshots do not matter.
 
-A controller decides on its whole log.  When another one takes over, or a log is truncated, missing decisions are undone
-and additional ones are passed on: a lost decision may come back.  A deposed controller's decisions count only when they
-are found in a newer controller's log, or are committed.  Decisions are recorded when they are made, so snapshots do not
-matter.
+Invariant: a decision is passed on when it is the next one in the log, and a committed decision is never undone.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -46,18 +44,19 @@ class End(Enum):
 
 
 class Known(NamedTuple):
-    """What a broker knows.  `life`: the broker epoch of its process; 0 until it has applied its registration.
-    `applied`: the most metadata that any of its processes has applied.  `ended`: the incarnation id of the process that
-    ended last."""
+    """This class holds what is known about the processes of one broker."""
 
     life: int = 0
+    """The broker epoch of the current process. It is 0 until the process has applied its registration."""
     applied: int = 0
+    """The greatest metadata offset up to which any process of the broker has applied the log."""
     end: End = End.STOPPED
     ended: bytes | None = None
+    """The incarnation id of the process that ended last."""
 
 
 class Case(Protocol):
-    """One partition, judged by a specification."""
+    """A case checks the decisions about one partition against one specification."""
 
     walk: Walk
 
@@ -84,7 +83,7 @@ class Case(Protocol):
 
 
 class Start(NamedTuple):
-    """A partition as it begins."""
+    """This is the state of a partition and the brokers when the partition is created."""
 
     name: str
     terms: Terms
@@ -95,14 +94,15 @@ class Start(NamedTuple):
 
 
 class File(NamedTuple):
-    """The cases of a partition, and where in the log it begins."""
+    """This class holds the cases of one partition. It is not a file on a disk."""
 
     cases: tuple[Case, ...]
     begins: int
+    """The end offset of the decision that created the partition."""
 
 
 class Decisions:
-    """Follows the log; `opens` makes the cases of each partition."""
+    """This class follows the metadata log. Each function in `opens` creates one case for each new partition."""
 
     def __init__(self, world: World, brokers: Collection[int], *opens: Callable[[Start], Case]) -> None:
         self.world = world
@@ -117,7 +117,7 @@ class Decisions:
         self.config: BrokerConfig | None = None
         self.files: dict[TopicPartition, File] = {}
         self.ended: dict[TopicPartition, int] = {}
-        """Where in the log a topic was deleted."""
+        """For each partition of a deleted topic, the end offset of the deletion."""
         self.brokers = dict.fromkeys(sorted(brokers), Known())
         self.hosts: dict[str, int] = {}
         self.joined: set[int] = set()
@@ -126,7 +126,8 @@ class Decisions:
         self.epoch = 0
         self.controller: Controller | None = None
         self.on_state: Callable[[TopicPartition, PartitionImage], None] = lambda partition, state: None
-        """Is told every state of a partition.  One that is lost is followed by another with the same epoch."""
+        """This callback receives every state of a partition. A state that is lost is followed by another with the same
+        epoch."""
         self.spent_ns = 0
 
     def ends(self) -> None:
@@ -173,8 +174,8 @@ class Decisions:
         began = perf_counter_ns()
         if metadata.controller not in (None, self.controller):
             self._refused(metadata)
-        for one in metadata.written:
-            self.written[metadata.log.epochs.at(one.upto - 1), one.upto] = one
+        for decision in metadata.written:
+            self.written[metadata.log.epochs.at(decision.upto - 1), decision.upto] = decision
         metadata.written.clear()
         if news:
             self._learns(node, metadata)
@@ -186,9 +187,11 @@ class Decisions:
         self.spent_ns += perf_counter_ns() - began
 
     def _refused(self, metadata: MetadataLog) -> None:
-        """A controller begins, or its draft is made anew because a full disk undid appends.  Decisions of its own epoch
-        behind its log never happened, and no other node has read them: the next ones take their offsets, in batches
-        that may end elsewhere.
+        """Forgets the decisions of the current epoch that lie beyond the end of the controller's log. It is called when
+        a controller begins, or rebuilds its draft because a full disk has undone appends.
+
+        No other node has read those decisions. The next decisions take their offsets, in batches that may end
+        elsewhere.
         """
         assert metadata.raft is not None
         end, epoch = metadata.log.end, metadata.raft.epoch
@@ -225,8 +228,12 @@ class Decisions:
         """Follow this node's log up to `end`.  With `whole`, later decisions are undone."""
         settled = [place for place in self.log if place[1] <= self.high]
         epochs = metadata.log.epochs
-        found = [one for one in self.written if self.high < one[1] <= end and epochs.at(one[1] - 1) == one[0]]
-        wanted = settled + sorted(found, key=lambda place: place[1])
+        uncommitted = [
+            position
+            for position in self.written
+            if self.high < position[1] <= end and epochs.at(position[1] - 1) == position[0]
+        ]
+        wanted = settled + sorted(uncommitted, key=lambda place: place[1])
         same = len(settled)
         while same < min(len(wanted), len(self.log)) and wanted[same] == self.log[same]:
             same += 1
@@ -241,8 +248,8 @@ class Decisions:
         self.world.count("decisions undone", len(self.log) - count)
         del self.log[count:]
         self.image = self.first.copy()
-        for place in self.log:
-            for record in self.written[place].records:
+        for key in self.log:
+            for record in self.written[key].records:
                 self.image.apply(record)
         upto = self.log[-1][1] if self.log else 0
         self.files = {partition: file for partition, file in self.files.items() if file.begins <= upto}

@@ -1,22 +1,24 @@
-"""Maps the elections of a partition, and the ends of processes, to the module Elr.
+"""This module maps the leader elections of a partition, and the ends of broker processes, to the specification Elr
+(eligible leader replicas).
 
-Knows: which part of the metadata is which variable, and how processes end.  Does not know: the rules.
-Invariant: it reads images; it changes nothing.
+    ctl       the partition; its epoch and `risky` get their values from the actions
+    fenced    the brokers that are fenced or shutting down
+    up        the brokers that have a registered process
+    sure      the brokers whose logs have lost nothing since they registered
 
-    ctl       the partition; its epoch and `risky` follow the actions
-    fenced    brokers that are fenced, or stopping
-    up, sure  which broker has a process that is registered; whose logs have lost nothing since
+Logs stay empty here, so CandidateCompleteness and LeaderCompleteness hold trivially. The content of logs, and what a
+leader knows when it requests an ISR change, are checked against PartitionReplication. `seen`, `mute` and `rot` are set
+to what AlterIsr and GiveUp need.
 
-Logs stay empty here, so CandidateCompleteness and LeaderCompleteness hold trivially.  The content of logs, and what a
-leader knows when it asks for an ISR, are tied to PartitionReplication; `seen`, `mute` and `rot` are set as AlterIsr and
-GiveUp need them.
+Replicas is the set of all brokers; a broker without a replica is in neither the ISR nor the ELR. Elr has no action for
+a reassignment, a preferred election, a replaced disk or a change of settings. In those cases its invariants check the
+new state, and the specification Controller checks the step.
 
-Replicas is the set of all brokers; one without a replica is in neither ISR nor ELR.  Elr has no action for a
-reassignment, a preferred election, a replaced disk or a change of settings.  There its invariants judge the new state,
-and Controller judges the step.
+A broker that has lost nothing may still register as unclean. It is then treated as if it had lost power. The
+registration of a process may also arrive after its machine has lost power. The crash is then treated as coming after
+the registration.
 
-A broker that has lost nothing may still register as unclean.  It then counts as one that has lost power.  The
-registration of a process may arrive after its machine lost power.  The crash then counts as coming after it.
+Invariant: the mapping only reads metadata images.
 """
 
 from collections.abc import Callable
@@ -53,25 +55,29 @@ def module(brokers: frozenset[int], terms: Terms) -> Spec:
 
 
 def bare(name: str, value: Value) -> Value:
-    """What can be seen of a variable."""
-    return Fn({field: one for field, one in value.items() if field not in CARRIED}) if name == "ctl" else value
+    """Returns the observable part of a variable."""
+    return (
+        Fn({field: field_value for field, field_value in value.items() if field not in CARRIED})
+        if name == "ctl"
+        else value
+    )
 
 
 class Eligible:
-    """One partition (see `decisions.Case`)."""
+    """This class checks one partition against Elr. It implements `decisions.Case`."""
 
     def __init__(self, start: Start, count: Callable[[str], None]) -> None:
         self.count = count
         self.brokers = frozenset(start.brokers)
         self.replicas = frozenset(start.partition.replicas)
-        self.ends = {one: known.end for one, known in start.brokers.items()}
+        self.ends = {broker: known.end for broker, known in start.brokers.items()}
         self.known = start.brokers
         self.min_insync = start.terms.min_insync
         self.vouched: set[bytes | None] = set()
         """The incarnation ids of processes that had lost nothing, and ended before they were registered."""
         spec = module(self.brokers, start.terms)
         seen = self._shown(start.image, start.partition)
-        up = frozenset([int(one) for one in start.image.brokers])
+        up = frozenset([int(broker) for broker in start.image.brokers])
         ctl = Fn({**seen["ctl"], "epoch": start.partition.leader_epoch, "risky": FALSE})
         state = spec.state(spec.initial()[0], ctl=ctl, fenced=seen["fenced"], up=up, sure=up)
         # A partition that is created while brokers are fenced has as few candidates as one whose replicas crashed.
@@ -81,7 +87,7 @@ class Eligible:
             state = spec.state(state, count=Fn({**counts, "crashes": lacking}))
         self.walk = Walk(spec, start.name, state, count)
         self.past = [(start.upto, self.walk.state, self.replicas)]
-        """The end offset of each decision, and the state after it."""
+        """For each decision: its end offset, the state after it, and the partition's replicas."""
 
     def _shown(self, image: Image, partition: PartitionImage) -> Seen:
         brokers = registrations(image, self.brokers)
@@ -147,17 +153,18 @@ class Eligible:
                 return [*self._gone(broker), ("Register", (broker, other)), ("Unfence", (broker, last))]
             case "AlterIsr", (asks, _, isr):
                 now = Fn({"epoch": walk["ctl"]["epoch"], "isr": walk["ctl"]["isr"]})
-                known = function({one: now if one == asks else apply(walk["seen"], one) for one in self.brokers})
+                known = function({node: now if node == asks else apply(walk["seen"], node) for node in self.brokers})
                 walk.stand({"seen": known, "mute": frozenset()})
                 late = self._late(asks)
-                return [("AlterIsr", (asks, frozenset([one.broker_id for one in isr]), leader)), *late]
+                return [("AlterIsr", (asks, frozenset([member.broker_id for member in isr]), leader)), *late]
             case "GiveUp", (broker,) if broker in walk["ctl"]["isr"] | walk["ctl"]["elr"]:
                 walk.stand({"rot": frozenset([broker])})
                 return [("GiveUp", (broker, leader))]
         return None
 
     def _late(self, broker: int) -> list[Step]:
-        """A process may have ended since it sent a request.  It is treated as running, and ends after the decision."""
+        """Handles a request whose process has ended since it was sent. The process is treated as running, and the
+        returned actions end it after the decision."""
         if broker in self.walk["up"]:
             return []
         self.walk.stand({"up": self.walk["up"] | {broker}})
@@ -183,7 +190,7 @@ class Eligible:
         walk.stand({"ctl": was["ctl"], "fenced": was["fenced"], "up": walk["up"] - lost, "sure": sure})
 
     def learned(self, broker: int, now: Known, high: int) -> None:
-        """Forget the states before the last committed one.  Controller judges what brokers know."""
+        """Forgets the states before the last committed one. The specification Controller checks what brokers know."""
         while len(self.past) > 1 and self.past[1][0] <= high:
             del self.past[0]
 
@@ -198,10 +205,10 @@ class Eligible:
             self.walk.take([("Visit", (broker,))], {})
 
     def restarted(self, broker: int) -> None:
-        """It will register."""
+        """Does nothing: the new process becomes visible when it registers."""
 
     def leads(self, broker: int, epoch: int, life: int) -> None:
-        """Controller judges this."""
+        """Does nothing: the specification Controller checks this."""
 
     def asks(self, terms: Terms) -> None:
         """The settings of the topic changed.  A higher `MinIsr` adds no candidates: they count as crashed."""

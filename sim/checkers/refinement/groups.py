@@ -1,16 +1,15 @@
-"""Maps a consumer group of the broker to the module GroupClassic.
+"""This module maps a classic consumer group of the broker to the specification GroupClassic.
 
-Knows: which attribute of a `Group` and of its shard's `Ledger` is which variable; how a label's witnesses are written
-in the specification's values.  Does not know: the rules.
-Invariant: it reads the shard, its labels and its log's offsets; nothing of it is read before the shard serves.
+    state, gen, leader, members    the `Group`; a member is joined or waiting while its JoinGroup or SyncGroup is parked
+    ledger                         the part of the shard's `Ledger` that concerns this group
+    tail                           the records beyond the high watermark; each takes one offset of the log, in order
+    owns, ackedOffset              what members have received in responses
+    base, syncs, commits, reads    not observable: only the actions change them
 
-    state, gen, leader, members    the `Group`; a member is joined, waiting when its JoinGroup, SyncGroup is parked
-    ledger                         the shard's `Ledger`, as far as it is about this group
-    tail                           records since the high watermark; each takes one offset of the log, in order
-    owns, ackedOffset              what members were told, by answers that reached them
-    base, syncs, commits, reads    cannot be seen: the actions alone move them
+Which records have survived a failover is known only when the next shard has read its log, so the action is taken then.
 
-What a fail-over left is known when the next shard has read its log: the label is given then.
+Invariant: the mapping only reads the shard, its labels and the offsets of its log, and compares nothing before the
+shard serves requests.
 """
 
 from collections.abc import Callable
@@ -62,7 +61,7 @@ def parts(assignment: bytes) -> Value:
 @lru_cache(maxsize=256)
 def _read_parts(assignment: bytes) -> Value:
     try:
-        return frozenset([tuple(place) for place in words.assigned(assignment)])
+        return frozenset([tuple(partition) for partition in words.assigned(assignment)])
     except Exception:  # a hostile client may say anything
         return frozenset([("unreadable", assignment.hex())])
 
@@ -73,16 +72,16 @@ def classic(shard: Shard, name: str) -> Group | None:
 
 
 def members(group: Group | None) -> Value:
-    found = group.members.values() if group is not None else ()
+    group_members = group.members.values() if group is not None else ()
     return function(
         {
-            one.id: Fn(
-                instance=one.instance_id or NO_ONE,
-                joined=boolean(one.join is not None),
-                waiting=boolean(one.sync is not None),
-                assigned=parts(one.assignment),
+            member.id: Fn(
+                instance=member.instance_id or NO_ONE,
+                joined=boolean(member.join is not None),
+                waiting=boolean(member.sync is not None),
+                assigned=parts(member.assignment),
             )
-            for one in found
+            for member in group_members
         }
     )
 
@@ -92,8 +91,8 @@ def ledger(shard: Shard, group: str) -> Value:
     generation = Fn(gen=0, leader=NO_ONE, assigned=())
     if stored is not None:
         assigned = {
-            one.member_id: Fn(instance=one.group_instance_id or NO_ONE, parts=parts(bytes(one.assignment)))
-            for one in stored.members
+            member.member_id: Fn(instance=member.group_instance_id or NO_ONE, parts=parts(bytes(member.assignment)))
+            for member in stored.members
         }
         generation = Fn(gen=stored.generation, leader=stored.leader or NO_ONE, assigned=function(assigned))
     offsets = {tuple(where): value.offset for where, value in shard.ledger.offsets_of(group).items()}
@@ -101,13 +100,13 @@ def ledger(shard: Shard, group: str) -> Value:
 
 
 def actions(label: GroupLabel) -> list[Label]:
-    """A label of the shard in the words of the specification."""
+    """Translates a label of the shard into actions of the specification."""
     name, given = label.action, label.witnesses
     if name == "Join":
         return [("Join", (given[0], given[1] or NO_ONE))]
     if name == "Assign":
         leader, generation, brought = given
-        return [("Assign", (leader, generation, {one: parts(what) for one, what in brought.items()}))]
+        return [("Assign", (leader, generation, {member: parts(what) for member, what in brought.items()}))]
     if name == "CommitOffset":
         member, generation, changes = given
         epoch = max(generation, -1)
@@ -119,20 +118,22 @@ def actions(label: GroupLabel) -> list[Label]:
         return [("Expire", (frozenset(given),))]
     if name == "SyncTimeout":
         return [("SyncTimeout", (frozenset(given[0]), given[1] or NO_ONE))]
-    return [(name, tuple([NO_ONE if one is None else one for one in given]))]
+    return [(name, tuple([NO_ONE if witness is None else witness for witness in given]))]
 
 
 class Loaded(NamedTuple):
-    """Records that a shard loaded before they were committed, the ledger before them, and where each ends.  The
-    specification takes them for committed.  The broker does not: its answers wait, and a power cut may take them."""
+    """This class holds the records that a shard has loaded before they were committed. The specification treats them as
+    committed. The broker does not: its responses wait, and a power cut may remove the records."""
 
     base: Value
+    """The ledger before these records."""
     tail: tuple[Value, ...]
     ends: list[int]
+    """The end offset of each record in `tail`."""
 
 
 class GroupWalk:
-    """One group, across reloads of its shard.  `ends`: the end offset of each record of the tail."""
+    """This class checks one group, across reloads of its shard."""
 
     def __init__(self, group: str, title: str, count: Callable[[str], None]) -> None:
         spec = module()
@@ -140,14 +141,16 @@ class GroupWalk:
         self.count = count
         self.walk = Walk(spec, title, spec.initial()[0], count)
         self.ends: list[int] = []
+        """The end offset of each record of the specification's `tail`."""
         self.loaded: Loaded | None = None
         self.last: Group | None = None
         """The object that the shard had for the group after the last labelled step."""
         self.outlived: frozenset[Value] = frozenset()
-        """Answers that were under way when offsets or the group expired, or the shard was loaded again.  The
+        """The responses that were in flight when offsets or the group expired, or when the shard was reloaded. The
         specification forgets them then, but they can still arrive."""
         self.overwritten: set[Value] = set()
-        """Answers under way to commits that a commit of a lower offset has followed: they promise nothing."""
+        """The in-flight responses to commits that were followed by a commit of a lower offset. They guarantee
+        nothing."""
 
     def go(self, labels: list[Label], ends: list[int], high: int, shard: Shard) -> None:
         """These actions were taken; the records they wrote end at `ends`; `high` is the high watermark."""
@@ -166,24 +169,30 @@ class GroupWalk:
         self.walk.take(self._with_drops(labels, shard), self._seen(shard))
 
     def _go_back(self, commits: list[Any]) -> None:
-        """The specification's clients commit rising offsets.  A real one may go back, also by a request that it gave
-        up and that arrives late.  The last commit holds, so the promises about higher offsets end."""
-        answers = [Fn({**one, "upto": 0}) for one in self.walk["commits"]] if commits else []
-        for member, _, place, offset in commits:
-            self.overwritten.update([one for one in answers if one["part"] == place and one["offset"] > offset])
-            answers.append(from_python({"by": member, "part": place, "offset": offset, "upto": 0}))
-            self.overwritten.discard(answers[-1])
+        """Withdraws the guarantees for higher offsets when a lower offset is committed, because the last commit wins.
+
+        The specification's clients commit increasing offsets. A real client may commit a lower one, also through an
+        abandoned request that arrives late.
+        """
+        responses = [Fn({**response, "upto": 0}) for response in self.walk["commits"]] if commits else []
+        for member, _, partition, offset in commits:
+            self.overwritten.update(
+                [response for response in responses if response["part"] == partition and response["offset"] > offset]
+            )
+            responses.append(from_python({"by": member, "part": partition, "offset": offset, "upto": 0}))
+            self.overwritten.discard(responses[-1])
             acked = dict(self.walk["ackedOffset"])
-            if acked.get(place, 0) > offset:
-                self.walk.stand({"ackedOffset": function(acked | {place: offset})})
+            if acked.get(partition, 0) > offset:
+                self.walk.stand({"ackedOffset": function(acked | {partition: offset})})
 
     def undone(self, to: int) -> None:
-        """A full disk undid the records from this offset on.  Answers that wait for earlier ones are still sent."""
+        """A full disk has undone the records from offset `to` on. Responses that wait for earlier records are still
+        sent."""
         self._outlive(sum(end <= to for end in self.ends))
 
     def _outlive(self, records: int) -> None:
-        answers = self.walk["syncs"] | self.walk["commits"]
-        self.outlived |= {Fn({**one, "upto": 0}) for one in answers if one["upto"] <= records}
+        responses = self.walk["syncs"] | self.walk["commits"]
+        self.outlived |= {Fn({**response, "upto": 0}) for response in responses if response["upto"] <= records}
 
     def _with_drops(self, labels: list[Label], shard: Shard) -> list[Label]:
         """The shard does not label that it removes a void group from memory: before these actions, or after them."""
@@ -204,23 +213,24 @@ class GroupWalk:
         }
 
     def assigned(self, member: str, generation: int, assignment: bytes) -> None:
-        """A member received its part."""
+        """A member has received its assignment."""
         self._receives("ReceiveSync", {"to": member, "gen": generation, "parts": parts(assignment)})
 
     def committed(self, member: str, offsets: dict[Place, int]) -> None:
-        """A member received the answer to a commit."""
-        for place, offset in offsets.items():
-            self._receives("ReceiveCommit", {"by": member, "part": place, "offset": offset})
+        """A member has received the response to an offset commit."""
+        for partition, offset in offsets.items():
+            self._receives("ReceiveCommit", {"by": member, "part": partition, "offset": offset})
 
     def _receives(self, action: str, fields: dict[str, Any]) -> None:
-        answer = from_python(fields | {"upto": 0})
-        if answer in self.overwritten and self.walk.could(action, (answer,)):
+        response = from_python(fields | {"upto": 0})
+        if response in self.overwritten and self.walk.could(action, (response,)):
             return
-        if answer not in self.outlived or self.walk.could(action, (answer,)):
-            self.walk.take([(action, (answer,))], {})
+        if response not in self.outlived or self.walk.could(action, (response,)):
+            self.walk.take([(action, (response,))], {})
 
     def failed_over(self, shard: Shard, high: int) -> None:
-        """Another shard has read the log: what of the tail has survived?  It must be a prefix."""
+        """Checks what a new shard has loaded from the log. The records that have survived must be a prefix of the
+        tail."""
         base, loaded, ends = self.loaded or (self.walk["base"], (), [])
         tail, found = (*loaded, *self.walk["tail"]), ledger(shard, self.group)
         for kept in range(len(tail), -1, -1):
@@ -248,7 +258,7 @@ class GroupWalk:
 
 
 class ShardWalk:
-    """The groups of one shard."""
+    """This class checks the groups of one shard."""
 
     def __init__(self, title: str, count: Callable[[str], None]) -> None:
         self.title = title

@@ -1,11 +1,11 @@
-"""Makes the numbers of a trace fit TLC's 32-bit integers.
+"""This module makes the numbers of a trace fit TLC's 32-bit integers.
 
-Knows: lines of JSON, and that sequence numbers of producers wrap at 2^31.  Does not know: what other numbers mean.
-Invariant: different numbers stay different and in the same order; a number that cannot be written so is refused.
+Producer sequence numbers wrap at 2^31. A producer that begins close to 2^31 - 1 wraps in a short run, and the model
+counts beyond that. So its numbers and the modulus are lowered by the same amount. A specification only adds to these
+numbers, compares them and takes remainders, so the result is the same.
 
-A producer that begins close to 2^31 - 1 wraps in a short run, and the model counts beyond that.  Its numbers and the
-modulus are lowered by the same amount.  A specification only adds to them, compares them and takes remainders, so the
-result is the same.
+Invariant: different numbers stay different and keep their order. A number that cannot be written in this way is
+rejected.
 """
 
 import json
@@ -17,13 +17,13 @@ LARGEST: Final = (1 << 31) - 1
 """The largest integer of TLC."""
 
 MODULUS: Final = 1 << 31
-"""Of sequence numbers in the protocol."""
+"""The modulus of sequence numbers in the protocol."""
 
 WRITTEN: Final = 1 << 29
-"""The modulus in a trace.  Twice as much, and a run's records, are still below LARGEST."""
+"""The modulus in a trace. Twice this value, plus the number of records in a run, is still below LARGEST."""
 
 APART: Final = 1 << 28
-"""Numbers this close to the modulus are written lower; those that are left as they are lie below it."""
+"""Numbers within this distance of the modulus are lowered. Numbers within this distance of 0 stay as they are."""
 
 
 def countable(line: str, around: bool) -> str:

@@ -1,15 +1,15 @@
-"""Maps the partitions of a source and their copies in a second cluster to the module Mirror.
-
-Knows: which committed batch and which record of the metadata is which action.  Does not know: the rules.
-Invariant: every batch below a high watermark of either cluster is read from the disk before compaction can change it.
+"""This module maps the partitions of a source cluster, and their mirrored copies in a target cluster, to the
+specification Mirror.
 
     history, srcEnd    the batches that the source has committed
-    copy, end, known   those that the target has committed since the last reset
+    copy, end, known   the batches that the target has committed since the last reset
     resets, state      the committed metadata of the target
-    issued, acked      what the producers of the target were told
+    issued, acked      the producer ids and acknowledgements that the producers of the target received
 
-An append is followed from its commit on: a batch counts as accepted if its leader epoch is from before the promotion.
-Every other replica of the target must commit the same records.
+An append is checked from its commit on. A batch counts as accepted from the mirror if its leader epoch is from before
+the promotion. Every other replica of the target must commit the same records.
+
+Invariant: every batch below a high watermark of either cluster is read from the disk before compaction can change it.
 """
 
 from collections.abc import Iterator
@@ -49,7 +49,7 @@ def module() -> Spec:
 
 
 def described(record: Record, header: Header) -> Value:
-    """A record in the words of the specification."""
+    """Returns a record as a value of the specification."""
     outcome = outcome_in(record) if header.is_control else None
     kind = "tombstone" if record.value is None else "value"
     return Fn(
@@ -63,7 +63,8 @@ def described(record: Record, header: Header) -> Value:
 
 
 class CommittedReader:
-    """How far one log of one process has been read: the next offset, and where its batch probably is."""
+    """This reader returns each committed batch of one log of one process once. It remembers the next offset, and the
+    probable position of that offset's batch."""
 
     def __init__(self, log: Log, resets: int) -> None:
         self.log = log
@@ -90,7 +91,8 @@ class CommittedReader:
                 yield header, list(records(bytes(data[at : at + header.size]))) if header.size > HEADER_BYTES else []
 
     def _file(self, host: Host) -> str | None:
-        """The file with the next offset.  That of a segment which was deleted in this step is still on the disk."""
+        """Returns the file that holds the next offset. The file of a segment that was deleted in this step is still on
+        the disk."""
         segment = self.log.segment_of(self.next)
         if segment is not None and segment.base <= self.next:
             return segment.file
@@ -100,7 +102,7 @@ class CommittedReader:
 
 
 class MirroredPartition:
-    """The walk of one partition.  `promoted_in` is the first leader epoch of its promotion."""
+    """This class checks one mirrored partition against the specification."""
 
     def __init__(self, world: World, place: Place, compacts: bool, timely: bool) -> None:
         values: dict[str, Value] = dict.fromkeys(module().variables, EMPTY)
@@ -113,6 +115,7 @@ class MirroredPartition:
         self.resets = -1
         self.state = wire.MIRRORING
         self.promoted_in = -1
+        """The first leader epoch of the promotion, or -1 before it."""
         self.stored: dict[int, Value] = {}
         self._highest_source_start = 0
         self._starts_moved_back: dict[int, int] = {}
@@ -132,7 +135,7 @@ class MirroredPartition:
     def written(self, header: Header, found: list[Record]) -> None:
         """The source has committed a batch."""
         self.source_end = header.next_offset
-        self.walk.take([("Write", (frozenset(described(one, header) for one in found), self.source_end))], {})
+        self.walk.take([("Write", (frozenset(described(record, header) for record in found), self.source_end))], {})
 
     def decided(self, image: Image, partition: TopicPartition) -> None:
         """The target has committed more metadata."""
@@ -153,7 +156,7 @@ class MirroredPartition:
 
     def committed(self, who: str, header: Header, found: list[Record]) -> None:
         """A replica of the target has committed a batch."""
-        values = {one.offset: described(one, header) for one in found}
+        values = {record.offset: described(record, header) for record in found}
         if header.next_offset <= self.end:
             if any(self.stored.get(offset) != value for offset, value in values.items()):
                 raise Violation("CommittedStable", f"{self.walk.name}: {who} has other records at {header.base_offset}")
@@ -170,14 +173,15 @@ class MirroredPartition:
             self.walk.take([("Produce", (value,)) for value in values.values()], {"end": self.end})
 
     def acknowledged(self, record: Record, header: Header) -> None:
-        """A producer of the target was told that its record has this offset."""
+        """A producer of the target has received the acknowledgement of this record, with its offset."""
         acked = self.walk["acked"]
         assert isinstance(acked, frozenset)
         self.walk.stand({"acked": acked | {described(record, header)}})
 
 
 class Mirrored:
-    """A `Tie` for the hosts of both clusters.  `partitions` are those that neither of them may lose records of."""
+    """This `Tie` observes the hosts of both clusters. `partitions` are those of which neither cluster may lose
+    records."""
 
     def __init__(self, partitions: dict[Place, MirroredPartition], targets: tuple[str, ...]) -> None:
         self.partitions = partitions
@@ -210,8 +214,8 @@ class Mirrored:
                 continue
             highs[replica] = bounds
             place, log = (replica.name, replica.partition.partition), replica.log
-            one = self.partitions.get(place)
-            if one is None or log.quarantined:
+            mirrored = self.partitions.get(place)
+            if mirrored is None or log.quarantined:
                 continue
             resets = broker.metadata.image.mirrors.partition(replica.partition).resets if is_target else 0
             reader = self.readers.get((host.name, place))
@@ -219,21 +223,21 @@ class Mirrored:
                 reader = self.readers[host.name, place] = CommittedReader(log, resets)
             if not is_target:
                 if isinstance(replica, Leader):
-                    one.source_starts_at(log.earliest)
-                for header, found in reader.fresh(host, one.source_end, replica.high):
-                    one.written(header, found)
-            elif resets == one.resets:
-                for header, found in reader.fresh(host, 0, replica.high):
-                    one.committed(host.name, header, found)
+                    mirrored.source_starts_at(log.earliest)
+                for header, batch_records in reader.fresh(host, mirrored.source_end, replica.high):
+                    mirrored.written(header, batch_records)
+            elif resets == mirrored.resets:
+                for header, batch_records in reader.fresh(host, 0, replica.high):
+                    mirrored.committed(host.name, header, batch_records)
         self.spent_ns += perf_counter_ns() - began
 
     def _decided(self, image: Image) -> None:
-        for (name, index), one in self.partitions.items():
+        for (name, index), mirrored in self.partitions.items():
             topic = image.topics.get(name)
             if topic is not None and index < len(topic.partitions) and topic.topic_id in image.mirrors.topics:
-                one.decided(image, TopicPartition(topic.topic_id, index))
+                mirrored.decided(image, TopicPartition(topic.topic_id, index))
 
     def issued(self, producer_id: int) -> None:
         """The target has given this id to a producer."""
-        for one in self.partitions.values():
-            one.walk.stand({"issued": frozenset({producer_id})})
+        for mirrored in self.partitions.values():
+            mirrored.walk.stand({"issued": frozenset({producer_id})})

@@ -1,10 +1,10 @@
-"""Explains a replica's step by actions of PartitionReplication.
+"""This module explains a step of one replica by actions of the specification PartitionReplication.
 
-Knows: which actions can cause each change, and in which order.  Does not know: nodes.
-Invariant: each action is allowed where it is taken, and the last one leads to the replica's new state.
+An action that a message causes is taken with the state that the sender had when it sent the message (see `past.py`).
+Only the receiver's part of the result is kept.
 
-An action that a message causes is taken with the sender's state from when it sent the message (see `past`).  Only the
-receiver's part of the result is kept.
+Invariant: each action is allowed in the state in which it is taken, and the last action leads to the replica's new
+state.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -24,14 +24,15 @@ TOO_MANY: Final = 1000
 """A count of losses that allows no further one."""
 
 OWN: Final = tuple([name for name in Part._fields if name != "reg"])
-"""The variables in which only a replica changes its place.  `reg` belongs to the controller."""
+"""The variables in which only a replica changes its own entry. `reg` belongs to the controller."""
 
 Parts = Mapping[int, Part]
-"""By node, from 1 on, what its replica shows."""
+"""The state of each replica, by node id. Ids start at 1."""
 
 
 class Layout:
-    """Where the variables of the replicas are in a state.  A function of the nodes 1..n is a tuple."""
+    """A layout converts between a state and the parts of the replicas. A function on the nodes 1..n is represented by a
+    tuple."""
 
     def __init__(self, spec: Spec) -> None:
         self.columns: Callable[[State], State] = itemgetter(*[spec.index[name] for name in Part._fields])
@@ -47,17 +48,20 @@ layout = lru_cache(maxsize=16)(Layout)
 
 
 class Moves:
-    """One step of one replica.  `part`: its state after the actions so far; `parts`: all replicas before the step;
-    `message`: the sender of the step's message, as it was then; `ask`: this node's last AlterPartition."""
+    """This class takes the actions of one step of the replica on node `here`."""
 
     def __init__(self, walk: Walk, here: int, parts: list[Part], message: Parts, ask: Value) -> None:
         self.walk = walk
         self.here = here
         self.parts = parts
+        """The states of all replicas before the step."""
         self.part = parts[here - 1]
+        """The state of this replica after the actions so far."""
         self.layout = layout(walk.spec)
         self.message = message
+        """The sender of the step's message, with its state at the time of sending."""
         self.ask = ask
+        """This node's last AlterPartition request."""
 
     @property
     def leads(self) -> bool:
@@ -95,7 +99,8 @@ class Moves:
         self.part = self.part._replace(phase="up", reg=epoch)
 
     def learns(self, ctl: Value, high: int) -> None:
-        """It learns a decision of the controller.  A new role may begin with a lower high watermark."""
+        """Explains that the replica has learned a decision of the controller. A new role may begin with a lower high
+        watermark."""
         if high < self.part.hw:
             self.take("Doubt", self.here, high)
         self.take("LearnLeader" if ctl["leader"] == self.here else "LearnFollower", self.here, ctl=ctl)
@@ -103,12 +108,12 @@ class Moves:
     # Leading ---------------------------------------------------------------------------------------------------------
 
     def produces(self, log: Value) -> None:
-        """Its log has grown to this one."""
+        """Explains the appends by which the leader's log has grown to `log`."""
         for record in log[len(self.part.log) :]:
             self.take("Produce", self.here, record["id"])
 
     def hears(self, pos: Value) -> None:
-        """It records the positions of followers."""
+        """Explains the fetches by which the leader has learned the positions `pos` of its followers."""
         if pos == self.part.pos:
             return
         for node, heard in enumerate(pos, 1):
@@ -129,29 +134,29 @@ class Moves:
         self.take("FetchLate", late=delayed[self.walk.spec.index["late"]])
 
     def commits(self, high: int) -> None:
-        """Its high watermark has come as far as this."""
+        """Advances the high watermark to `high`, if it is lower."""
         if high > self.part.hw:
             self.take("AdvanceHw", self.here, high)
 
     def may_commit(self, high: int) -> None:
-        """The same, but only if it is allowed at this point."""
+        """Advances the high watermark to `high` only if the specification allows that at this point."""
         if high > self.part.hw and self.walk.spec.successors(self._where(), "AdvanceHw", (self.here, high)):
             self.commits(high)
 
     def is_refused(self, pend: Value) -> None:
-        """If the pending ISR is not `pend`, its request was refused."""
+        """Explains that the pending AlterPartition was rejected, if the pending ISR is no longer `pend`."""
         if self.part.pend and pend != self.part.pend:
             self.take("RefuseAlter")
 
     def asks(self, pend: Value) -> None:
-        """It asks for another ISR."""
+        """Explains that the leader has requested the ISR `pend`."""
         if pend != self.part.pend:
             self.ask = self.take("ProposeIsr", self.here, pend)[self.walk.spec.index["ask"]]
 
     # Following -------------------------------------------------------------------------------------------------------
 
     def follows(self, goal: Part) -> None:
-        """It uses an answer of its leader."""
+        """Explains how a fetch response has changed the follower."""
         part = self.part
         if goal.hw <= part.hw and goal.log == part.log:
             return
@@ -178,7 +183,7 @@ class Moves:
             self.take("Flush", self.here, disk)
 
     def ends(self, goal: Part) -> None:
-        """The actions must have led to this state."""
+        """Raises Violation unless the actions have led to the state `goal`."""
         if goal == self.part:
             return
         for name, wanted, found in zip(Part._fields, goal, self.part, strict=True):
@@ -190,12 +195,15 @@ class Moves:
 
 
 def cuts(own: Value, theirs: Value) -> set[int]:
-    """How many batches a follower may keep in one round of KIP-279: all that both have, and those before the end of an
-    epoch in either log.  The module counts batches and knows no epoch without records; a node counts offsets, and may
-    ask about such an epoch.  So they differ in the rounds before the last."""
-    ends = [end for log in (own, theirs) for end in {one["epoch"]: _end(one) for one in log}.values()]
+    """Returns the numbers of batches that a follower may keep in one round of KIP-279. It keeps at least the batches
+    that both logs have, and truncates at the end of an epoch of either log.
+
+    The specification counts batches, and has no epoch without records. A node counts offsets, and may request the end
+    of such an epoch. So the two can differ in the rounds before the last.
+    """
+    ends = [end for log in (own, theirs) for end in {batch["epoch"]: _end(batch) for batch in log}.values()]
     agreed = alike([own, theirs])
-    return {kept for end in ends if (kept := sum(_end(one) <= end for one in own)) >= agreed}
+    return {kept for end in ends if (kept := sum(_end(batch) <= end for batch in own)) >= agreed}
 
 
 def _end(batch: Value) -> int:

@@ -1,22 +1,23 @@
-"""Checks a partition with replicas on several nodes against PartitionReplication, step by step.
+"""This module checks a partition with replicas on several nodes against the specification PartitionReplication, step by
+step.
 
-Knows: the state of each replica (`replicas`), what the controller committed, what clients received, which actions can
-cause a change (`moves`).  Does not know: the rules, or how nodes are read (`replication`).
-Invariant: allowed actions explain every change of a replica; every state satisfies the invariants, and every pair of
-states the action properties.
+`replicas.py` maps each replica, `moves.py` takes the actions, and `replication.py` observes the nodes.
 
     ctl, reserve, reg, fenced   the newest committed image that any node has applied; `reserve.last` stays empty
     ask     the leader's last AlterPartition, if the partition has not changed since
     told    the records below the highest offset that a client received, from the first replica that committed them
 
-Only the action properties judge the controller's steps here.  The module does not describe reassignments: a node
-without a replica shows an empty log.
+Only the action properties check the controller's steps here. The specification does not describe reassignments: a node
+without a replica has an empty log.
 
-With durability `replicated` a replica may lose records in a power cut.  The partition may not, as long as one electable
-replica has kept its power since it had everything.  If none has, the invariants of loss are suspended until the
-replicas agree on what survived; from then on that must not be lost.
+With durability `replicated`, a replica may lose records in a power cut. The partition must not lose them, as long as
+one electable replica has kept its power since it had all records. Otherwise the invariants about loss are suspended
+until the replicas agree on what has survived. From then on, those records must not be lost.
 
-A long prefix that all replicas have, and that clients received, is left out.  This changes the result of no rule.
+A long prefix that all replicas have, and that clients received, is left out. This changes the result of no rule.
+
+Invariant: allowed actions explain every change of a replica. Every state satisfies the invariants, and every pair of
+states satisfies the action properties.
 """
 
 from bisect import bisect_left
@@ -56,21 +57,23 @@ def control(state: PartitionImage) -> Value:
 
 
 class Terms(NamedTuple):
-    """What the topic asks for: durability on the disk, and how many must be in sync."""
+    """These are the topic's settings that the specification needs: whether records must be synced to the disk, and
+    `min.insync.replicas`."""
 
     sync: bool
     min_isr: int
 
 
 class Committed(NamedTuple):
-    """The newest metadata: of this partition, and of all brokers.  `eligible`: the replicas that may be elected, in the
-    ISR or not; `guessed`: the leader was elected though it may lack records."""
+    """This is the newest committed metadata of the partition and of all brokers."""
 
     ctl: Value
     reg: Value
     fenced: Value
     eligible: frozenset[int]
+    """The replicas that may be elected, whether they are in the ISR or not."""
     guessed: bool = False
+    """Whether the leader was elected although it may lack records."""
 
 
 LOSS: Final = ("CandidateCompleteness", "ToldInLeader", "NoLossBelowMinIsrFailures", "ConsistentRead")
@@ -80,7 +83,7 @@ COUNTS: Final = {one: Fn({"made": 0, "crashes": 0, "losses": 0, "unclean": boole
 
 
 class PartitionWalk:
-    """One partition on all nodes, which are 1..n."""
+    """This class checks one partition on all nodes, whose ids are 1..n."""
 
     def __init__(
         self, name: str, nodes: Collection[int], terms: Terms, kept: Kept, count: Callable[[str], None]
@@ -95,13 +98,14 @@ class PartitionWalk:
         self.kept = kept
         self.begun = False
         self.first = 0
-        """How many batches are left out."""
+        """The number of batches that are left out at the start of the logs."""
         self.told = 0
+        """The offset after the last record that a client has read, or has seen acknowledged."""
         self.counted = (0, 0)
         self.forgiven = 0
-        """How often the clients' model has forgotten what they were told."""
+        """How often the clients' model has discarded its record of what they received."""
         self.committed = Batches()
-        """Those that some replica had below its high watermark."""
+        """The batches that some replica has had below its high watermark."""
         self.reached: deque[tuple[int, int, Shown]] = deque()
         """(Number of committed batches, the first node that showed it, its state), from what clients received on."""
         self.unclean = False
@@ -178,7 +182,7 @@ class PartitionWalk:
             self._begin_anew(now)
 
     def _is_excused(self, reg: Value) -> bool:
-        """Whether every replica that may be elected may lack records, and the controller has not heard of it: it does
+        """Whether every electable replica may lack records without the controller knowing it. The controller finds out
         when the replica's next process registers."""
         if not self.lost:
             return not self.eligible
@@ -241,20 +245,22 @@ class PartitionWalk:
             self.past.keep(name, step, now.still(before, max(before.high, now.high)))
         after, until = before.seen["epoch"], now.seen["epoch"]
         if until > after + 1:
-            passed = {one["epoch"]: one["leader"] for one in self.controls.values() if after < one["epoch"] < until}
+            passed = {
+                state["epoch"]: state["leader"] for state in self.controls.values() if after < state["epoch"] < until
+            }
             for epoch, leader in passed.items():
                 self.past.keep(name, step, now.following(leader, epoch))
         self.past.keep(name, step, now)
 
     @staticmethod
     def _lives(role: Role) -> None:
-        """Its crashes are explained."""
+        """Records that the crashes of a replica have been explained."""
         if any(role.deaths):
             role.stale = []
         role.deaths = []
 
     def _explained(self, here: int, before: Shown, ctl: Value, sender: int, view: Shown | None) -> Value:
-        """The same, with one view of the sender.  Gives the last AlterPartition of this node."""
+        """Does the work of `moved` for one view of the sender. Returns the last AlterPartition of this node."""
         role, nodes = self.roles[here], self.nodes
         first = self.first if role.shown.length >= self.first else 0
         parts = self._parts(first)
@@ -287,7 +293,7 @@ class PartitionWalk:
         power, left = any(role.deaths), len(goal.log)
         again = before.uncut if left > len(moves.part.log) else []
         if power and alike([moves.part.log, goal.log]) < left:
-            again = next((one for one in role.stale if tuple(one[first : first + left]) == goal.log), again)
+            again = next((old_log for old_log in role.stale if tuple(old_log[first : first + left]) == goal.log), again)
         if again:
             moves.part = moves.part._replace(log=tuple(again[first:]))
         moves.produces((*moves.part.log, *before.batches[before.length : role.shown.length]))
@@ -333,7 +339,8 @@ class PartitionWalk:
             self.walk.stand(self.mapped(now))
 
     def _told_batches(self) -> int:
-        """How many batches clients were told of; of the last one perhaps only a part."""
+        """Returns the number of batches that clients have received. They may have received only a part of the last
+        batch."""
         ends = self.committed.ends
         return min(bisect_left(ends, self.told) + 1, len(ends)) if self.told else 0
 
@@ -357,8 +364,8 @@ class PartitionWalk:
             walk.after(node, (), "Tell", (node, told - self.first), then)
 
     def _hear(self) -> bool:
-        """What clients were told since: offsets of records with acks=all, and of those that were read.  Whether it is
-        more than before."""
+        """Updates `told` from the offsets that were acknowledged with acks=all, or read, since the last call. Returns
+        whether it has grown."""
         kept = self.kept
         if kept.forgiven != self.forgiven:
             self.forgiven, self.counted = kept.forgiven, (0, 0)
@@ -372,6 +379,6 @@ class PartitionWalk:
         self.counted = counts
         high = self.committed.ends[-1] if self.committed.ends else 0
         if self.told > high and not self.unclean:
-            told = f"clients were told of what lies below {self.told}, {high} is committed"
-            raise Violation("StepAllowed", f"{self.walk.name}: {told}")
+            message = f"clients were told of what lies below {self.told}, {high} is committed"
+            raise Violation("StepAllowed", f"{self.walk.name}: {message}")
         return self.told > before_told

@@ -1,10 +1,10 @@
-"""The earlier states of each node, for messages that arrive late.
+"""This module keeps the earlier states of each node, to check actions that are caused by delayed messages.
 
-Knows: the steps of the world.  Does not know: what a state holds.
+The specifications have no network: an action reads the state of a message's sender directly. So an action is checked
+with the receiver in its current state, and the sender in the state that it had when it sent the message. `host.sent`
+identifies the sender and that step.
+
 Invariant: a stored state is never changed.
-
-The modules have no network: an action reads the state of a message's sender.  So it is judged with the receiver as it
-is now, and the sender as it was when it sent the message.  `host.sent` has the sender and the step.
 """
 
 from bisect import bisect_right
@@ -15,7 +15,7 @@ Shown = TypeVar("Shown")
 
 
 class Past(Generic[Shown]):
-    """By name of a host, what it showed after which step."""
+    """This class stores the history of each host's states, indexed by the step of the simulation."""
 
     def __init__(self) -> None:
         self._steps: dict[str, list[int]] = {}
@@ -30,12 +30,13 @@ class Past(Generic[Shown]):
         shows.append(shown)
 
     def at(self, name: str, step: int) -> Shown | None:
-        """How it looked after this step; None where nothing was kept by then."""
+        """Returns the state of the host after this step, or None if no state had been stored by then."""
         index = bisect_right(self._steps.get(name, []), step)
         return self._shown[name][index - 1] if index else None
 
     def until(self, name: str, step: int, since: int = 0) -> Iterator[Shown]:
-        """Its states between these steps, the newest first: a message may have waited before it left."""
+        """Yields the states of the host from `step` back to `since`, newest first. A message may have been built some
+        steps before it was sent."""
         steps = self._steps.get(name, [])
         for index in range(bisect_right(steps, step) - 1, -1, -1):
             yield self._shown[name][index]

@@ -1,15 +1,14 @@
-"""Maps a partition and its producers to the module IdempotentProducer.
+"""This module maps a partition and its producers to the specification IdempotentProducer.
 
-Knows: which attribute of a log's `Producers` is which variable, and what is the label of which action.  Does not know:
-the rules.
-Invariant: it reads the log, its effects and verdicts; `client`, `sent` and `acked` are what clients did and were told.
+    log, end          the batches of `Append` effects; a batch without a producer only moves `end`
+    prodState         `Producers.by_id`: the epoch, and for each batch its first and last sequence and its last offset
+    hw                the largest high watermark (`Leader.high`) so far
+    files, snapshot   not observable: the removal of a segment implies that its producer state was durable elsewhere
 
-    log, end     the batches that `Append` effects asked for; those without a producer only move `end`
-    prodState    `Producers.by_id`: epoch, and of each batch its first and last sequence and its last offset
-    hw           the largest `Leader.high` that was shown
-    files, snapshot     cannot be seen: a removed segment says that its producers were durable elsewhere
+The specification numbers a client's records from its first sequence number on, without wrapping.
 
-A client's record number begins at its first sequence number, and does not wrap.
+Invariant: the mapping only reads the log, its effects and its verdicts on batches. `client`, `sent` and `acked` come
+from the requests that clients sent and the responses that they received.
 """
 
 from collections.abc import Callable
@@ -29,7 +28,7 @@ from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, apply, boolean, function
 
 BATCHES_MAX: Final = 120
-"""A partition whose producers have stored more than this is followed no further."""
+"""A partition is no longer checked once its producers have stored more than this number of batches."""
 
 Key = tuple[int, int, int]
 """Producer id, epoch, first sequence."""
@@ -48,7 +47,7 @@ def remembered(producer: Producer) -> Value:
 
 
 class ProducerWalk:
-    """One partition with all its producers, across restarts of its host."""
+    """This class checks one partition with all its producers, across restarts of its host."""
 
     def __init__(self, title: str, count: Callable[[str], None]) -> None:
         spec = module()
@@ -88,7 +87,7 @@ class ProducerWalk:
         walk.take(labels, {})
 
     def answered(self, producer_id: int, epoch: int, sequence: int, base: int) -> None:
-        """A client was told where its batch is."""
+        """A client has received the base offset of its batch in a produce response."""
         message = self.messages.get((producer_id, epoch, sequence))
         if self.walk is not None and message is not None:
             self.walk.take([("Answer", (message, base + message["n"] - 1))], {})
@@ -96,7 +95,8 @@ class ProducerWalk:
     # What the leader did ---------------------------------------------------------------------------------------------
 
     def stepped(self, log: Log, high: int, new: list[Header], removed: list[int]) -> None:
-        """The node took a step: `new` are the headers it appended, `removed` the bases of files it gave up."""
+        """Checks a step of the node. `new` holds the headers of the appended batches, and `removed` the base offsets of
+        the deleted segments."""
         walk = self.walk
         assert walk is not None
         if log.quarantined or len(walk["log"]) > BATCHES_MAX:
@@ -162,13 +162,14 @@ class ProducerWalk:
                 labels += [("Snapshot", (first,)), ("Delete", (first,))]
         fewer = not self.table.keys() <= self._by_id(log.producers.table).keys()
         if fewer and not new and not ended and log.rebuild is None and not self.rereading:
-            gone = [one for one in self.table if one not in log.producers.table]
+            gone = [producer_id for producer_id in self.table if producer_id not in log.producers.table]
             kept = _places(walk["prodState"])
-            labels += [("Expire", (one,)) for one in gone if one in kept and end >= walk["end"]]
+            labels += [("Expire", (producer_id,)) for producer_id in gone if producer_id in kept and end >= walk["end"]]
         return labels
 
     def _message(self, key: Key) -> Any:
-        """What the client sent.  For an unknown batch: a message that the specification will refuse."""
+        """Returns the message that the client sent. For an unknown batch, returns a message that the specification will
+        reject."""
         never = {"pid": key[0], "epoch": key[1], "k": key[2], "n": 0, "fresh": False}
         return self.messages.get(key, never)
 
@@ -177,13 +178,14 @@ class ProducerWalk:
         if (table._awake, table._asleep) != self.stored:
             packed, known = self.stored[1], self.unpacked
             self.unpacked = {
-                one: known[one] if packed.get(one) == data else table[one] for one, data in table._asleep.items()
+                producer_id: known[producer_id] if packed.get(producer_id) == data else table[producer_id]
+                for producer_id, data in table._asleep.items()
             } | table._awake
             self.stored = dict(table._awake), dict(table._asleep)
         return self.unpacked
 
     def _state(self, by_id: dict[int, Producer]) -> Value:
-        """`Producers.by_id`; what has not changed is mapped once."""
+        """Returns the value of `prodState`. A producer is mapped again only if it has changed."""
         if by_id != self.table:
             known = self.known
             for producer_id, producer in by_id.items():
@@ -227,7 +229,8 @@ class ProducerWalk:
         self._forgot(walk)
 
     def _forgot(self, walk: Walk) -> None:
-        """Where producers were forgotten the specification assumes that they are silent; these clients are not."""
+        """Stops checking if producers were forgotten. The specification assumes that such producers send nothing more,
+        which is not true of the simulated clients."""
         if walk["forgotten"]:
             self.count("spec producers left alone: some were forgotten with their files")
             self.walk = None

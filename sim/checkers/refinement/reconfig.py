@@ -1,16 +1,15 @@
-"""Maps a quorum whose voters change to the module KRaftReconfig.
+"""This module maps a metadata quorum whose voters change to the specification KRaftReconfig.
 
-Knows: which attribute of which node is which variable, and by which actions a node came from one view to the next.
-Does not know: the rules.
-Invariant: every change of what a node shows is explained by actions of the module, and its rules hold in every state.
-
-    log            records that a leader begins with, and those about voters: `Epochs` and `VoterHistory` say where
-    disk, high     how many of them lie below `Log.durable`, and below `Raft.high`
-    epoch, voted   what the vote file says on the disk
-    polled         whose vote files name a candidate or a leader, in its epoch
+    log            each leader's first record, and the records about voters; `Epochs` and `VoterHistory` locate them
+    disk, high     how many of these records lie below `Log.durable`, and below `Raft.high`
+    epoch, voted   the content of the vote file on the disk
+    polled         the replicas whose vote files name this candidate or leader in its epoch
     leads          the class of `Raft.role`
 
-Records that were deleted from a log, or came in a snapshot, are committed: the ghost `committed` supplies them.
+Records that were deleted from a log, or that arrived in a snapshot, are committed, so the ghost variable `committed`
+supplies them.
+
+Invariant: actions of the specification explain every change of a node's view, and its rules hold in every state.
 """
 
 from bisect import bisect_left
@@ -54,25 +53,26 @@ def record(epoch: int, voters: frozenset[str]) -> Value:
 
 
 class Records(NamedTuple):
-    """Records of a log, and the offset of each."""
+    """This class holds the records of a log that the specification describes."""
 
     places: tuple[int, ...]
+    """The offset of each record."""
     values: tuple[Value, ...]
 
     def below(self, offset: int) -> int:
-        """How many lie below the offset."""
+        """Returns the number of records below the offset."""
         return bisect_left(self.places, offset)
 
 
 class Reconfig:
-    """The quorum of one run whose voters change."""
+    """This class checks the quorum of one run whose voters change."""
 
     def __init__(self, world: World, plan: Plan) -> None:
         self.sent_states = SentStates(world, plan)
         spec = module(self.sent_states.replicas, frozenset(plan.voters))
         self.crowd = Crowd(spec, "voters", ("leads", "lost"), ("led", "committed"), world.count)
         self.changed_logs: dict[str, object] = {}
-        """By machine, what tells whether its view may have changed."""
+        """For each machine, a fingerprint that changes whenever its view may have changed."""
         self.committed = Records((), ())
         self.spent_ns = 0
 
@@ -142,19 +142,19 @@ class Reconfig:
         places, values = self.committed.places[:known], self.committed.values[:known]
         last = values[-1]["epoch"] if values else 0
         epochs = zip(log.epochs.epochs, log.epochs.starts, strict=True)
-        found = {at: record(epoch, frozenset()) for epoch, at in epochs if begins <= at < log.end and epoch != last}
+        by_offset = {at: record(epoch, frozenset()) for epoch, at in epochs if begins <= at < log.end and epoch != last}
         written = [(at, self.sent_states.voters(voters)) for at, voters in sets if at >= begins]
         if written and not values:
             at, voters = written.pop(0)
-            first = max([place for place in found if place < at])
-            found[first] = record(found[first]["epoch"], voters)
-        found |= {at: record(log.epochs.at(at), voters) for at, voters in written}
-        return Records(places + tuple(sorted(found)), values + tuple([found[at] for at in sorted(found)]))
+            first = max([offset for offset in by_offset if offset < at])
+            by_offset[first] = record(by_offset[first]["epoch"], voters)
+        by_offset |= {at: record(log.epochs.at(at), voters) for at, voters in written}
+        return Records(places + tuple(sorted(by_offset)), values + tuple([by_offset[at] for at in sorted(by_offset)]))
 
     # What all of them know ---------------------------------------------------------------------------------------
 
     def votes(self, voter: str, candidate: str, epoch: int) -> None:
-        """A vote is given, whatever the candidate has become meanwhile."""
+        """Records a vote, even if the candidate has changed its role in the meantime."""
         given = self.sent_states.voted(voter, candidate, epoch)
         view = self.crowd.views[candidate]
         if view["epoch"] == epoch and view["polled"]:
@@ -162,16 +162,16 @@ class Reconfig:
 
     def leader(self, epoch: int) -> str:
         """The leader of an epoch; NOBODY if none is known."""
-        return next((one for when, one in self.crowd.ghost("led") if when == epoch), NOBODY)
+        return next((replica for when, replica in self.crowd.ghost("led") if when == epoch), NOBODY)
 
     def commits(self, records: Records, count: int) -> None:
-        """A leader says that so many of its records are committed."""
+        """Records that a leader has committed the first `count` of its records."""
         if count > len(self.committed.places):
             self.committed = Records(records.places[:count], records.values[:count])
 
 
 class Steps:
-    """How one replica came from one view to the next.  `failed`: a write failed."""
+    """This class finds and takes the actions that lead one replica from its last view to the view `shows`."""
 
     def __init__(self, quorum: Reconfig, me: str, shows: View, records: Records, failed: bool) -> None:
         self.quorum = quorum
@@ -181,6 +181,7 @@ class Steps:
         self.shows = shows
         self.records = records
         self.failed = failed
+        """Whether the step handled a failed write."""
 
     def explain(self, again: bool) -> None:
         """Take the actions that explain it, in the order in which a node takes them.  `again`: a new process began."""
@@ -242,7 +243,7 @@ class Steps:
     def _changes(self, voters: frozenset[str]) -> None:
         """The leader wrote another set."""
         log = self.replica.here["log"]
-        now: frozenset[str] = next((one["voters"] for one in reversed(log) if one["voters"]), frozenset())
+        now: frozenset[str] = next((entry["voters"] for entry in reversed(log) if entry["voters"]), frozenset())
         if voters - now:
             self.replica.does("Add", *(voters - now))
         elif now - voters:

@@ -1,17 +1,16 @@
-"""Maps one replica of a partition to the variables of PartitionReplication.
-
-Knows: which attribute of which object is which variable.  Does not know: the rules, other nodes.
-Invariant: it reads a node and the batches that it asks to be appended; what it has shown once is never changed.
+"""This module maps one replica of a partition to the variables of the specification PartitionReplication.
 
     phase        "up" while the node has a role in the partition
-    seen, pend   `Leader`: its epochs and its ISR; the ISR that it asked for.  A follower knows its epoch and its leader
-    start, pos   `Leader.begun_at`; `Progress` of each follower
-    hw           `Leader.high`; of a follower what its leader told it of, as far as it has that: `Follower.high` follows
-                 as soon as that is written
-    log          what was appended; of its own epoch a leader shows only what is written, because no follower gets the
-                 rest, and a full disk undoes it
-    disk         how much of it is durable, or written where the topic's durability asks for no more
+    seen, pend   a `Leader`'s epochs and ISR, and the ISR that it has requested; a follower's epoch and leader
+    start, pos   `Leader.begun_at`; the `Progress` of each follower
+    hw           `Leader.high`; for a follower, the leader's high watermark as far as the follower has the records
+                 (`Follower.high` catches up as soon as they are written)
+    log          the appended batches; in its own epoch a leader counts only the written ones, because no follower
+                 gets the others, and a full disk undoes them
+    disk         how much of the log is durable, or written if the topic's durability requires no more
     reg          the epoch of the node's own registration
+
+Invariant: the mapping only reads a node and the batches of its `Append` effects. A mapped state is never changed.
 """
 
 from collections.abc import Sequence
@@ -41,7 +40,7 @@ Replica = Leader | Follower
 
 
 class Part(NamedTuple):
-    """One replica's value of each variable."""
+    """A part holds one replica's value of each variable."""
 
     phase: Value
     seen: Value
@@ -55,10 +54,7 @@ class Part(NamedTuple):
 
 
 class Shown:
-    """What a replica showed after a step.  Places are numbers of batches, `ends` those of followers that it leads.
-
-    `batches` may grow: the first `length` of them are its log, the others were appended and are not to be seen yet.
-    """
+    """This is the observed state of a replica after a step. Positions are numbers of batches."""
 
     __slots__ = (
         "_part",
@@ -81,15 +77,17 @@ class Shown:
         self.pend: Value = frozenset()
         self.start = self.high = self.firm = self.length = 0
         self.ends: dict[int, tuple[int, int]] = {}
-        """Of each follower: from where it fetched last, and the epoch of its broker."""
+        """For each follower of a leader: the position of its last fetch, and its broker epoch."""
         self.batches: list[Value] = []
+        """The appended batches. The list may grow later. Only the first `length` batches are the visible log."""
         self.uncut: list[Value] = []
         """The log before a truncation that is not durable yet: a crash may bring it back."""
         self.epoch = 0
         self._part: tuple[int, Part] | None = None
 
     def part(self, first: int, nodes: Sequence[int]) -> Part:
-        """The same in the specification's values, the `first` batches left out, for the nodes 1..n."""
+        """Returns this state as values of the specification for the nodes 1..n, with the first `first` batches left
+        out."""
         if self._part is None or self._part[0] != first:
             pos = [UNHEARD] * len(nodes)
             for node, (end, epoch) in self.ends.items():
@@ -103,7 +101,7 @@ class Shown:
         return self._part[1]
 
     def still(self, before: "Shown", high: int) -> "Shown":
-        """This log with that high watermark, in the role that the replica had before."""
+        """Returns a state with this log and the high watermark `high`, in the role that the replica had in `before`."""
         shown = copy(before)
         shown.batches, shown.length, shown.firm, shown.uncut = self.batches, self.length, self.firm, self.uncut
         shown.high, shown._part = high, None
@@ -116,7 +114,8 @@ class Shown:
         return shown
 
     def dead(self) -> "Shown":
-        """The same after its process ended: no client can read there."""
+        """Returns this state after the end of the process. The high watermark is 0, because no client can read
+        there."""
         shown = copy(self)
         shown.high, shown._part = 0, None
         return shown
@@ -126,7 +125,7 @@ ABSENT: Final = Shown()
 
 
 class Role:
-    """One node's replica of a partition, across restarts."""
+    """This class maps one node's replica of a partition, across restarts."""
 
     __slots__ = ("_glance", "_own", "cut_by", "deaths", "kept", "log", "shown", "stale")
 
@@ -134,9 +133,10 @@ class Role:
         self.log = Copy()
         self.shown = ABSENT
         self.deaths: list[bool] = []
-        """For each death since it was looked at last: whether power was cut."""
+        """For each end of a process since the replica was last mapped: whether power was cut."""
         self.cut_by: Sent | None = None
-        """The answer for which a follower is about to cut its log: it looks for the place first."""
+        """The sender of the response that makes a follower truncate its log, while the follower is still looking for
+        the position."""
         self.stale: list[list[Value]] = []
         """The logs before truncations after which nothing is durable yet.  A power cut may bring them back: a file that
         grew by lost bytes may hold the truncated ones there."""
@@ -158,9 +158,9 @@ class Role:
             own = [replica.partition_epoch, replica.isr, ()]
         else:
             own = [replica.partition_epoch, replica.isr, replica.followers.asked]
-            for one in replica.followers.by_node.values():
-                if one.end >= 0:
-                    own += one.node, one.end, one.broker_epoch
+            for progress in replica.followers.by_node.values():
+                if progress.end >= 0:
+                    own += progress.node, progress.end, progress.broker_epoch
         if glance == self._glance and own == self._own:
             return False
         self._glance, self._own = glance, own
@@ -181,9 +181,9 @@ class Role:
             shown.start = at(replica.begun_at)
             if replica.followers is not None:
                 shown.pend = frozenset(replica.followers.asked)
-                for one in replica.followers.by_node.values():
-                    if one.end >= 0:
-                        shown.ends[one.node] = at(one.end), one.broker_epoch
+                for progress in replica.followers.by_node.values():
+                    if progress.end >= 0:
+                        shown.ends[progress.node] = at(progress.end), progress.broker_epoch
             shown.high = at(replica.high)
             shown.length = at(max(log.written, replica.begun_at))
         else:
@@ -205,7 +205,7 @@ class Role:
             self.stale.append(was.batches[: was.length])
         if self.stale and not self.deaths:
             durable = self.log.batches.at(self.log.disk)
-            self.stale = [one for one in self.stale if alike([one, now.batches]) >= durable]
+            self.stale = [old_log for old_log in self.stale if alike([old_log, now.batches]) >= durable]
 
     def before_removal(self) -> Shown:
         """Its last state in the step that removed it.  It may have flushed first, and fetched from its new end."""
@@ -231,5 +231,5 @@ def position(end: int, broker_epoch: int) -> Value:
 
 @lru_cache(maxsize=1024)
 def seen(leader: int, epoch: int, isr: tuple[int, ...] = (), partition_epoch: int = 0) -> Value:
-    """What is known of the controller's state."""
+    """Returns what a replica knows of the controller's state of the partition."""
     return Fn({"leader": leader, "epoch": epoch, "isr": frozenset(isr), "pepoch": partition_epoch})

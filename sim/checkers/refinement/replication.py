@@ -1,10 +1,11 @@
-"""All partitions that clients use in a cluster, each on its walk through PartitionReplication.
+"""This module observes the nodes of a cluster, and checks each partition that clients use against the specification
+PartitionReplication.
 
-Knows: which partitions are followed, how much metadata each node has applied, the sender of each frame.  Does not know:
-how a replica is mapped (`replicas`), or what is judged (`partitions`).
-Invariant: it reads nodes, their appends, and what clients received; it changes nothing.
+It tracks how much metadata each node has applied, and the sender of each frame. `replicas.py` maps a replica, and
+`partitions.py` checks a partition. A partition is no longer checked once records are deleted or damaged, or its topic
+is deleted.
 
-A partition is no longer followed once records are deleted or damaged, or its topic is deleted.
+Invariant: it only reads nodes, their appends, and what clients have received.
 """
 
 from collections.abc import Mapping, Sequence
@@ -38,7 +39,8 @@ RETURNED: Final = "removals of replicas that a crash undid"
 
 
 class Replication:
-    """All partitions that clients of one run use, in a cluster within its fault budget."""
+    """This class checks all partitions that the clients of one run use, while the cluster is within its fault
+    budget."""
 
     def __init__(self, world: World, places: Mapping[Place, Kept], nodes: int, marks: dict[str, Marks]) -> None:
         self.world = world
@@ -55,7 +57,7 @@ class Replication:
         self.committed: dict[str, Committed] = {}
         """By log, what the newest image says."""
         self.controls: dict[TopicPartition, dict[int, Value]] = {}
-        """By partition epoch, all that was decided."""
+        """For each partition, every state that the controller has decided, by partition epoch."""
         self.removed: dict[tuple[str, int], Role] = {}
         """By log and node: replicas that were moved away.  A crash may undo their removal."""
         self.newest = -1
@@ -147,7 +149,7 @@ class Replication:
                 self.world.count("spec PartitionReplication states where records may be lost")
 
     def _met(self, name: str, replica: Replica, node: Node) -> None:
-        """A partition that was not seen before."""
+        """Begins to check a partition that is seen for the first time, if it qualifies."""
         place = (replica.name, replica.partition.partition)
         kept = self.places.get(place)
         topic = self.image.topics_by_id.get(replica.partition.topic_id) if self.image is not None else None
@@ -200,13 +202,14 @@ class Replication:
         self.world.count(f"spec partitions left alone: {why}")
 
     def _learn(self, image: Image, applied: int) -> dict[str, None]:
-        """A node has applied more metadata.  If it is the first, returns the partitions that changed."""
+        """A node has applied more metadata. If no node was that far before, returns the logs of the partitions that
+        have changed."""
         if applied <= self.newest:
             return {}
         self.newest, self.image = applied, image
         self.committed.clear()
         fenced = frozenset([node for node, broker in image.brokers.items() if broker.fenced])
-        reg = function(dict.fromkeys(self.brokers, 0) | {node: one.epoch for node, one in image.brokers.items()})
+        reg = function(dict.fromkeys(self.brokers, 0) | {node: broker.epoch for node, broker in image.brokers.items()})
         changed = dict.fromkeys(self.partitions) if (fenced, reg) != (self.fenced, self.reg) else {}
         self.fenced, self.reg = fenced, reg
         for name, partition in self.partitions.items():
@@ -224,7 +227,8 @@ class Replication:
         return changed
 
     def decided(self, partition: TopicPartition, state: PartitionImage) -> None:
-        """A controller has decided this.  No image may ever show it: a step may apply several states."""
+        """Records a state that a controller has decided. The state may never appear in an image, because one step can
+        apply several states."""
         self.controls.setdefault(partition, {})[state.partition_epoch] = control(state)
 
     def dies(self, host: Host, power: bool) -> None:
@@ -242,4 +246,4 @@ class Replication:
                     walk.may_lack(node)
 
     def power_cut(self, elsewhere: bool) -> None:
-        """A machine lost power: `dies` says which."""
+        """Does nothing: `dies` handles the loss of power for each machine."""

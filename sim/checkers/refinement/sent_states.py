@@ -1,10 +1,9 @@
-"""The states in which the replicas of a changing quorum sent their messages.
+"""This module records the views that the replicas of a changing quorum had when they sent their messages.
 
-Knows: which disk each machine has, its view after each step, and the sender and time of each frame.  Does not know:
-what a view holds besides its epoch.
+A view is a replica's value of each variable of a specification. A replica is a machine with one particular disk: it is
+called "n3", and "n3 disk 2" after the first disk was lost.
+
 Invariant: a stored view is never changed.
-
-A replica is a machine with its disk: "n3", and when that disk is lost "n3 disk 2".
 """
 
 from typing import Final
@@ -31,7 +30,7 @@ NOTHING: Final[dict[str, View]] = {}
 
 
 class SentStates:
-    """All replicas of one run."""
+    """This class keeps the earlier views of all replicas of one run."""
 
     def __init__(self, world: World, plan: Plan) -> None:
         self.world = world
@@ -43,9 +42,9 @@ class SentStates:
         self.here = {name: some.pop(0) for name, some in self._disks.items()}
         """By machine: the name of its current replica."""
         self.names: dict[bytes, str] = {}
-        """By directory id."""
+        """The name of the replica for each directory id."""
         self.lives: dict[str, int] = {}
-        """By replica, the process that showed itself last."""
+        """For each replica, the number of the process that was mapped last."""
         self._past: Past[tuple[str, View]] = Past()
         self._stood: dict[tuple[str, int, str], View] = {}
         self._heard: dict[str, dict[str, View]] = {}
@@ -74,7 +73,7 @@ class SentStates:
         return self.names[key.directory]
 
     def voters(self, voters: VoterSet) -> frozenset[str]:
-        """The same of a set of voters."""
+        """Returns the names of the replicas in a voter set."""
         return frozenset([self.named(voter.key) for voter in voters.voters])
 
     # Messages ----------------------------------------------------------------------------------------------------
@@ -82,10 +81,10 @@ class SentStates:
     def hears(self, host: Host, event: ev.Event, raft: Raft, led: bool) -> None:
         """Record the sender's view for this step's message.  `led`: the receiver was leader before the step."""
         sent, self._fresh = host.sent, {}
-        found = self._past.at(sent.by, sent.step) if sent is not None else None
-        if sent is None or found is None:
+        sender_state = self._past.at(sent.by, sent.step) if sent is not None else None
+        if sent is None or sender_state is None:
             return
-        (replica, view), me = found, self.here[host.name]
+        (replica, view), me = sender_state, self.here[host.name]
         self._fresh = {replica: view}
         if sent.step >= self._latest.get((me, replica), 0):  # Another connection may be quicker.
             self._latest[me, replica] = sent.step
@@ -112,8 +111,8 @@ class SentStates:
         return self._counted.get(leader, NOTHING)
 
     def leader(self, follower: str, leader: str, epoch: int) -> View | None:
-        """The view of an epoch's leader when it last answered a follower, even if it resigned in that step.  If that
-        answer is from another epoch: its last view as leader."""
+        """Returns the view that the leader of an epoch had when it last responded to a follower, even if it resigned in
+        that step. If that response is from another epoch, returns its last view as leader."""
         view = self._fresh.get(leader) or self._heard.get(follower, NOTHING).get(leader)
         if view is not None and view["epoch"] == epoch and (leader, epoch, LEADS) in self._stood:
             return view | {"leads": TRUE}
@@ -144,6 +143,6 @@ def _is_fetch(host: Host, event: ev.Event) -> bool:
 
 
 def vote_of(host: Host) -> VoteState:
-    """What a power cut would leave of its vote."""
+    """Returns the election state that is durable on the host's disk, and would survive a power cut."""
     file = host.disk.files.get(ELECTION_FILE)
     return decode_election(bytes(file.platter or b"")) if file is not None else VoteState()

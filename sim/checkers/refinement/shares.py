@@ -1,12 +1,12 @@
-"""Maps the share partitions of one group and one topic to the module SharePartition.
+"""This module maps the share partitions of one group and one topic to the specification SharePartition.
 
-Knows: which attribute is which variable.  Does not know: the rules.
-Invariant: every change of a leader's flight is compared, and every record of a share coordinator when it is committed.
+    views                       the `Flight` (in-flight records) of each `SharePartition`, by the epoch of its leader
+    stored                      the state of the share coordinator after the last committed record
+    accepted                    the acknowledgements that responses have confirmed to members
+    answers, over, sent, holds  not observable: only the actions change them
 
-    views                       the `Flight` of each `SharePartition`, by the epoch of its leader
-    stored                      what the shard had after the last record that is committed
-    accepted                    what members were told, by answers that reached them
-    answers, over, sent, holds  cannot be seen: the actions alone move them
+Invariant: every change of a leader's in-flight records is compared, and so is every record of a share coordinator when
+it is committed.
 """
 
 from collections.abc import Iterable
@@ -43,7 +43,7 @@ def module(limit: int, letters: bool) -> Spec:
 
 
 def _stored(epoch: int, start: int, ranges: Iterable[StateRange]) -> Value:
-    """The group begins at offset 0."""
+    """Returns the stored state as a value of the specification, in which the group begins at offset 0."""
     records = {
         at: Fn(state=state, count=n, member="") for first, after, state, n in ranges for at in range(first, after)
     }
@@ -66,9 +66,7 @@ def _action(epoch: int, name: str, first: int = 0, after: int = 0, member: str =
 
 
 class SharePartitions:
-    """A `Tie`.  `flights`: by node, the share partitions that are loaded.  `written`: the records of share coordinators
-    that are not committed, by their partition, leader epoch and offset.  `committed`: by that partition, the offset of
-    the next."""
+    """This `Tie` checks the share partitions of one group."""
 
     def __init__(self, world: World, group: str, limit: int, letters: bool) -> None:
         self.world = world
@@ -77,8 +75,11 @@ class SharePartitions:
         self.walks: dict[int, Walk] = {}
         self.epochs: dict[int, int] = {}
         self.flights: dict[str, dict[SharePartition, Flight]] = {}
+        """For each node, the share partitions that it has loaded."""
         self.written: dict[tuple[int, int, int], StateWritten] = {}
+        """The uncommitted records of share coordinators, by their partition, leader epoch and offset."""
         self.committed: dict[int, int] = {}
+        """For each partition of the share state topic, the offset up to which commits have been processed."""
         self.spent_ns = 0
 
     def began(self, host: Host) -> None: ...
@@ -90,7 +91,7 @@ class SharePartitions:
             self._walk(partition.key.partition).take([("Resign", (partition.leader.epoch,))], {})
 
     def accepted(self, index: int, offsets: list[int]) -> None:
-        """A member was told that it has accepted these records."""
+        """A member has received the confirmation that it has accepted these records."""
         self._walk(index).take([("Answer", (self.epochs[index], frozenset(offsets)))], {})
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
@@ -121,7 +122,7 @@ class SharePartitions:
         labels, flight.labels = flight.labels or [], []
         if epoch in walk["over"]:
             labels.insert(0, ("Return",))
-        walk.take([_action(epoch, *one) for one in labels], {})
+        walk.take([_action(epoch, *label) for label in labels], {})
         walk.shows(epoch, {"views": _view(flight)})
         if partition.failure is not None:
             walk.take([("Evict" if partition.failure is ErrorCode.FENCED_STATE_EPOCH else "Resign", (epoch,))], {})

@@ -1,15 +1,14 @@
-"""Maps metadata logs that begin with a snapshot to the module KRaftSnapshot.
-
-Knows: which attribute of which node is which variable, and by which actions a node came from one view to the next.
-Does not know: the rules.
-Invariant: every change of what a node shows is explained by actions of the module, and its rules hold in every state.
+"""This module maps metadata logs that begin with a snapshot to the specification KRaftSnapshot.
 
     log, start, disk   the epochs of the metadata log and their ends; `Log.start`, `Log.durable`
     snap, image        `Snapshots.latest`, `MetadataLog.applied`: what lies below is in the log, or is committed
-    epoch              what the vote file says on the disk
+    epoch              the epoch in the vote file on the disk
     leads              the class of `Raft.role`
 
-KRaftReconfig judges the voter set and the votes.  Here an election is judged by the votes that the winner got.
+KRaftReconfig checks the voter set and the votes. Here an election is checked with the votes that the winner has
+received.
+
+Invariant: actions of the specification explain every change of a node's view, and its rules hold in every state.
 """
 
 from collections.abc import Sequence
@@ -56,19 +55,19 @@ def stretch(epoch: int, end: int) -> Value:
 
 
 def end_of(log: Sequence[Value]) -> int:
-    """Where it ends."""
+    """Returns the end offset of a log."""
     return int(log[-1]["end"]) if log else 0
 
 
 def cut(log: Epochs, end: int) -> Epochs:
-    """What lies below an offset."""
-    whole = sum(1 for one in log if one["end"] <= end)
+    """Returns the part of a log that lies below the offset `end`."""
+    whole = sum(1 for entry in log if entry["end"] <= end)
     last = end_of(log[:whole])
     return log[:whole] if whole == len(log) or last == end else (*log[:whole], stretch(log[whole]["epoch"], end))
 
 
 def same_end(one: Epochs, other: Epochs) -> int:
-    """Up to where two logs are the same."""
+    """Returns the offset up to which two logs are equal."""
     same = common(one, other)
     if same < min(len(one), len(other)) and one[same]["epoch"] == other[same]["epoch"]:
         return int(min(one[same]["end"], other[same]["end"]))
@@ -76,17 +75,17 @@ def same_end(one: Epochs, other: Epochs) -> int:
 
 
 class SnapshotTie:
-    """The metadata logs of one run whose voters change."""
+    """This class checks the metadata logs of one run whose voters change."""
 
     def __init__(self, world: World, plan: Plan) -> None:
         self.sent_states = SentStates(world, plan)
         self.crowd = Crowd(module(self.sent_states.replicas), "metadata logs", ("leads",), ("committed",), world.count)
         self.changed_logs: dict[str, object] = {}
-        """By machine, what tells whether its view may have changed."""
+        """For each machine, a fingerprint that changes whenever its view may have changed."""
         self.entered: dict[tuple[str, int], View] = {}
         """By replica and epoch: its view before it entered the epoch."""
         self.leaders: dict[int, str] = {}
-        """By epoch."""
+        """The replica that was elected in each epoch."""
         self.spent_ns = 0
 
     def wiped(self, host: Host) -> None:
@@ -156,8 +155,8 @@ class SnapshotTie:
 
 
 class Steps:
-    """How one replica came from one view to the next.  `voters`: its voter set before the appends of this step, and
-    after them; `failed`: a write failed."""
+    """This class finds and takes the actions that lead one replica from its last view to the view `shows`. `voters`
+    holds the replica's voter set before and after the appends of this step."""
 
     def __init__(self, tie: SnapshotTie, me: str, shows: View, voters: tuple[Value, Value], failed: bool) -> None:
         self.tie = tie
@@ -167,6 +166,7 @@ class Steps:
         self.shows = shows
         self.earlier, self.voters = voters
         self.failed = failed
+        """Whether the step handled a failed write."""
 
     def explain(self, again: bool) -> None:
         """Take the actions that explain it, in the order in which a node takes them.  `again`: a new process began."""
@@ -215,7 +215,7 @@ class Steps:
         """Explain an election, with the views that its voters had before they entered the epoch."""
         sent_states = self.tie.sent_states
         yes = sent_states.votes.get((self.me, epoch), frozenset([self.me]))
-        before = {one: self.tie.entered[one, epoch] for one in yes if one != self.me}
+        before = {voter: self.tie.entered[voter, epoch] for voter in yes if voter != self.me}
         self.replica.does("Elect", epoch, yes, self.voters, others=before)
         self.tie.leaders[epoch] = self.me
 

@@ -1,7 +1,10 @@
-"""The batches of one log as LogStorage has them: appended, written, and synced.
+"""This module sorts the batches of one log into the stages of the specification LogStorage: appended (`mem`), written
+(`cache`) and synced (`disk`).
 
-Knows: where each batch ends in its file, and how far each file is written and synced.  Does not know: nodes, actions.
-Invariant: `cache` and `disk` hold exactly the batches of `mem` that end before the marks of their segments.
+Each segment has two marks: the positions up to which its file is written and synced.
+
+Invariant: `cache` and `disk` hold exactly those batches of `mem` that end at or before the respective mark of their
+segment.
 """
 
 from collections.abc import Sequence
@@ -11,22 +14,26 @@ from odradek.core.records.batch import Header
 from odradek.specs.tla.values import Value
 
 Places = dict[int, tuple[int, int]]
-"""By segment, up to which position it is written, and synced."""
+"""The marks of each segment, by its base offset: the positions up to which it is written and synced."""
 
 
 class Piece(NamedTuple):
-    """One batch that was asked to be appended: as the specification has it, and where it ends in its file."""
+    """A piece is one batch of an `Append` effect, with its position in the log and in its file."""
 
     batch: Value
+    """The batch as a value of the specification."""
     base: int
     next: int
     segment: int
+    """The base offset of the batch's segment."""
     ends_at: int
+    """The position in the segment's file at which the batch ends."""
     header: Header
 
 
 class Stages:
-    """While the log only grows, a batch that has passed a mark is not compared with that mark again."""
+    """This class tracks the stages of a log's batches incrementally. While the log only grows, a batch that has passed
+    a mark is not compared with that mark again."""
 
     def __init__(self, pieces: Sequence[Piece] = ()) -> None:
         self._begin(pieces)
@@ -39,7 +46,8 @@ class Stages:
         self.disk: frozenset[Value] = frozenset()
 
     def keep(self, end: int, marks: Places) -> None:
-        """Keep the batches below `end` in these segments.  If the log lost anything, all pass their marks anew."""
+        """Keeps only the batches below `end` in the segments of `marks`. If the log has lost anything, the stages of
+        all batches are computed again."""
         if (self.pieces and self.pieces[-1].next > end) or (marks != self.marks and self._receded(marks)):
             self._begin([item for item in self.pieces if item.next <= end and item.segment in marks])
 

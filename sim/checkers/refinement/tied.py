@@ -1,7 +1,8 @@
-"""Gives each log, producer state and group of a single node its walk through a specification.
+"""This module ties a single node to the specifications: each log, each partition's producer state and each group gets a
+walk, which checks its steps.
 
-Knows: when a machine begins, steps and dies.  Does not know: any module.
-Invariant: the run drops it at the first fault beyond the budget: the ties assume that disks only lose unsynced data.
+Invariant: the run stops these checks at the first fault beyond the fault budget, because they assume that disks lose
+only unsynced data.
 """
 
 from collections.abc import Callable, Iterable
@@ -27,7 +28,7 @@ from odradek.sim.world import World
 from odradek.sim.world.host import Host
 
 Told = Callable[[str, int], frozenset[int]]
-"""Offsets of a partition, by topic and index, that clients were told of."""
+"""A function that takes a topic and a partition index, and returns the offsets that clients have received."""
 
 
 Given = ParamSpec("Given")
@@ -35,7 +36,7 @@ Made = TypeVar("Made")
 
 
 def clocked(method: Callable[Concatenate["Tied", Given], Made]) -> Callable[Concatenate["Tied", Given], Made]:
-    """The same, with its time added up."""
+    """Decorates a method so that its duration is added to `spent_ns`."""
 
     def taken(tie: "Tied", /, *args: Given.args, **named: Given.kwargs) -> Made:
         began = perf_counter_ns()
@@ -48,7 +49,8 @@ def clocked(method: Callable[Concatenate["Tied", Given], Made]) -> Callable[Conc
 
 
 class Tied:
-    """The tie of one run.  `told` asks the clients' side; `world.tallies` counts actions."""
+    """This class holds the walks of one run. `told` returns the offsets that clients have received, and `world.tallies`
+    counts the actions."""
 
     def __init__(self, world: World, told: Told) -> None:
         self.world = world
@@ -138,13 +140,15 @@ class Tied:
                 writers.stepped(log, leader.high, [item.header for item in new], gone)
 
     def _is_compacted(self, host: Host, log: Log) -> bool:
-        """Such a log is tied to `Compaction`, even after its policy has changed."""
+        """Whether the log is or has been compacted. Such a log is checked against `Compaction`, even after its policy
+        has changed."""
         if host.worker is not None and log.config.compaction is not None:
             self.compacted[log.name] = None
         return log.name in self.compacted
 
     def _met(self, host: Host, log: Log, leader: Leader | Follower | None, effects: list[ef.Effect]) -> LogWalk:
-        """A log that was not seen before: it is followed if it has just been made."""
+        """Returns the walk for a log that is seen for the first time. The log is checked only if it has just been
+        created."""
         title = f"{host.name} {leader.name if leader is not None else '?'} {log.name}"
         walk = LogWalk(log.name, title, self.world.count)
         if log.start == 0 and log.end <= sum(1 for _ in effects) and not log.quarantined:
@@ -173,8 +177,8 @@ class Tied:
 
     def _group(self, name: str) -> GroupWalk | None:
         """The walk of a consumer group, if it is followed."""
-        found = [shard.groups[name] for shard in self.shards.values() if name in shard.groups]
-        return found[0] if found else None
+        walks = [shard.groups[name] for shard in self.shards.values() if name in shard.groups]
+        return walks[0] if walks else None
 
     @clocked
     def assigned(self, group: str, member: str, generation: int, assignment: bytes) -> None:

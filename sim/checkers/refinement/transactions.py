@@ -1,7 +1,9 @@
-"""Follows every leader of a partition that transactions use, on one node or in a cluster.
+"""This module observes every leader of a partition that transactions use, on a single node or in a cluster.
 
-Knows: when a leader begins, appends, commits and undoes.  Does not know: any module (`txn_leaders`, `txn_ids`).
-Invariant: it reads nodes and their appends; it changes nothing.
+It detects when a leader begins, appends, commits and undoes appends. `txn_leaders.py` and `txn_ids.py` map these events
+to the specifications.
+
+Invariant: it only reads nodes and their appends.
 """
 
 from time import perf_counter_ns
@@ -27,7 +29,7 @@ from odradek.sim.world.host import Host
 
 
 class Term:
-    """One leader of a partition in one epoch.  `head` is its last batch, and `base` the last committed one."""
+    """A term follows one leader of a partition in one leader epoch."""
 
     def __init__(self, title: str, leader: Leader, tree: Tree, ids: IdWalks, compacted: bool) -> None:
         self.title = title
@@ -40,7 +42,7 @@ class Term:
         self.head = self.base = tree.committed
         self.shard: Any = None
         self.compared: Any = None
-        """The last head that was equal to the entries."""
+        """The last head at which the coordinator's entries were found equal to the replay of its log."""
         self.entries = IdChanges()
         self.shown: tuple[Any, ...] = ()
 
@@ -103,7 +105,8 @@ class Term:
 
 
 class Transactions:
-    """The tie of one run.  `topics`: those that clients write to, each with whether it is compacted."""
+    """This class runs the refinement checks of transactions for one run. `topics` says for each topic that clients
+    write whether it is compacted."""
 
     def __init__(self, world: World, topics: dict[str, bool], epoch_max: int) -> None:
         self.world = world
@@ -127,7 +130,7 @@ class Transactions:
         self.terms[host.name], self.replicas[host.name] = {}, {}
 
     def dies(self, host: Host, power: bool) -> None:
-        """What a process loses shows when the next leader begins."""
+        """Does nothing: what a process has lost becomes visible when the next leader begins."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """A node took a step."""

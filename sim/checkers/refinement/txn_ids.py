@@ -1,8 +1,7 @@
-"""Maps each transactional id to the module TxnCoordinator, across all its coordinators.
+"""This module maps each transactional id to the specification TxnCoordinator, across all coordinators of that id.
 
-Knows: which record is which action.  Does not know: the rules, nodes.
-Invariant: a record is judged when it is appended, against the one before it in that log, and moves the walk when it is
-committed.  It is labelled EndTxn only if a client has asked for this outcome.
+Invariant: a record is checked when it is appended, against the previous record of its id in that log. It advances the
+walk when it is committed. It is labelled EndTxn only if a client has requested that outcome.
 """
 
 from collections.abc import Callable, Iterator
@@ -32,8 +31,8 @@ def module(epoch_max: int) -> Spec:
 
 def entries(link: Link) -> dict[str, TxnEntry]:
     """The state of each id after this batch of `__transaction_state`."""
-    found: dict[str, TxnEntry] = link.notes.get(NAME, {})
-    return found
+    by_id: dict[str, TxnEntry] = link.notes.get(NAME, {})
+    return by_id
 
 
 def _last(entry: TxnEntry) -> tuple[int, int]:
@@ -49,7 +48,7 @@ def _value(entry: TxnEntry | None) -> Value:
 
 
 class IdWalks:
-    """All transactional ids of a run."""
+    """This class holds the walks of all transactional ids of a run."""
 
     def __init__(self, epoch_max: int, count: Callable[[str], None]) -> None:
         self.spec = module(epoch_max)
@@ -57,17 +56,18 @@ class IdWalks:
         self.count = count
         self.walks: dict[str, Walk] = {}
         self.owners: dict[int, Walk] = {}
-        """By producer id."""
+        """The walk to which each producer id belongs."""
         self.asked: set[tuple[int, int, bool, bool]] = set()
+        """The EndTxn requests that clients have sent, as the arguments of `ends`."""
         self.steps: dict[Link, list[tuple[str, Label, Value]]] = {}
-        """Of the batches that are not committed."""
+        """For each uncommitted batch, the transactional id, the label and the new entry of each change."""
 
     def ends(self, producer_id: int, epoch: int, commit: bool, bumps: bool) -> None:
         """A client sends EndTxn."""
         self.asked.add((producer_id, epoch, commit, bumps))
 
     def told(self, transactional_id: str, producer_id: int, epoch: int) -> None:
-        """A client was told its producer id and epoch."""
+        """A client has received its producer id and epoch."""
         self._walk(transactional_id).take([("Tell", ((producer_id, epoch),))], {})
 
     def appended(self, link: Link) -> None:
@@ -119,13 +119,13 @@ class IdWalks:
                 raise Violation("ClientsHaveDistinctEpochs", f"{name} shares its producer id {entry['who'][0]}")
         if link.kind == "plain":
             return
-        who = (link.header.producer_id, link.header.producer_epoch)
-        if who[0] not in self.owners:
-            raise Violation("OpenImpliesTcOngoingOrPrepared", f"{place}: no coordinator knows producer {who}")
-        walk = self.owners[who[0]]
+        producer = (link.header.producer_id, link.header.producer_epoch)
+        if producer[0] not in self.owners:
+            raise Violation("OpenImpliesTcOngoingOrPrepared", f"{place}: no coordinator knows producer {producer}")
+        walk = self.owners[producer[0]]
         if link.kind == "data":
-            walk.take([("Store", (place, who))], {})
-        elif link.before.data and any(pid == who[0] for pid, _ in link.before.notes["TxnPartition"][0]["open"]):
+            walk.take([("Store", (place, producer))], {})
+        elif link.before.data and any(pid == producer[0] for pid, _ in link.before.notes["TxnPartition"][0]["open"]):
             walk.take([("Marker", (place, link.kind == "commit"))], {})
 
     def _walk(self, name: str) -> Walk:

@@ -1,12 +1,12 @@
-"""Maps the leader of a partition to TxnPartition, and the coordinator of the copiers' group to TxnOffsets.
-
-Knows: which batch is which action, and which attributes show the image.  Does not know: the rules.
-Invariant: a walk belongs to one leader in one epoch.  It loads the image that earlier walks gave for its log,
-so the state that a node built as a follower, or in recovery, is compared too.
+"""This module maps the leader of a partition to the specification TxnPartition, and a group coordinator to TxnOffsets.
+The group is that of the copiers, the simulated clients that commit offsets in transactions.
 
     image.open, image.aborted, Lso     `Producers.txns`, `Log.stable`
     image.visible, Unstable            `GroupLedger.offsets`, `.pending`
     gen, members                       the `Group`, when offsets of a transaction are appended
+
+Invariant: a walk belongs to one leader in one epoch. It begins with the image that earlier walks derived for the same
+log, so the state that a node has built as a follower, or in recovery, is compared too.
 """
 
 from collections.abc import Callable
@@ -36,8 +36,8 @@ def module(name: str) -> Spec:
 
 
 class ImageWalk:
-    """A walk through a module whose state is `base`, `tail` and `image`.  It notes in each batch the image after it,
-    and its records."""
+    """This is a walk through a module whose state consists of `base`, `tail` and `image`. It stores with each batch the
+    image after that batch, and the batch's records."""
 
     def __init__(self, name: str, title: str, count: Callable[[str], None]) -> None:
         spec = module(name)
@@ -70,8 +70,11 @@ def partition_labels(link: Link) -> list[Label]:
 
 
 def compare_partition(walk: Walk, leader: Leader, compacted: bool) -> None:
-    """An aborted transaction may be forgotten when its records are deleted or compacted.  A new leader may not know yet
-    how much is committed, and then has a lower stable offset."""
+    """Compares the leader's open and aborted transactions, and its last stable offset, with the specification.
+
+    An aborted transaction may be forgotten when its records are deleted or compacted. A new leader may not know yet how
+    much is committed, and then has a lower last stable offset.
+    """
     log = leader.log
     if log.start > walk["start"]:
         walk.take([("Delete", (log.start,))], {})
@@ -80,15 +83,18 @@ def compare_partition(walk: Walk, leader: Leader, compacted: bool) -> None:
     txns, lso, stable = log.producers.txns, walk.spec.evaluate("Lso", walk.state), log.stable(leader.high)
     _equal(walk, "LsoIsFirstOpen", set(txns.open.items()), walk["image"]["open"])
     _equal(walk, "LsoIsFirstOpen", {stable}, {lso if leader.high == walk["base"]["end"] else min(lso, stable)})
-    found, wanted = set(txns.aborted(log.start, log.end)), walk["image"]["aborted"]
-    if found != wanted:
+    aborted, wanted = set(txns.aborted(log.start, log.end)), walk["image"]["aborted"]
+    if aborted != wanted:
         floor = lso if compacted else log.start
         spared = {marker for _, first, marker in wanted if first < floor}
-        _equal(walk, "AbortedIndexExact", *[{one for one in side if one[2] not in spared} for side in (found, wanted)])
+        _equal(
+            walk, "AbortedIndexExact", *[{txn for txn in side if txn[2] not in spared} for side in (aborted, wanted)]
+        )
 
 
 def offsets_labels(link: Link, shard: Shard) -> list[Label]:
-    """Simulated clients write their generation and member id into the metadata of an offset."""
+    """Returns the actions of TxnOffsets for one batch. Simulated clients write their generation and member id into the
+    metadata of an offset, from where they are read here."""
     producer_id = link.header.producer_id
     if link.header.is_control:
         return [("Marker", (producer_id, link.kind))]
@@ -109,12 +115,12 @@ def offsets_labels(link: Link, shard: Shard) -> list[Label]:
 
 
 def compare_offsets(walk: Walk, shard: Shard) -> None:
-    visible = {(place, value.offset) for place, value in shard.ledger.offsets_of(GROUP).items()}
-    wanted = {(one["part"], one["offset"]) for one in walk["image"]["visible"] if one["offset"] >= 0}
+    visible = {(partition, value.offset) for partition, value in shard.ledger.offsets_of(GROUP).items()}
+    wanted = {(entry["part"], entry["offset"]) for entry in walk["image"]["visible"] if entry["offset"] >= 0}
     _equal(walk, "MaterializedBeforeMarkerAck", visible, wanted)
     offers = shard.ledger.pending_of(GROUP)
-    pending = {(pid, place, value.offset) for place in offers for pid, value in offers[place]}
-    unstable = {(one["pid"], one["part"], one["offset"]) for one in walk.spec.evaluate("Unstable", walk.state)}
+    pending = {(pid, partition, value.offset) for partition in offers for pid, value in offers[partition]}
+    unstable = {(entry["pid"], entry["part"], entry["offset"]) for entry in walk.spec.evaluate("Unstable", walk.state)}
     _equal(walk, "StableReadHasNoPending", pending, unstable)
 
 

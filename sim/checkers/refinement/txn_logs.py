@@ -1,7 +1,8 @@
-"""Every batch that a leader appended to a partition, as a tree: leaders that were replaced leave branches.
+"""This module keeps every batch that any leader has appended to a partition, as a tree. The uncommitted batches of a
+replaced leader form a side branch.
 
-Knows: which batch follows which, and which are committed.  Does not know: what batches mean.
-Invariant: the committed batches are one path from the root.  Neither retention nor compaction removes anything here.
+Invariant: the committed batches form one path from the root. Neither retention nor compaction removes anything from the
+tree.
 """
 
 from collections.abc import Iterator
@@ -18,13 +19,14 @@ from odradek.sim.world import Violation
 
 
 class Link:
-    """One batch; without `data` the start of the log.  `notes`: what each module made of the log up to here."""
+    """A link is one batch in the tree. The root stands for the start of the log, and has no `data`."""
 
     def __init__(self, before: "Link | None" = None, data: bytes = b"") -> None:
         self.before = before or self
         self.data = data
         self.end = self.header.next_offset if data else 0
         self.notes: dict[str, Any] = {}
+        """For each specification, the state that it has derived from the log up to this batch."""
 
     @cached_property
     def header(self) -> Header:
@@ -36,7 +38,7 @@ class Link:
 
     @property
     def kind(self) -> str:
-        """In the words of the specifications."""
+        """The kind of the batch as the specifications name it."""
         if self.header.is_control:
             return "abort" if self.records[0].key == ABORT_KEY else "commit"
         return "data" if self.header.is_transactional else "plain"
@@ -47,16 +49,16 @@ class Link:
         return later[0].before if later else self
 
     def since(self, end: int) -> list["Link"]:
-        """The batches after that one, up to this one."""
-        found, link = [], self
+        """Returns the batches that end after the offset `end`, in order, up to and including this batch."""
+        links, link = [], self
         while link.end > end:
-            found.append(link)
+            links.append(link)
             link = link.before
-        return found[::-1]
+        return links[::-1]
 
 
 class Tree:
-    """One partition."""
+    """A tree holds the batches of one partition."""
 
     def __init__(self) -> None:
         self.committed = Link()

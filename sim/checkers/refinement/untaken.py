@@ -1,7 +1,9 @@
-"""Finds the sender of a fetch response that a follower takes in several steps.
+"""This module remembers the sender of a fetch response that a follower processes over several steps.
 
-Knows: the partitions of a response that wait in each fetcher.  Does not know: what the response says.
-Invariant: a partition that is taken in the step in which its response arrived is not kept.
+A fetcher may queue some partitions of a response for later steps. To check such a step, the refinement needs to know
+which node sent the response, and when.
+
+Invariant: a partition that is processed in the step in which its response arrived is not stored.
 """
 
 from odradek.core.node import Node
@@ -10,13 +12,13 @@ from odradek.sim.world.socket import Sent
 
 
 class Untaken:
-    """The responses of all nodes."""
+    """This class tracks the queued partitions of fetch responses on all nodes."""
 
     def __init__(self) -> None:
         self._waiting: dict[str, dict[int, tuple[object, TopicPartition, Sent]]] = {}
         """By host, and by the identity of the partition's data."""
         self.taken: dict[TopicPartition, Sent] = {}
-        """The partitions of earlier responses that the last step took."""
+        """The sender for each partition of an earlier response that was processed in the last step."""
 
     def stepped(self, name: str, node: Node, sent: Sent | None) -> None:
         """A node took a step; `sent`: the sender of its response, if it received one."""
@@ -24,17 +26,17 @@ class Untaken:
         before = self._waiting.pop(name, None)
         if before is None and sent is None:
             return
-        before, found = before or {}, {}
+        before, still_waiting = before or {}, {}
         for fetcher in node.broker.replicas.following._fetchers.values():
             for partition, data in fetcher._untaken:
                 if id(data) in before:
-                    found[id(data)] = before.pop(id(data))
+                    still_waiting[id(data)] = before.pop(id(data))
                 elif sent is not None:
-                    found[id(data)] = data, partition, sent
+                    still_waiting[id(data)] = data, partition, sent
         self.taken = {partition: earlier for _, partition, earlier in before.values()}
-        if found:
-            self._waiting[name] = found
+        if still_waiting:
+            self._waiting[name] = still_waiting
 
     def dies(self, name: str) -> None:
-        """What its process had yet to take is never taken."""
+        """Forgets the queued partitions of a process that has ended."""
         self._waiting.pop(name, None)

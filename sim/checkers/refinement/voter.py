@@ -1,15 +1,14 @@
-"""Maps one voter of the metadata quorum to the variables of KRaft.
-
-Knows: which attribute of a node is which variable.  Does not know: the rules, the other voters.
-Invariant: it reads the node, its vote file and the batches it asks to be appended; it changes nothing.
+"""This module maps one voter of the metadata quorum to the variables of the specification KRaft.
 
     role, vote   the class of `Raft.role`; `Ballot.election`
-    file         the same as the disk has it
+    file         the election state in the vote file on the disk
     heard        `RaftFollower.heard`
-    polled       who voted for a `Candidate`
+    polled       the voters that voted for a `Candidate`
     start, pos   `RaftLeader.start`; `Position.end` of each voter
     log, disk    the batches of the metadata log, and how many of them are durable
     hw           `Raft.high`
+
+Invariant: the mapping only reads the node, its vote file and the batches of its `Append` effects.
 """
 
 from collections.abc import Collection, Sequence
@@ -44,9 +43,8 @@ NOTHING: Final = stands(VoteState())
 
 
 class Part(NamedTuple):
-    """One voter's value of each variable after a step.  Positions count batches; `log` omits the first `left_out`.  The
-    remaining fields are no variables: its leader's last high watermark, and its pre-votes.
-    """
+    """A part holds one voter's value of each variable after a step. Positions count batches. The last three fields are
+    not variables of the specification."""
 
     role: str = "unattached"
     vote: Value = NOTHING
@@ -59,8 +57,11 @@ class Part(NamedTuple):
     log: tuple[Value, ...] = ()
     disk: int = 0
     left_out: int = 0
+    """The number of batches that are omitted at the start of `log`."""
     told: int = 0
+    """The last high watermark that a follower has received from its leader."""
     granted: tuple[int, ...] = ()
+    """The voters that have granted a pre-vote to this voter."""
 
     @property
     def length(self) -> int:
@@ -76,7 +77,7 @@ class Part(NamedTuple):
         return self.role == "leader" or bool(self.heard)
 
     def seen(self, first: int, voters: Collection[int], committed: Batches) -> Seen:
-        """The same where so many batches are left out, which all voters have."""
+        """Returns the values of the variables when the first `first` batches, which all voters have, are left out."""
         pos = dict(self.pos)
         log = self.log
         if first != self.left_out:
@@ -88,7 +89,7 @@ class Part(NamedTuple):
             "heard": self.heard,
             "polled": self.polled,
             "start": max(0, self.start - first),
-            "pos": function({one: max(0, pos.get(one, 0) - first) for one in voters}),
+            "pos": function({voter: max(0, pos.get(voter, 0) - first) for voter in voters}),
             "hw": max(0, self.hw - first),
             "log": log,
             "disk": max(0, self.disk - first),
@@ -96,13 +97,13 @@ class Part(NamedTuple):
 
 
 def remembered(role: Role) -> Any:
-    """What belongs to a role and may change while it lasts."""
+    """Returns the state of a role that can change while the role lasts."""
     if type(role) is RaftFollower:
         return (role.heard, role.told)
     if type(role) is RaftLeader:
         ends = []
-        for key, one in role.positions.items():
-            ends.append((key[0], one.end))
+        for key, position in role.positions.items():
+            ends.append((key[0], position.end))
         return ends
     if isinstance(role, (Prospective, Candidate)):
         return tuple([key.id for key in role.poll.granted])
@@ -110,13 +111,14 @@ def remembered(role: Role) -> Any:
 
 
 def glance(raft: Raft, log: Any) -> tuple[Any, ...]:
-    """Differs whenever a variable of the voter does.  It begins with the role, and what belongs to that."""
+    """Returns a cheap fingerprint that changes whenever a variable of the voter does. It begins with the role and the
+    role's state."""
     role, ballot = raft.role, raft.ballot
     return role, remembered(role), ballot.number, ballot.saved, raft.high, log.end, log.generation, log.durable
 
 
 class Voter:
-    """One node, across restarts."""
+    """This class maps one node, across its restarts."""
 
     __slots__ = ("log", "part", "shown")
 
@@ -124,7 +126,7 @@ class Voter:
         self.log = Copy()
         self.part = Part()
         self.shown: object = None
-        """What it looked like when it was mapped last."""
+        """The result of `glance` when the node was last mapped."""
 
     def look(
         self, raft: Raft, log: Any, disk: Disk, new: Sequence[Piece], committed: Batches, first: int
@@ -145,7 +147,7 @@ class Voter:
             heard=boolean(isinstance(role, RaftFollower) and role.heard),
             polled=frozenset(own) if isinstance(role, Candidate) else frozenset(),
             start=batches.at(role.start) if isinstance(role, RaftLeader) else 0,
-            pos=tuple([(one, batches.at(end)) for one, end in own]) if isinstance(role, RaftLeader) else (),
+            pos=tuple([(voter, batches.at(end)) for voter, end in own]) if isinstance(role, RaftLeader) else (),
             hw=batches.at(raft.high),
             log=tuple(batches.values[first:]),
             disk=batches.at(self.log.disk),

@@ -1,11 +1,10 @@
-"""Checks the metadata quorum against KRaft, step by step.
+"""This module checks the metadata quorum against the specification KRaft, step by step.
 
-Knows: all voters of a run, and their earlier states.  Does not know: the rules, how a node is mapped (`voter`), which
-actions a step was (`ballots`).
-Invariant: actions of the module explain every change of a voter; the invariants judge every state, and the action
-properties every action.
+It keeps the current and the earlier states of all voters. `voter.py` maps a node to the variables, and `ballots.py`
+finds the actions of a step. After a crash, a voter keeps its last state until the next process has read the files.
 
-After a crash a voter keeps its last state until the next process has read the files.
+Invariant: actions of the specification explain every change of a voter. The invariants are checked in every state, and
+the action properties on every action.
 """
 
 from collections.abc import Callable, Sequence
@@ -44,7 +43,7 @@ def module(voters: frozenset[int]) -> Spec:
 
 
 class Voters:
-    """The quorum of one run, for as long as its voters are the same."""
+    """This class checks the quorum of one run, for as long as the set of voters does not change."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -52,7 +51,7 @@ class Voters:
         self.walk: Walk | None = None
         self.voters: dict[int, Voter] = {}
         self.parts: dict[int, Part] = {}
-        """What each showed last."""
+        """The last mapped state of each voter."""
         self.views: dict[str, object] = {}
         """By host, all that was read of it after its last step."""
         self.accounts: dict[int, Ballots] = {}
@@ -61,9 +60,10 @@ class Voters:
         self.died: dict[int, None] = {}
         """Voters that crashed, and whose next process was not mapped yet."""
         self.first = 0
-        """How many batches are left out."""
+        """The number of batches that are left out at the start of the logs."""
         self.committed = Batches()
         self.left = False
+        """Whether checking has stopped, because the specification no longer applies."""
         self.branches: Branches | None = None
         self.spent_ns = 0
 
@@ -124,11 +124,13 @@ class Voters:
 
     def _begin(self, ids: frozenset[int]) -> None:
         spec = module(ids)
-        self.voters = {one: Voter() for one in sorted(ids)}
-        self.parts = {one: Part() for one in self.voters}
+        self.voters = {voter_id: Voter() for voter_id in sorted(ids)}
+        self.parts = {voter_id: Part() for voter_id in self.voters}
         self.branches = Branches((spec,))
         self.walk = walk = Walk(spec, "quorum", spec.initial()[0], self.count)
-        self.accounts = {one: Ballots(walk, self.past, self.parts, self._placed, one) for one in self.voters}
+        self.accounts = {
+            voter_id: Ballots(walk, self.past, self.parts, self._placed, voter_id) for voter_id in self.voters
+        }
 
     def _explain(self, here: int, host: Host, part: Part, effects: list[ef.Effect]) -> None:
         sent = host.sent
@@ -138,7 +140,7 @@ class Voters:
         self._leave_out()
 
     def shows(self, here: int, name: str, part: Part, effects: list[ef.Effect], heard: Heard | None) -> None:
-        """What a voter shows after its step must be explained by actions.  Raises Violation."""
+        """Explains the state of a voter after its step by actions. Raises Violation if that is not possible."""
         account, step = self.accounts[here], self.world.steps
         account.tell(step, part, effects, heard, here in self.died)
         self.died.pop(here, None)
@@ -161,9 +163,9 @@ class Voters:
         if first == self.first:
             return
         self.first = first
-        places = {one: self._placed(part) for one, part in self.parts.items()}
+        by_voter = {one: self._placed(part) for one, part in self.parts.items()}
         seen: dict[str, Value] = {
-            variable: function({one: place[variable] for one, place in places.items()}) for variable in VARIABLES
+            variable: function({one: values[variable] for one, values in by_voter.items()}) for variable in VARIABLES
         }
         assert self.walk is not None
         self.walk.stand({**seen, "committed": tuple(self.committed.values[first:])})

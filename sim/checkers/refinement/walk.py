@@ -1,10 +1,12 @@
-"""A machine's walk through its specification: a state of the module that labelled actions move.
+"""This module checks that a machine of the broker refines its TLA+ specification, by taking the same steps in the
+specification.
 
-Knows: the module, its rules, which of its variables can be observed.  Does not know: what the module describes.
-Invariant: the observable part of the state equals what the machine shows.
+A walk holds the current state of the specification. One step of the machine may correspond to several actions. The
+caller gives each as a label: the action's name and its arguments (its witnesses). The walk takes the actions in order,
+and the last state must agree with the machine. Variables that cannot be observed, such as the content of a journal, get
+their values from the actions alone.
 
-A step of a machine may be several actions.  They are enumerated in order, each with its witnesses, and the last state
-must agree with the machine.  Variables that cannot be observed, such as the content of a journal, follow the actions.
+Invariant: the observable part of the walk's state equals the state of the machine.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -23,22 +25,24 @@ from odradek.specs.tla.program import PYTHON_ERRORS
 from odradek.specs.tla.values import Value, apply, from_python, placed, show
 
 Seen = dict[str, Value]
-"""What the machine shows of the state, by variable."""
+"""The observed state of the machine, by variable of the specification."""
 
 Look = Callable[[str, Value], Value]
-"""The observable part of a variable's value."""
+"""A function that returns the observable part of a variable's value."""
 
 
 def whole(name: str, value: Value) -> Value:
-    """All of it."""
+    """Returns the value unchanged. This is the `Look` for variables that can be observed entirely."""
     return value
 
 
 class Walk:
-    """The state of one machine in its module.  `name` identifies the machine in messages and traces."""
+    """A walk tracks the state of one machine in its specification. `name` identifies the machine in messages and
+    traces."""
 
     def __init__(self, spec: Spec, name: str, state: State, count: Callable[[str], None]) -> None:
         self.page = page_for(spec, name, state)
+        """The record of this walk, or None if no trace is being written for its module."""
         self.spec = spec
         self.index = spec.index
         self.tally = f"spec {spec.modules.root.name}."
@@ -54,9 +58,8 @@ class Walk:
         return self.state[self.index[variable]]
 
     def take(self, labels: Sequence[Label], seen: Seen, look: Look = whole) -> None:
-        """Take these actions, to a state that agrees with `seen`.  Raises Violation: for the first false conjunct, a
-        difference, or an invariant.
-        """
+        """Takes the labelled actions in order, to a state that agrees with `seen`. Raises Violation if an action is not
+        allowed, if the resulting state differs, or if an invariant or an action property is false."""
         began = before = self.state
         reached = [before]
         for action, witnesses in labels:
@@ -81,14 +84,16 @@ class Walk:
         raise Violation("StepAllowed", f"{self.name}: after {_said(labels)}: {self._agreed(reached[0], seen, look)}")
 
     def show(self, seen: Seen) -> None:
-        """Take a step without labels: the action properties and the invariants are judged."""
+        """Sets the variables in `seen` as a step without labels. The action properties and the invariants are
+        checked."""
         before = self.state
         self.stand(seen, OBSERVE)
         if self.state is not before:
             self._judge_step(before, self.state, "a step")
 
     def stand(self, seen: Seen, how: str = ASSUME) -> None:
-        """Set variables without a step: only the invariants are judged.  `how` labels the change in a trace."""
+        """Sets variables without taking a step, so that only the invariants are checked. `how` is the label of the
+        change in a trace."""
         index, state, changed = self.index, list(self.state), False
         for variable, value in seen.items():
             old = state[index[variable]]
@@ -102,21 +107,20 @@ class Walk:
             self._judge()
 
     def after(self, who: Value, own: Collection[str], action: str, witnesses: Sequence[Any], state: State) -> State:
-        """The result of an action of `who` in this state; the walk does not move.  `own`: the variables of which the
-        caller keeps the place of `who`.  Raises Violation if the action is not allowed.
-        """
-        found = self.spec.successors(state, action, witnesses)
-        if not found:
+        """Returns the state after node `who` takes an action in `state`, without changing the walk. `own` names the
+        variables in which the caller keeps that node's entry. Raises Violation if the action is not allowed."""
+        next_states = self.spec.successors(state, action, witnesses)
+        if not next_states:
             raise self.refused(action, witnesses, state)
         self.count(self.tally + action)
         if self.page is not None:
-            self.page.acted(who, own, state, (action, witnesses), found[0])
-        return found[0]
+            self.page.acted(who, own, state, (action, witnesses), next_states[0])
+        return next_states[0]
 
     def act(self, who: Value, action: str, witnesses: Sequence[Any], **were: Value) -> None:
-        """Machine `who` takes an action that reads others.  `were` has variables with their earlier states; in those
-        only the value of `who` is kept.  Raises Violation.
-        """
+        """Takes an action of node `who` that reads the earlier state of other nodes. `were` gives variables with those
+        earlier values; in these variables only the change to the acting node's entry is kept. Raises Violation if the
+        action is not allowed."""
         scene = self._before(were)
         after = self.spec.successors(scene, action, witnesses)
         if not after:
@@ -138,12 +142,13 @@ class Walk:
         self.state = tuple(state)
 
     def shows(self, who: Value, seen: Seen) -> None:
-        """The step of `who` is complete: its value of each variable must be as in `seen`.  Raises Violation."""
+        """Completes the step of node `who`. Raises Violation unless that node's entry in each variable equals the value
+        in `seen`."""
         for variable, value in seen.items():
             wanted = apply(self.state[self.index[variable]], who)
             if wanted is not value and wanted != value:
-                told = f"{variable} is {show(value)}, the specification says {show(wanted)}"
-                raise Violation("StepAllowed", f"{self.name}: {show(who)} after its step: {told}")
+                difference = f"{variable} is {show(value)}, the specification says {show(wanted)}"
+                raise Violation("StepAllowed", f"{self.name}: {show(who)} after its step: {difference}")
         if self.page is not None:
             self.page.reached(OBSERVE, self.state)
         self._judge()
@@ -164,27 +169,28 @@ class Walk:
         return tuple(state)
 
     def _agreed(self, state: State, seen: Seen, look: Look) -> State | str:
-        """The first difference, in words.  If there is none: the state, with the machine's own objects for the new
-        values, so that the next comparison is fast."""
+        """Compares a state with the observed values, and returns a description of the first difference. If there is
+        none, returns the state with the machine's own objects as the new values, which makes the next comparison
+        fast."""
         index, last, shared = self.index, self.judged, list(state)
         for variable, value in seen.items():
-            place = index[variable]
-            wanted = state[place]
+            position = index[variable]
+            wanted = state[position]
             if wanted is value:
                 continue
             visible = wanted if look is whole else look(variable, wanted)
             if visible != value:
                 return f"{variable} is {show(value)}, the specification says {show(visible)}"
-            if (last is None or wanted is not last[place]) and (visible is wanted or wanted == value):
-                shared[place] = value
+            if (last is None or wanted is not last[position]) and (visible is wanted or wanted == value):
+                shared[position] = value
         return tuple(shared)
 
     def refused(self, action: str, witnesses: Sequence[Any], state: State) -> Violation:
-        """What to raise where an action is not allowed: its first false conjunct."""
+        """Returns the Violation for an action that is not allowed, with its first false conjunct."""
         given = [from_python(value) for value in witnesses]
         why = self.spec.allows(action, given, state, state)
-        told = ", ".join(show(value) for value in given)
-        return Violation("StepAllowed", f"{self.name}: {action}({told}) is not allowed: {why}")
+        arguments = ", ".join(show(value) for value in given)
+        return Violation("StepAllowed", f"{self.name}: {action}({arguments}) is not allowed: {why}")
 
     def _judge(self) -> None:
         if self.backlog is None:
@@ -213,21 +219,24 @@ class Walk:
 
 
 class Rules:
-    """The invariants of a module, or with `of_steps` its action properties, and the variables that each reads."""
+    """This class holds the invariants of a module, or with `of_steps` its action properties, and evaluates those that a
+    change can affect."""
 
     def __init__(self, spec: Spec, names: Iterable[str], of_steps: bool) -> None:
         self.all = {name: spec.check(name) for name in names}
         self.broken: Callable[[State | None, State], str | None] = self._compiled(
             spec, "s, t" if of_steps else "t, None"
         )
-        """The first that is false or has no value, of those that read a variable which is another object now."""
+        """Returns the name of the first rule that is false or cannot be evaluated, or None. It evaluates only rules
+        that read a variable whose object has changed."""
 
     def _compiled(self, spec: Spec, states: str) -> Any:
-        """One function without a loop: choosing the rules would otherwise take longer than most of them do."""
-        places = range(len(spec.variables))
+        """Compiles `broken` as one function without a loop. Selecting the rules would otherwise take longer than
+        evaluating most of them."""
+        indices = range(len(spec.variables))
         lines = ["def broken(s, t):"]
-        lines.append(f" {''.join(f's{at}, ' for at in places)}= s or {(None,) * len(places)}")
-        lines.append(f" {''.join(f't{at}, ' for at in places)}= t")
+        lines.append(f" {''.join(f's{at}, ' for at in indices)}= s or {(None,) * len(indices)}")
+        lines.append(f" {''.join(f't{at}, ' for at in indices)}= t")
         for name in self.all:
             moved = " or ".join([f"s{at} is not t{at}" for at in spec.reads(name)]) or "s is None"
             lines += [" try:", f"  if ({moved}) and not rules[{name!r}]({states}): return {name!r}"]
@@ -239,7 +248,7 @@ class Rules:
 
 @lru_cache(maxsize=64)
 def _judged_of(spec: Spec) -> tuple[Rules, Rules]:
-    """The action properties, and the invariants."""
+    """Returns the action properties and the invariants of a specification."""
     steps = [_step_of(spec, name) for name in spec.config.properties]
     return Rules(spec, steps, of_steps=True), Rules(spec, spec.config.invariants, of_steps=False)
 
@@ -249,7 +258,7 @@ def _said(labels: Iterable[Label]) -> str:
 
 
 def _step_of(spec: Spec, name: str) -> str:
-    """A of a property that is defined as [][A]_vars."""
+    """Returns the name of the action A of a property that is defined as [][A]_vars."""
     boxed = spec.box(spec.operator(name).definition.body)
     assert boxed is not None, name
     action = boxed.args[0]

@@ -1,10 +1,11 @@
-"""Records the walks through one module as a trace, so that a model checker can judge them again.
+"""This module records the walks through one specification as a trace file, so that a model checker can check them
+again.
 
-Knows: the format of a trace (`specs/checker/trace.py`).  Does not know: what a machine is.
-Invariant: the first line of a machine has its whole state, and every later change of that state has a line.  Recording
+`specs/checker/trace.py` defines the format. One step of a machine may correspond to several actions; the states between
+them are taken from the specification.
+
+Invariant: the first line of a machine holds its whole state, and every later change of that state has a line. Recording
 does not change a run.
-
-A step of a machine may be several actions.  The states between them are those that the specification passes through.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -23,20 +24,21 @@ Label = tuple[str, Sequence[Any]]
 """An action and its witnesses."""
 
 BEGIN_MIDWAY: Final = ("Compaction", "Controller", "Elr")
-"""Their walks begin when a partition is created in a running cluster, or with a log that has records: neither is an
-initial state."""
+"""The modules whose walks do not begin in an initial state. They begin when a partition is created in a running
+cluster, or with a log that has records."""
 
 
 class Line(NamedTuple):
-    """A state and the label that led to it.  `partial`: a step is under way, so the invariants need not hold."""
+    """A line of a trace is a state together with the labels that led to it."""
 
     labels: tuple[Label, ...]
     state: State
     partial: bool = False
+    """Whether a step is still in progress, so that the invariants need not hold."""
 
 
 class Page:
-    """The lines of one walk."""
+    """A page holds the trace lines of one walk."""
 
     def __init__(self, spec: Spec, name: str, first: State) -> None:
         self.spec = spec
@@ -61,9 +63,9 @@ class Page:
             self.lines.append(Line(((how, ()),), state))
 
     def acted(self, who: Value, own: Collection[str], scene: State, label: Label, after: State) -> None:
-        """A node took an action in `scene`, a state in which other nodes are as they were when they sent a message.
-        `own`: the variables in which the node's place is its present one."""
-        now, then, result = (self.spec.as_dict(one) for one in (self.state, scene, after))
+        """Records an action of node `who` in `scene`, a state in which other nodes are as they were when they sent a
+        message. `own` names the variables in which the acting node's entry is current."""
+        now, then, result = (self.spec.as_dict(state) for state in (self.state, scene, after))
         mine = {name: placed(now[name], who, apply(then[name], who)) for name in own}
         if any(now[name] != value for name, value in mine.items()):
             now |= mine
@@ -89,7 +91,7 @@ class Page:
 
 
 class WalkTrace:
-    """All walks through one module, in the order in which they began."""
+    """This class collects all walks through one module, in the order in which they began."""
 
     def __init__(self, module: str) -> None:
         self.module = module
@@ -130,8 +132,8 @@ def page_for(spec: Spec, name: str, first: State) -> Page | None:
     walk_trace = _RECORDING.get()
     if walk_trace is None or spec.modules.root.name != walk_trace.module:
         return None
-    again = sum(1 for one in walk_trace.pages if one.name.partition(" #")[0] == name)
-    walk_trace.pages.append(Page(spec, f"{name} #{again + 1}" if again else name, first))
+    earlier_walks = sum(1 for page in walk_trace.pages if page.name.partition(" #")[0] == name)
+    walk_trace.pages.append(Page(spec, f"{name} #{earlier_walks + 1}" if earlier_walks else name, first))
     return walk_trace.pages[-1]
 
 
