@@ -1,5 +1,6 @@
-"""The formal specifications, and the tools that check them and compare the code with them.
+"""This package holds the TLA+ specifications, and the tools that check them and compare the code with them.
 
-Knows: TLA+ modules, their configurations, states and steps.  Does not know: the core.
+The tools work on modules, configurations, states and steps, and are independent of the broker's core.
+
 Invariant: `check` gives the same result as TLC for a module and a configuration.
 """

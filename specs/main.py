@@ -1,6 +1,5 @@
-"""The command `python -m odradek.specs`.
+"""This module implements the command `python -m odradek.specs`: its arguments, its output and its exit codes.
 
-Knows: arguments, exit codes, what is printed.  Does not know: how a module is checked.
 Invariant: the exit code is 0 if everything held, 1 if something is violated, 2 if the input is invalid.
 """
 
@@ -104,9 +103,9 @@ def check_one(module: Path, config: Path | None, states: int | None, coverage: b
         return 1 if expected is not None else 0
     print(show.counterexample(spec, result.found))
     if expected is not None:
-        met = expected == result.found.what
-        print(f"\nexpected: a violation of {expected}: {'found' if met else 'another one was found'}")
-        return 0 if met else 1
+        as_expected = expected == result.found.what
+        print(f"\nexpected: a violation of {expected}: {'found' if as_expected else 'another one was found'}")
+        return 0 if as_expected else 1
     return 1
 
 
@@ -115,12 +114,12 @@ def run_mutate(module: Path, configs: Sequence[Path], states: int, only: str | N
         raise SpecError(str(module), "there is no configuration to check the mutants with")
     mutation = mutate.Mutation(module, configs, states)
     survivors = 0
-    judged = [guard for guard in mutation.guards if only in (None, guard.operator.definition.name)]
-    for guard in judged:
+    selected_guards = [guard for guard in mutation.guards if only in (None, guard.operator.definition.name)]
+    for guard in selected_guards:
         outcome = mutation.outcome(guard)
         survivors += outcome.counts_against
         print(outcome, flush=True)
-    print(f"{len(judged)} guards, {survivors} of them not needed by any configuration")
+    print(f"{len(selected_guards)} guards, {survivors} of them not needed by any configuration")
     return 1 if survivors else 0
 
 

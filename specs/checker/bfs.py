@@ -1,9 +1,11 @@
-"""The breadth-first model checker.
+"""This module is the breadth-first model checker.
 
-Knows: every reachable state of a small configuration, and the shortest way to each.
-Does not know: how states are made.
-Invariant: counts are TLC's: every initial state and every successor is generated, a state within the constraints is
-distinct once, an initial state is at depth 1; what a constraint excludes is judged and not followed.
+It visits every reachable state of a small configuration, and records the parent of each, so that a counterexample is a
+shortest path.
+
+Invariant: the counts equal TLC's. Every initial state and every successor counts as generated, a state within the
+constraints counts as distinct once, and an initial state has depth 1. A state that a constraint excludes is checked,
+but not expanded.
 """
 
 import time
@@ -21,7 +23,7 @@ from odradek.specs.tla.values import EvalError
 
 
 class Found(NamedTuple):
-    """What is wrong, and the way there from an initial state."""
+    """This is a counterexample: what is violated, and the path to the violation from an initial state."""
 
     what: str
     path: tuple[State, ...]
@@ -31,20 +33,22 @@ class Found(NamedTuple):
 
 @define
 class Result:
-    """Counts as TLC reports them.  `found` is None when everything held; `complete` when every state was visited."""
+    """A result holds the outcome of a search, with the counts as TLC reports them."""
 
     generated: int = 0
     distinct: int = 0
     depth: int = 0
     seconds: float = 0.0
     complete: bool = False
+    """Whether every reachable state was visited."""
     found: Found | None = None
+    """The counterexample, or None if everything held."""
     unchecked: list[str] = field(factory=list)
     """Properties that only TLC can check."""
 
 
 class Checker:
-    """One search.  `states_max`: distinct states after which it gives up; None: never."""
+    """A checker runs one search. It gives up after `states_max` distinct states, unless that is None."""
 
     def __init__(self, spec: Spec, states_max: int | None, progress: Callable[[Result], None] | None) -> None:
         self.spec, self.states_max, self.progress = spec, states_max, progress
@@ -61,10 +65,12 @@ class Checker:
         self.action_constraints = [spec.check(name) for name in config.action_constraints]
         self.key = self.identity(config.symmetry, config.view)
         self.parents: dict[Any, tuple[State, State | None]] = {}
+        """Each distinct state and its predecessor, by the state's key under VIEW and SYMMETRY."""
         self.outside: dict[State, State | None] = {}
+        """The predecessor of each state that a constraint excludes."""
 
     def identity(self, symmetry: str | None, view: str | None) -> Callable[[State], Any] | None:
-        """What makes two states one: None when it is the state itself."""
+        """Returns the function that maps equivalent states to the same key, or None if each state is its own key."""
         seen: Callable[[State], Any] | None = None
         if view is not None:
             function = self.spec.check(view)
@@ -116,10 +122,10 @@ class Checker:
         self.result.complete = True
 
     def add(self, known: "Checker", part: Spec) -> Result:
-        """Visit what a module reaches that has more steps than the one that `known` has visited.
+        """Extends the search of `known` to a module that allows more steps.
 
-        `part` is the same module with nothing in its Next but the steps that may be new: every known state takes them,
-        and what they reach is followed as usual.  Only what is new counts against `states_max`.
+        `part` is that module with Next reduced to the steps that may be new. These steps are taken from every known
+        state, and the states that they reach are expanded as usual. Only new states count against `states_max`.
         """
         if self.states_max is not None:
             self.states_max += len(known.parents)
@@ -150,7 +156,7 @@ class Checker:
         return True
 
     def new(self, state: State, parent: State | None, level: list[State]) -> bool:
-        """Whether the state was not met before.  It is to be followed when the constraints allow."""
+        """Whether the state is seen for the first time. A new state is added to `level` if the constraints allow it."""
         key = state if self.key is None else self.key(state)
         if key in self.parents:
             return False
@@ -184,20 +190,20 @@ class Checker:
         return True
 
     def first_holds(self, state: State) -> bool:
-        for one in self.first:
-            if not self.spec.program.callable(one.operator)(state, None):
-                return self.stopped(one.name, state, self.spec.explainer.why(one.operator, (), state, None))
+        for prop in self.first:
+            if not self.spec.program.callable(prop.operator)(state, None):
+                return self.stopped(prop.name, state, self.spec.explainer.why(prop.operator, (), state, None))
         return True
 
     def pair_holds(self, state: State, after: State) -> bool:
-        for one, function in self.pairs:
+        for prop, function in self.pairs:
             try:
                 if function(state, after):
                     continue
             except PYTHON_ERRORS:
                 pass
-            why = self.spec.explainer.why(one.operator, (), state, after)
-            self.result.found = Found(one.name, (*self.path(state), after), why)
+            why = self.spec.explainer.why(prop.operator, (), state, after)
+            self.result.found = Found(prop.name, (*self.path(state), after), why)
             return False
         return True
 
@@ -216,12 +222,13 @@ class Checker:
             current = self.outside[state]
         while current is not None:
             key = current if self.key is None else self.key(current)
-            found, parent = self.parents.get(key, (current, self.outside.get(current)))
-            yield found
+            visited, parent = self.parents.get(key, (current, self.outside.get(current)))
+            yield visited
             current = parent
 
 
 def told(error: Exception) -> str:
+    """Formats an error together with its notes."""
     return "\n".join([str(error), *getattr(error, "__notes__", [])])
 
 

@@ -1,9 +1,8 @@
-"""Configuration files in the form that TLC reads.
+"""This module parses configuration files (.cfg) in TLC's format.
 
-Knows: the sections of a .cfg file and their values.  Does not know: the module.
-Invariant: unknown input is refused with its line; nothing is skipped silently.
+It has one extension: a comment line `\\* expect: Name` says that the check must find a violation of Name.
 
-Beyond TLC: a comment line `\\* expect: Name` says that checking must find a violation of Name.
+Invariant: unknown input is rejected with its line number, and nothing is skipped silently.
 """
 
 import re
@@ -39,9 +38,10 @@ SECTIONS: Final = {
 
 @define
 class Config:
-    """What to check.  `constants` maps names to values, or to the definition that takes their place."""
+    """A configuration says what to check in a module."""
 
     constants: dict[str, Value | Override] = field(factory=dict)
+    """The value of each constant, or the definition that replaces it."""
     specification: str | None = None
     init: str | None = None
     next: str | None = None
@@ -57,7 +57,7 @@ class Config:
 
     alias: str | None = None
     postcondition: str | None = None
-    """Of use to TLC alone."""
+    """Like `alias`, this is parsed but used only by TLC."""
 
 
 def read_config(path: Path) -> Config:
@@ -81,6 +81,8 @@ class Token(str):
 
 
 class Reader:
+    """A reader splits the text of a configuration into tokens, and parses them."""
+
     def __init__(self, text: str, file: str) -> None:
         self.file = file
         self.tokens = self.split(text)
@@ -90,16 +92,16 @@ class Reader:
         # Comments become as many line ends as they had, so that the lines of what follows stay true.
         text = COMMENT.sub(lambda found: "\n" * found[0].count("\n"), text)
         tokens: list[Token] = []
-        place = 0
-        while text[place:].strip():
-            found = TOKEN.match(text, place)
-            line = text.count("\n", 0, place + len(text[place:]) - len(text[place:].lstrip())) + 1
+        position = 0
+        while text[position:].strip():
+            found = TOKEN.match(text, position)
+            line = text.count("\n", 0, position + len(text[position:]) - len(text[position:].lstrip())) + 1
             if found is None:
-                raise SpecError(f"{self.file}:{line}", f"cannot be read: {text[place:].strip()[:30]!r}")
+                raise SpecError(f"{self.file}:{line}", f"cannot be read: {text[position:].strip()[:30]!r}")
             token = Token(found[1])
             token.line = line
             tokens.append(token)
-            place = found.end()
+            position = found.end()
         return tokens
 
     def peek(self, ahead: int = 0) -> str:
@@ -132,12 +134,12 @@ class Reader:
         return config
 
     def names(self) -> list[str]:
-        found: list[str] = []
+        section_names: list[str] = []
         while self.peek() and self.peek() not in SECTIONS:
             if self.peek() == ",":
                 self.take()
-            found.append(str(self.take()))
-        return found
+            section_names.append(str(self.take()))
+        return section_names
 
     def constants(self, config: Config) -> None:
         while self.peek() and self.peek() not in SECTIONS:
@@ -166,10 +168,10 @@ class Reader:
         return ModelValue(str(token))
 
     def values(self, end: str) -> list[Value]:
-        found: list[Value] = []
+        elements: list[Value] = []
         while self.peek() != end:
-            if found:
+            if elements:
                 self.take(",")
-            found.append(self.value())
+            elements.append(self.value())
         self.take(end)
-        return found
+        return elements

@@ -1,8 +1,8 @@
-"""Judges labelled steps, from the simulator or from a trace.
+"""This module checks labelled steps, from the simulator or from a trace, against a specification.
 
-Knows: the invariants and action properties a configuration names, and what a label means.
-Does not know: where states come from.
-Invariant: a step that it lets pass satisfies its label, and every invariant and action property asked for.
+A label names an action and its arguments. The configuration names the invariants and action properties.
+
+Invariant: a step that is accepted satisfies its labels, and every invariant and action property that was requested.
 """
 
 from collections.abc import Sequence
@@ -17,21 +17,21 @@ from odradek.specs.tla.program import PYTHON_ERRORS
 from odradek.specs.tla.values import EvalError, show
 
 LABELS_MAX: Final = 64
-"""Actions in one step."""
+"""The greatest number of actions in one step."""
 
 
 @frozen
 class Violation:
-    """What is wrong with a step.
-
-    `what`: the label, the invariant or the property.  `why`: the first false conjunct, when there is one to name.
-    `really`: of a wrong label, the actions of Next that do allow the step; empty when none does.
-    """
+    """A violation describes why a step is not allowed."""
 
     what: str
+    """The message, which names the label, the invariant or the property."""
     why: Refusal | None = None
+    """The first false conjunct, if there is one."""
     really: str = ""
+    """For a wrong label, the actions of Next that do allow the step, or a remark that none does."""
     differs: tuple[str, ...] = ()
+    """One line for each variable whose value is not the one that the actions produce."""
 
     def __str__(self) -> str:
         lines = [self.what]
@@ -47,16 +47,16 @@ def written(label: Label) -> str:
 
 
 class Judge:
-    """One specification's judgement.  Holds no state of what is judged."""
+    """A judge checks steps against one specification. It keeps no state between steps."""
 
     def __init__(self, spec: Spec) -> None:
         self.spec = spec
         properties, self.unchecked = spec.action_properties()
         self.invariants = [(name, spec.check(name)) for name in spec.config.invariants]
-        self.properties = [(one, spec.program.callable(one.operator)) for one in properties if one.kind == "step"]
+        self.properties = [(prop, spec.program.callable(prop.operator)) for prop in properties if prop.kind == "step"]
 
     def initial(self, state: State) -> Violation | None:
-        """Whether the state is one to begin in."""
+        """Returns None if the state satisfies Init and the invariants, and otherwise the violation."""
         init = self.spec.init
         if init is None:
             return Violation("no Init is named")
@@ -79,9 +79,9 @@ class Judge:
             if before != after:
                 return Violation("the state changed, and no action says so", None, self.named(before, after))
         else:
-            wrong = self.chain(before, labels, after)
-            if wrong is not None:
-                return wrong
+            violation = self.chain(before, labels, after)
+            if violation is not None:
+                return violation
         if before is after:
             return None
         return (None if partial else self.invariant(after)) or self.property(before, after)
@@ -104,8 +104,8 @@ class Judge:
             reached = following
         if after in reached:
             return None
-        said = " ; ".join([written(label) for label in labels])
-        what = f"{said} does not lead to the state that followed"
+        actions = " ; ".join([written(label) for label in labels])
+        what = f"{actions} does not lead to the state that followed"
         return Violation(what, differs=self.differences(reached[0], after))
 
     def differences(self, expected: State, found: State) -> tuple[str, ...]:
@@ -123,12 +123,12 @@ class Judge:
         return None
 
     def property(self, before: State, after: State) -> Violation | None:
-        for one, function in self.properties:
+        for prop, function in self.properties:
             try:
                 if function(before, after):
                     continue
             except PYTHON_ERRORS:
                 pass
-            why = self.spec.explainer.why(one.operator, (), before, after)
-            return Violation(f"the action property {one.name} does not hold", why)
+            why = self.spec.explainer.why(prop.operator, (), before, after)
+            return Violation(f"the action property {prop.name} does not hold", why)
         return None

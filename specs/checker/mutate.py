@@ -1,15 +1,15 @@
-"""Finds out which guards are needed: deletes each in turn, and searches for a violation.
+"""This module tests a specification by mutation: it deletes each guard of an action in turn, and searches for a
+violation.
 
-Knows: which conjuncts of actions are guards.  Does not know: what they are for.
-Invariant: a guard is reported as needed only with the violation that its deletion produced; a search that ended at its
-limit is reported as such.
+A guard whose deletion violates nothing is either a mistake or a defence in depth. The latter is marked by the comment
+`\\* defensive` at the end of its line; it is reported, but does not count against the module. Conjuncts that
+mention only constants are switches of the configuration, and are not deleted.
 
-A guard that nothing needs is either a mistake or a defence in depth; the latter carries the comment `\\* defensive` at
-the end of its line, and is reported but not counted against the module.  Conjuncts that only mention constants are
-switches of the configuration, and left alone.
+A guard with a disjunct such as `Bug = "R4"` is already disabled by the configuration `<Module>_R4.cfg`, which names the
+expected violation. That search is not repeated here.
 
-A guard that reads `Bug = "R4" \\/ …` has been deleted already: the configuration `<Module>_R4.cfg` does so, and names
-what it violates.  It is not run again here.
+Invariant: a guard is reported as needed only together with the violation that its deletion produced. A search that
+ended at its limit is reported as such.
 """
 
 import re
@@ -50,12 +50,15 @@ class Guard:
 
 @frozen
 class Outcome:
-    """What the deletion of a guard led to.  `found`: the violation, with the configuration that has it."""
+    """An outcome is the result of deleting one guard."""
 
     guard: Guard
     found: str | None
+    """The name of what is violated without the guard, or None if no violation was found."""
     states: int = 0
+    """The number of states in the counterexample."""
     config: str = ""
+    """The configuration in which the violation occurs."""
     unchanged: bool = False
     """The deletion made no difference: the same states, in every configuration."""
     unfinished: tuple[str, ...] = ()
@@ -80,15 +83,15 @@ class Outcome:
 
 def guards(spec: Spec) -> list[Guard]:
     """The guards of the actions that Next reaches, in the order of the file."""
-    found: dict[Expr, Guard] = {}
+    by_conjunct: dict[Expr, Guard] = {}
     for operator in spec.actions():
         cx = placed(Context(operator.home, {}, None, None), [p.name for p in operator.params])
         frame = Frame(cx, {}, operator.label)
         for item in tests(spec, operator.definition.body, cx):
             lines = range(item.at.line, item.at.end_line + 1)
             listed = any(n in operator.home.module.defensive for n in lines)
-            found[item] = Guard(operator, item, spec.explainer.text(item, frame), listed)
-    return sorted(found.values(), key=lambda guard: (guard.at.file, guard.at.line, guard.at.column))
+            by_conjunct[item] = Guard(operator, item, spec.explainer.text(item, frame), listed)
+    return sorted(by_conjunct.values(), key=lambda guard: (guard.at.file, guard.at.line, guard.at.column))
 
 
 def tests(spec: Spec, node: Expr, cx: Context) -> Iterator[Expr]:
@@ -105,12 +108,12 @@ def tests(spec: Spec, node: Expr, cx: Context) -> Iterator[Expr]:
             for item in items:
                 yield from tests(spec, item, cx)
         case tla.Quantified(every=False, body=body, bounds=bounds):
-            yield from tests(spec, body, placed(cx, [name for one in bounds for name in one.names()]))
+            yield from tests(spec, body, placed(cx, [name for definition in bounds for name in definition.names()]))
         case tla.Let(body=body, definitions=definitions):
-            for one in definitions:
-                simple = not one.bounds and not names_used(one.body, one.name)
-                binding = Replaced(one.body, cx, one.params) if simple else Local(one.name)
-                cx = cx.bind({one.name: binding})
+            for bound in definitions:
+                simple = not bound.bounds and not names_used(bound.body, bound.name)
+                binding = Replaced(bound.body, cx, bound.params) if simple else Local(bound.name)
+                cx = cx.bind({bound.name: binding})
             yield from tests(spec, body, cx)
         case tla.If(then=then, other=other):
             yield from tests(spec, then, cx)
@@ -131,14 +134,16 @@ def gives(item: Expr) -> bool:
 
 
 def leading_to(module: Module, aim: str) -> Module:
-    """The module with nothing in its actions but what reaches one of them: disjuncts that do not are taken out."""
+    """Returns the module without the disjuncts that do not lead to the action `aim`."""
     reaching, before = {aim}, 0
     while len(reaching) > before:
         before = len(reaching)
-        reaching |= {one.name for one in module.definitions if mentions(one.body, reaching)}
+        reaching |= {definition.name for definition in module.definitions if mentions(definition.body, reaching)}
     definitions = [
-        evolve(one, body=narrowed(one.body, reaching)) if one.name in reaching - {aim} else one
-        for one in module.definitions
+        evolve(definition, body=narrowed(definition.body, reaching))
+        if definition.name in reaching - {aim}
+        else definition
+        for definition in module.definitions
     ]
     return evolve(module, definitions=tuple(definitions))
 
@@ -166,16 +171,17 @@ def narrowed(node: Expr, names: Collection[str]) -> Expr:
 def deleted(module: Module, guard: Guard) -> Module:
     name = guard.operator.definition.name
     definitions = [
-        evolve(one, body=without(one.body, guard.item)) if one.name == name else one for one in module.definitions
+        evolve(definition, body=without(definition.body, guard.item)) if definition.name == name else definition
+        for definition in module.definitions
     ]
     return evolve(module, definitions=tuple(definitions))
 
 
 class Mutation:
-    """The guards of one module, under some configurations.
+    """This class tests the guards of one module under several configurations.
 
-    Without a guard a module takes more steps, and never fewer.  So what is visited once is not visited again: for each
-    guard, every known state takes the steps of its action, and only what is new is followed.
+    Deleting a guard can only add steps to a module, so the states of the original search need not be visited again. For
+    each guard, the steps of its action are taken from every known state, and only new states are expanded.
     """
 
     def __init__(self, path: Path, configs: Sequence[Path], states_max: int) -> None:
@@ -184,9 +190,9 @@ class Mutation:
         self.known: dict[Path, bfs.Checker] = {}
         for config in configs:
             checker = self.checker(self.module, config)
-            found = checker.run().found
-            if found is not None:
-                raise SpecError(str(config), f"{found.what} is violated as it is: repair that first")
+            counterexample = checker.run().found
+            if counterexample is not None:
+                raise SpecError(str(config), f"{counterexample.what} is violated as it is: repair that first")
             self.known[config] = checker
         first = next(iter(self.known.values())).spec
         self.guards = [guard for guard in guards(first) if guard.operator.home.name == self.module.name]
@@ -198,9 +204,10 @@ class Mutation:
         return Spec(module, (self.path.parent,), sound(config))
 
     def planted(self, guard: Guard) -> Outcome | None:
-        """What a configuration says that leaves this guard out, if there is one."""
-        for row in PLANTED.findall(guard.text):
-            config = self.path.with_name(f"{self.path.stem}_{row}.cfg")
+        """Returns the outcome that is expected by the configuration that disables this guard, or None if there is no
+        such configuration."""
+        for bug in PLANTED.findall(guard.text):
+            config = self.path.with_name(f"{self.path.stem}_{bug}.cfg")
             if config.exists() and (breaks := read_config(config).expect) is not None:
                 return Outcome(guard, breaks, config=config.name)
         return None
@@ -214,9 +221,9 @@ class Mutation:
         unchanged, unfinished = True, []
         for config, known in self.known.items():
             checker = self.checker(module, config)
-            found = checker.add(known, self.spec(part, config)).found
-            if found is not None:
-                return Outcome(guard, found.what, len(found.path), config.name)
+            counterexample = checker.add(known, self.spec(part, config)).found
+            if counterexample is not None:
+                return Outcome(guard, counterexample.what, len(counterexample.path), config.name)
             unchanged = unchanged and len(checker.parents) == len(known.parents)
             unchanged = unchanged and len(checker.outside) == len(known.outside)
             if not (known.result.complete and checker.result.complete):
@@ -225,7 +232,7 @@ class Mutation:
 
 
 def sound(path: Path) -> Config:
-    """A configuration; without the bug, if it plants one."""
+    """Reads a configuration, and switches off the bug that it plants, if any."""
     config = read_config(path)
     if "Bug" in config.constants and config.expect is not None:
         config.constants["Bug"] = "none"
@@ -234,10 +241,10 @@ def sound(path: Path) -> Config:
 
 
 def configurations(path: Path) -> list[Path]:
-    """The .cfg files of a module that expect nothing to be violated, but for a planted bug: X.cfg, then X_*.cfg.  Of
-    those that are the same without the bug only the first."""
-    found: dict[Path, Config] = {}
-    for one in [path.with_suffix(".cfg"), *sorted(path.parent.glob(f"{path.stem}_*.cfg"))]:
-        if one.exists() and (config := sound(one)).expect is None and config not in found.values():
-            found[one] = config
-    return list(found)
+    """Returns the .cfg files of a module that expect no violation other than that of a planted bug: X.cfg, then
+    X_*.cfg. If several are equal without their bugs, only the first is returned."""
+    distinct: dict[Path, Config] = {}
+    for candidate in [path.with_suffix(".cfg"), *sorted(path.parent.glob(f"{path.stem}_*.cfg"))]:
+        if candidate.exists() and (config := sound(candidate)).expect is None and config not in distinct.values():
+            distinct[candidate] = config
+    return list(distinct)

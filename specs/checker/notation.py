@@ -1,15 +1,15 @@
-"""TLA+ values in JSON, for traces.
+"""This module encodes TLA+ values as JSON for traces, and decodes them.
 
-Knows: how each kind of value is written.  Does not know: what is in a trace.
-Invariant: reading what was written returns the same value.  Each value is a pair of kind and content, so that
-`TraceFile.tla` can read it, too.
+Each value is a pair of kind and content, so that `TraceFile.tla` can read it too.
 
     number, string, true/false   ["=", itself]
     sequence                     ["seq", [elements]]
     record                       ["rec", {field: value, ...}]
     set                          ["set", [elements]]
-    any other function           ["fn", [[place, value], ...]]
+    any other function           ["fn", [[argument, value], ...]]
     model value                  ["model", "name"]
+
+Invariant: decoding an encoded value returns the same value.
 """
 
 from typing import Any, Final

@@ -1,7 +1,8 @@
-"""Why a step is not allowed, or an invariant does not hold: the first false conjunct, with the values it saw.
+"""This module explains why a step is not allowed, or why an invariant does not hold.
 
-Knows: how to descend into the false part of a definition.  Does not know: its callers.
-Invariant: the reported conjunct is false, or has no value, in the given states; the earlier conjuncts are true.
+It descends into the false part of the definition, and reports the first false conjunct with the values of its parts.
+
+Invariant: the reported conjunct is false, or has no value, in the given states, and the conjuncts before it are true.
 """
 
 import itertools
@@ -29,26 +30,27 @@ VALUES_MAX = 12
 
 @frozen
 class Refusal:
-    """The first false conjunct.
-
-    `operator`: the definition it stands in, with its arguments.  `conjunct`: its text.  `values`: what its parts were,
-    by their text.  `error`: set when it has no value at all.  `alternatives`: of a disjunction, why each arm is false.
-    """
+    """A refusal describes the first false conjunct of an action or a predicate."""
 
     operator: str
+    """The definition that contains the conjunct, with its arguments."""
     conjunct: str
+    """The source text of the conjunct."""
     at: Place
     values: tuple[tuple[str, str], ...] = ()
+    """The source text and the value of each reported part of the conjunct."""
     error: str | None = None
+    """The error message, if the conjunct could not be evaluated."""
     alternatives: tuple["Refusal", ...] = ()
+    """For a disjunction, the reason why each disjunct is false."""
 
     @property
     def line(self) -> int:
         return self.at.line
 
     def __str__(self) -> str:
-        said = f"has no value: {self.error}" if self.error else "is false"
-        lines = [f"{self.at}: in {self.operator}, {self.conjunct} {said}"]
+        verdict = f"has no value: {self.error}" if self.error else "is false"
+        lines = [f"{self.at}: in {self.operator}, {self.conjunct} {verdict}"]
         lines += [f"    {name} = {value}" for name, value in self.values]
         for alternative in self.alternatives:
             lines += ["  either: " + "\n  ".join(str(alternative).split("\n"))]
@@ -56,7 +58,7 @@ class Refusal:
 
 
 class Frame(NamedTuple):
-    """Where the descent is: the context, and the Python values of the locals in it."""
+    """A frame is a point of the descent: its context, and the Python values of the locals in that context."""
 
     cx: Context
     locals: dict[str, Any]
@@ -68,7 +70,7 @@ class Frame(NamedTuple):
 
 @define
 class Pair:
-    """The states under judgement."""
+    """A pair holds the state `s` and the next state `t` that are being checked."""
 
     s: Any
     t: Any
@@ -76,7 +78,7 @@ class Pair:
 
 
 class Explainer:
-    """Explains refusals of one program."""
+    """An explainer finds the first false conjunct in the operators of one program."""
 
     def __init__(self, program: Program) -> None:
         self.program = program
@@ -165,8 +167,8 @@ class Explainer:
 
     def let(self, node: tla.Let, frame: Frame, pair: Pair) -> Refusal:
         for definition in node.definitions:
-            made, cx = self.expressions.definition(definition, 2, frame.cx)
-            values = {made[0]: self.run(made[1], frame, pair)} if made is not None else {}
+            assignment, cx = self.expressions.definition(definition, 2, frame.cx)
+            values = {assignment[0]: self.run(assignment[1], frame, pair)} if assignment is not None else {}
             frame = frame.bind(cx, values)
         return self.descend(node.body, frame, pair)
 
@@ -206,8 +208,8 @@ class Explainer:
         for param, arg in zip(entity.params, node.args, strict=True):
             py = self.expressions.fresh(param.name)
             if param.arity:
-                made = self.run(self.expressions.operator_argument(arg, param.arity, frame.cx), frame, pair)
-                inner = inner.bind(inner.cx.bind({param.name: LocalOperator(py)}), {py: made})
+                function = self.run(self.expressions.operator_argument(arg, param.arity, frame.cx), frame, pair)
+                inner = inner.bind(inner.cx.bind({param.name: LocalOperator(py)}), {py: function})
                 shown.append(self.text(arg, frame))
             elif param.name in primed or self.facts.level(arg, frame.cx) == ACTION:
                 inner = inner._replace(cx=inner.cx.bind({param.name: Replaced(arg, frame.cx)}))
@@ -238,7 +240,7 @@ class Explainer:
 
     def values(self, node: Expr, frame: Frame, pair: Pair) -> dict[str, str]:
         """The sides of the comparison, then the names it mentions."""
-        found: dict[str, str] = {}
+        by_text: dict[str, str] = {}
         sides = [part.expr for part in parts(node) if not part.binds]
         if isinstance(node, tla.Builtin) and node.op == "unchanged":
             sides.append(tla.Builtin(at=node.args[0].at, op="prime", args=node.args))
@@ -247,13 +249,13 @@ class Explainer:
             if isinstance(side, tla.Builtin) and side.op == "prime" and not text.endswith("'"):
                 text += "'"
             literal = isinstance(side, tla.Number | tla.Text | tla.Truth)
-            if text in found or literal or len(found) >= VALUES_MAX:
+            if text in by_text or literal or len(by_text) >= VALUES_MAX:
                 continue
             try:
-                found[text] = shortened(show(self.value(side, frame, pair)))
+                by_text[text] = shortened(show(self.value(side, frame, pair)))
             except (*PYTHON_ERRORS, tla.SpecError):
                 continue
-        return found
+        return by_text
 
     def names(self, node: Expr, cx: Context, bound: frozenset[str] = frozenset()) -> list[Expr]:
         """Variables, primed or not, and bound names, in the order they appear."""
@@ -279,7 +281,7 @@ class Explainer:
 
 
 def sliced(line: str, at: int, after: bool = False) -> str:
-    """Columns of the grammar count bytes."""
+    """Returns the part of a line before column `at`, or with `after` the rest. The parser counts columns in bytes."""
     raw = line.encode()
     return (raw[at:] if after else raw[:at]).decode(errors="replace")
 

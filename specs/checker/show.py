@@ -1,7 +1,6 @@
-"""Results for people: a counterexample as a table of states, counts, coverage.
+"""This module formats the results of the model checker: counts, coverage, and a counterexample as a table of states.
 
-Knows: which variables changed from one state to the next.  Does not know: how they were found.
-Invariant: everything it prints is about the states it was given; nothing is abbreviated without a mark.
+Invariant: the output describes only the states that were passed in, and every abbreviation is marked.
 """
 
 from collections.abc import Iterator
@@ -25,7 +24,8 @@ def counts(result: Result) -> str:
 
 
 def counterexample(spec: Spec, found: Found) -> str:
-    """The states one below the other; of all but the first only what changed, marked with *."""
+    """Formats the states of a counterexample in order. After the first state, only the variables that changed are
+    shown, marked with *."""
     where = f"is violated in {len(found.path)} states" if found.path else "does not hold of the constants"
     lines = [f"{found.what} {where}:", ""]
     before: State | None = None
@@ -66,5 +66,9 @@ def coverage(spec: Spec) -> str:
     width = max([len(name) for name, _ in actions], default=0)
     lines = [f"  {name:<{width}}  {count:>12,}" for name, count in sorted(actions)]
     never = never_fired(spec)
-    lines += ["never passed:", *[f"  {one}" for one in never]] if never else ["every action and disjunct was passed"]
+    lines += (
+        ["never passed:", *[f"  {description}" for description in never]]
+        if never
+        else ["every action and disjunct was passed"]
+    )
     return "\n".join(lines)

@@ -1,14 +1,14 @@
-"""One specification with its configuration: what states there are, what steps it allows, why a step is refused.
-
-Knows: the module's operators by name, what the configuration checks.  Does not know: where steps come from.
-Invariant: a state is a tuple with one TLA+ value per variable, in the order of `variables`; it is never changed.
+"""This module is the interface to one specification and its configuration: its states, the steps that it allows, and
+the reason why a step is not allowed.
 
     spec = Spec.load(Path("specs/LogStorage.tla"))
     s, = spec.initial()
     t = spec.state(s, phase="closing")
     spec.allows("Stop", (), s, t)          # None, or the first false conjunct with its values
-    spec.holds("WatermarksOrdered", t)     # the same of an invariant
+    spec.holds("WatermarksOrdered", t)     # likewise for an invariant
     spec.run_labels(s, [("Stop", ()), ("DiskError", ())])
+
+Invariant: a state is an immutable tuple with one TLA+ value for each variable, in the order of `variables`.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -33,7 +33,8 @@ Label: TypeAlias = tuple[str, Sequence[Value]]
 
 
 class Spec:
-    """A compiled specification.  `hits` of `coverage` count since it was loaded."""
+    """A `Spec` is a compiled specification with its configuration. Its coverage counts accumulate from the time it is
+    loaded."""
 
     def __init__(self, module: Module, directories: tuple[Path, ...], config: Config) -> None:
         self.config = config
@@ -57,15 +58,15 @@ class Spec:
 
         `constants` replaces values of the configuration; plain Python values will do.  Raises SpecError.
         """
-        found: Config
+        configuration: Config
         if isinstance(config, Config):
-            found = config
+            configuration = config
         elif config is not None or path.with_suffix(".cfg").exists():
-            found = read_config(config if isinstance(config, Path) else path.with_suffix(".cfg"))
+            configuration = read_config(config if isinstance(config, Path) else path.with_suffix(".cfg"))
         else:
-            found = Config()
-        found.constants |= {name: from_python(value) for name, value in (constants or {}).items()}
-        return cls(parse_file(path), (path.parent,), found)
+            configuration = Config()
+        configuration.constants |= {name: from_python(value) for name, value in (constants or {}).items()}
+        return cls(parse_file(path), (path.parent,), configuration)
 
     # -- what the configuration names
 
@@ -103,7 +104,7 @@ class Spec:
         return isinstance(entity, Operator) and contains_temporal(entity.definition.body)
 
     def box(self, node: Expr) -> tla.Temporal | None:
-        """A of [][A]_v."""
+        """Returns the part [A]_v of a formula [][A]_v, or None if the formula has another form."""
         if isinstance(node, tla.Temporal) and node.op == "always":
             inner = node.args[0]
             if isinstance(inner, tla.Temporal) and inner.op == "box step":
@@ -111,7 +112,8 @@ class Spec:
         return None
 
     def named(self, node: Expr, name: str) -> Operator:
-        """The operator that an expression names, or one made of it."""
+        """Returns the operator that an expression names. Any other expression is wrapped in a new operator called
+        `name`."""
         if isinstance(node, tla.Name) and not node.args:
             scope, entity = self.modules.resolve(self.modules.root, node.path, node.name, node.at)
             if isinstance(entity, Operator):
@@ -125,10 +127,10 @@ class Spec:
         if name in self.operators:
             return self.operators[name]
         *path, last = name.split("!")
-        place = self.modules.root.module.at
-        _, entity = self.modules.resolve(self.modules.root, tuple(path), last, place)
+        position = self.modules.root.module.at
+        _, entity = self.modules.resolve(self.modules.root, tuple(path), last, position)
         if not isinstance(entity, Operator):
-            raise SpecError(place, f"{name} is not a definition of the module {self.modules.root.name}")
+            raise SpecError(position, f"{name} is not a definition of the module {self.modules.root.name}")
         self.operators[name] = entity
         return entity
 
@@ -199,8 +201,8 @@ class Spec:
     def run_labels_from(self, states: Sequence[State], labels: Iterable[Label]) -> list[State]:
         reached = list(states)
         for action, args in labels:
-            found = [after for before in reached for after in self.successors(before, action, args)]
-            reached = list(dict.fromkeys(found))
+            next_states = [after for before in reached for after in self.successors(before, action, args)]
+            reached = list(dict.fromkeys(next_states))
         return reached
 
     def refuses(self, action: str, args: Sequence[Value], s: State) -> Refusal:
@@ -248,21 +250,22 @@ class Spec:
         operator = self.operator(name)
         values = [from_python(arg) for arg in args]
         try:
-            found = self.program.callable(operator)(s, t, *values)
+            result = self.program.callable(operator)(s, t, *values)
         except PYTHON_ERRORS as error:
             raise self.explained(error, operator) from error
-        return boolean(found) if found.__class__ is bool else found
+        return boolean(result) if result.__class__ is bool else result
 
     def level(self, name: str) -> int:
-        """0: a constant, 1: of a state, 2: of a step."""
+        """Returns the level of an operator: 0 for a constant, 1 if it depends on a state, and 2 if it depends on a
+        step."""
         return self.program.facts.operator_level(self.operator(name))
 
     def reads(self, name: str) -> tuple[int, ...]:
         """Indices of the variables that the value of a definition may depend on."""
-        found: dict[int, None] = {}
+        indices: dict[int, None] = {}
         operator = self.operator(name)
-        self.read_in(operator.definition, operator.home, found, {})
-        return tuple(sorted(found))
+        self.read_in(operator.definition, operator.home, indices, {})
+        return tuple(sorted(indices))
 
     def read_in(self, one: tla.Definition, scope: Scope, found: dict[int, None], seen: dict[int, None]) -> None:
         if id(one) in seen:
@@ -288,21 +291,22 @@ class Spec:
     # -- properties
 
     def action_properties(self) -> tuple[list["Property"], list[str]]:
-        """What PROPERTIES ask that two states can show, and the names of those that only TLC can check."""
-        found: list[Property] = []
-        left: list[str] = []
+        """Returns the parts of PROPERTIES that can be checked on one or two states, and the names of the properties
+        that only TLC can check."""
+        checkable: list[Property] = []
+        unchecked: list[str] = []
         for name in self.config.properties:
             for part in self.conjuncts(self.operator(name).definition.body):
                 boxed = self.box(part)
                 if boxed is not None:
-                    found.append(Property(name, self.step_or_stutter(boxed, name), "step"))
+                    checkable.append(Property(name, self.step_or_stutter(boxed, name), "step"))
                 elif isinstance(part, tla.Temporal) and part.op == "always" and not contains_temporal(part.args[0]):
-                    found.append(Property(name, self.named(part.args[0], name), "always"))
+                    checkable.append(Property(name, self.named(part.args[0], name), "always"))
                 elif not contains_temporal(part):
-                    found.append(Property(name, self.named(part, name), "first"))
-                elif name not in left:
-                    left.append(name)
-        return found, left
+                    checkable.append(Property(name, self.named(part, name), "first"))
+                elif name not in unchecked:
+                    unchecked.append(name)
+        return checkable, unchecked
 
     def step_or_stutter(self, boxed: tla.Temporal, name: str) -> Operator:
         action, subscript = boxed.args
@@ -313,17 +317,17 @@ class Spec:
 
     def failed_assumptions(self) -> list[Refusal]:
         """The ASSUMEs of the module and of what it extends that are not true of the configuration's constants."""
-        found: list[Refusal] = []
+        failures: list[Refusal] = []
         for scope, expr in self.modules.assumptions:
             operator = Operator(scope, tla.Definition(name="ASSUME", at=expr.at, body=expr), "ASSUME")
             try:
                 if self.program.callable(operator)(None, None):
                     continue
             except PYTHON_ERRORS as error:
-                found.append(self.explainer.failure(error, operator, (), None, None))
+                failures.append(self.explainer.failure(error, operator, (), None, None))
                 continue
-            found.append(self.explainer.why(operator, (), None, None))
-        return found
+            failures.append(self.explainer.why(operator, (), None, None))
+        return failures
 
     # -- coverage
 
@@ -333,10 +337,10 @@ class Spec:
 
     def actions(self) -> list[Operator]:
         """The definitions that Next is made of: those at level ACTION which it reaches, itself left out."""
-        found: dict[Operator, None] = {}
+        reached: dict[Operator, None] = {}
         if self.next is not None:
-            self.reach(self.next, found)
-        return [one for one in found if one is not self.next]
+            self.reach(self.next, reached)
+        return [action for action in reached if action is not self.next]
 
     def reach(self, operator: Operator, found: dict[Operator, None]) -> None:
         if operator in found or self.program.facts.operator_level(operator) != ACTION:
@@ -357,7 +361,8 @@ class Spec:
 
 
 class Property:
-    """A part of a PROPERTY: kind "step" is judged of pairs, "always" of states, "first" of initial states."""
+    """This is one conjunct of a PROPERTY. The kind "step" is checked on pairs of states, "always" on every state, and
+    "first" on initial states."""
 
     __slots__ = ("kind", "name", "operator")
 

@@ -1,6 +1,8 @@
-"""States that differ only by a renaming of model values are one.
+"""This module implements symmetry reduction: states that differ only by a permutation of model values count as one
+state.
 
-Knows: the permutations of a SYMMETRY definition.  Does not know: the module.
+The permutations come from the SYMMETRY definition of a configuration.
+
 Invariant: two states that a permutation of the group maps onto each other have the same smallest image.
 """
 
@@ -9,17 +11,17 @@ from odradek.specs.tla.values import EvalError, Fn, Value, function, items_of, r
 
 
 class Symmetry:
-    """The group that a set of permutations generates."""
+    """A symmetry is the group that a set of permutations generates."""
 
     def __init__(self, permutations: Value) -> None:
-        tables = [{a: b for a, b in items_of(one) if a is not b} for one in permutations]
+        tables = [{a: b for a, b in items_of(permutation) if a is not b} for permutation in permutations]
         for table in tables:
             if any(not hasattr(value, "name") for value in table):
                 raise EvalError(f"SYMMETRY must permute model values, not {show(next(iter(table)))}")
         self.tables = [table for table in closed(tables) if table]
 
     def smallest(self, state: Value) -> Value:
-        """The representative of the states that are the same as this one: of all images, that with the least hash."""
+        """Returns the representative of all states that are symmetric to this one: the image with the least hash."""
         best, least = state, hash(state)
         for table in self.tables:
             image = renamed(state, table)
@@ -30,14 +32,15 @@ class Symmetry:
 
 
 def closed(tables: list[dict[Value, Value]]) -> list[dict[Value, Value]]:
-    """All compositions: TLC too takes the union of sets of permutations to generate the group."""
-    found = {frozenset(table.items()): table for table in tables}
-    fresh = list(found.values())
+    """Returns all compositions of the permutations. TLC also treats a union of sets of permutations as the generators
+    of a group."""
+    group = {frozenset(table.items()): table for table in tables}
+    fresh = list(group.values())
     while fresh:
-        made = [composed(a, b) for a in fresh for b in tables]
-        fresh = [table for table in made if frozenset(table.items()) not in found]
-        found |= {frozenset(table.items()): table for table in fresh}
-    return list(found.values())
+        products = [composed(a, b) for a in fresh for b in tables]
+        fresh = [table for table in products if frozenset(table.items()) not in group]
+        group |= {frozenset(table.items()): table for table in fresh}
+    return list(group.values())
 
 
 def composed(first: dict[Value, Value], second: dict[Value, Value]) -> dict[Value, Value]:

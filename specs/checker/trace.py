@@ -1,21 +1,20 @@
-"""Reads and writes traces, and judges each of their lines.
+"""This module writes trace files, and validates each of their lines against a specification.
 
-Knows: the format of a trace file.  Does not know: which program wrote it.
-Invariant: a file is valid only if every line of it was judged.
-
-A trace has one JSON object per line.  The first names the module and the values of its constants:
+A trace has one JSON object per line. The first line names the module and the values of its constants:
 
     {"module": "LogStorage", "constants": {"Sync": ["=", true], ...}, "seed": 7, "revision": "..."}
 
-Every other line is a step of one node: the actions with their witnesses, in order, and the variables that changed.
+Every other line is a step of one node: the actions with their arguments, in order, and the variables that changed.
 
     {"i": 0, "node": 1, "actions": [], "set": {every variable}}                 the node's first state
     {"i": 1, "node": 1, "actions": [["Append", [...]]], "set": {"mem": [...]}}
 
-notation.py says how values are written.  A node's first state must be an initial state, unless the header has
-`"initial": false`.  If the header has "properties", only those action properties are checked.
+`notation.py` defines how values are written. The first state of a node must be an initial state, unless the header has
+`"initial": false`. If the header has "properties", only those action properties are checked.
 
-Traces of clusters also have lines with `"partial": true`, and four labels that are no actions: see TraceCluster.tla.
+Traces of clusters also have lines with `"partial": true`, and four labels that are not actions: see TraceCluster.tla.
+
+Invariant: a file is valid only if every line of it was checked.
 """
 
 import json
@@ -40,7 +39,7 @@ Values = Mapping[str, Value]
 
 @frozen
 class Wrong:
-    """The first line of a trace that is not allowed."""
+    """This class describes the first line of a trace that the specification does not allow."""
 
     line: int
     step: object
@@ -53,6 +52,8 @@ class Wrong:
 
 @define
 class Verdict:
+    """A verdict is the result of validating one trace."""
+
     steps: int = 0
     nodes: int = 0
     unexplained: int = 0
@@ -96,12 +97,12 @@ def objects(lines: Iterable[str]) -> Iterator[tuple[int, dict[str, Any]]]:
         if not text.strip():
             continue
         try:
-            found = json.loads(text)
+            parsed = json.loads(text)
         except json.JSONDecodeError as error:
             raise TraceError(f"line {number}: not JSON ({error.msg} at column {error.colno})") from None
-        if not isinstance(found, dict):
+        if not isinstance(parsed, dict):
             raise TraceError(f"line {number}: a line is a JSON object")
-        yield number, found
+        yield number, parsed
 
 
 def validate(lines: Iterable[str], directory: Path, config: Path | None = None) -> Verdict:
@@ -110,9 +111,9 @@ def validate(lines: Iterable[str], directory: Path, config: Path | None = None) 
     Invariants and properties are those of the configuration, by default the .cfg beside the module; constants are the
     trace's.  Raises TraceError, and SpecError when the module does not fit.
     """
-    found = objects(lines)
+    entries = objects(lines)
     try:
-        _, first = next(found)
+        _, first = next(entries)
     except StopIteration:
         raise TraceError("the trace is empty") from None
     if "module" not in first:
@@ -123,14 +124,15 @@ def validate(lines: Iterable[str], directory: Path, config: Path | None = None) 
         if not isinstance(first["properties"], list):
             raise TraceError('line 1: "properties" must be a list of names')
         spec.config.properties = [name for name in spec.config.properties if name in first["properties"]]
-    verdict = Follower(spec, bool(first.get("initial", True))).follow(found, Verdict(header=first))
+    verdict = Follower(spec, bool(first.get("initial", True))).follow(entries, Verdict(header=first))
     if not verdict.steps:
         raise TraceError(f"the trace has a header and no machine: nothing walks through {first['module']} in it")
     return verdict
 
 
 class Follower:
-    """Follows each node of a trace from state to state."""
+    """This class tracks the state of each node of a trace, and checks each step. It is unrelated to a follower
+    replica."""
 
     def __init__(self, spec: Spec, initial: bool) -> None:
         self.spec, self.judge, self.initial = spec, Judge(spec), initial
@@ -163,15 +165,15 @@ class Follower:
         partial = "partial" in step
         name = labels[0][0] if len(labels) == 1 else ""
         if name == RECALL:
-            wrong = self.recall(node, self.spec.as_dict(before), changed, *labels[0][1])
+            violation = self.recall(node, self.spec.as_dict(before), changed, *labels[0][1])
         elif name == RESUME:
-            wrong = self.resume(node, before, after)
+            violation = self.resume(node, before, after)
         elif name in (OBSERVE, ASSUME):
             self.unexplained += 1
-            wrong = self.judge.property(before, after) if name == OBSERVE else None
+            violation = self.judge.property(before, after) if name == OBSERVE else None
         else:
             return self.judge.step(before, labels, after, partial)
-        return wrong or (None if partial else self.judge.invariant(after))
+        return violation or (None if partial else self.judge.invariant(after))
 
     def recall(self, node: object, before: Values, changed: Values, who: Value, own: Value) -> Violation | None:
         if node in self.recalled:
@@ -183,7 +185,7 @@ class Follower:
     def resume(self, node: object, before: State, after: State) -> Violation | None:
         if node not in self.recalled:
             return Violation(f"{RESUME} is not allowed without a {RECALL}")
-        held, who, own = self.recalled.pop(node)
-        expected = self.spec.state(before, **resumed(held, self.spec.as_dict(before), who, own))
+        held, actor, own = self.recalled.pop(node)
+        expected = self.spec.state(before, **resumed(held, self.spec.as_dict(before), actor, own))
         differs = self.judge.differences(expected, after)
         return Violation(f"{RESUME} does not restore the state", differs=differs) if differs else None

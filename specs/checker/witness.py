@@ -1,7 +1,6 @@
-"""Which action a step was, and with which witnesses.
+"""This module finds the action of Next that a step has taken, and the action's arguments (its witnesses).
 
-Knows: the structure of Next.  Does not know: its callers.
-Invariant: the action that it names is true of the step.
+Invariant: the action that is named is true of the step.
 """
 
 import itertools
@@ -32,6 +31,8 @@ def witness(spec: Spec, s: State, t: State) -> str:
 
 
 class Search:
+    """A search descends through Next to the innermost actions that are true of one step."""
+
     def __init__(self, spec: Spec, s: State, t: State) -> None:
         self.spec, self.explainer, self.pair = spec, Explainer(spec.program), Pair(s, t)
         self.tried = 0
@@ -115,8 +116,10 @@ class Search:
 
     def let(self, node: tla.Let, frame: Frame) -> Iterator[str]:
         for definition in node.definitions:
-            made, cx = self.explainer.expressions.definition(definition, 2, frame.cx)
-            values = {made[0]: self.explainer.run(made[1], frame, self.pair)} if made is not None else {}
+            assignment, cx = self.explainer.expressions.definition(definition, 2, frame.cx)
+            values = (
+                {assignment[0]: self.explainer.run(assignment[1], frame, self.pair)} if assignment is not None else {}
+            )
             frame = frame.bind(cx, values)
         yield from self.node(node.body, frame)
 

@@ -1,8 +1,9 @@
-"""How operators are called, and how bound names become Python loops and parameters.
+"""This module compiles calls of operators, and turns bound names into Python loops and parameters.
 
-Knows: arguments by value, arguments that are operators, definitions put in place of their names.
-Does not know: the Python form of anything else (express.py does).
-Invariant: no two Python locals made here share a name, so nothing is ever captured by accident.
+An argument is passed by value, or as a Python callable if it is an operator. A definition that primes a parameter is
+inlined, and so are small definitions. `express.py` compiles all other expressions.
+
+Invariant: every Python local that is created here has a unique name, so no name is captured by accident.
 """
 
 import re
@@ -20,10 +21,10 @@ if TYPE_CHECKING:
     from odradek.specs.tla.program import Program
 
 INLINE_DEPTH_MAX: Final = 4
-"""How many small operators are spelt out inside one another."""
+"""The greatest nesting depth to which small operators are inlined."""
 
 SMALL_MAX: Final = 16
-"""Parts of an expression that is small."""
+"""The greatest number of nodes in an expression that counts as small."""
 
 SIMPLE: Final = re.compile(r"[A-Za-z_]\w*(\[(\d+|\"\w+\")\])*")
 """Python text that may be evaluated twice: a name, with constant subscripts."""
@@ -36,7 +37,8 @@ PLAIN: Final = (
 
 
 def applied_to(node: Expr, function: str, place: str) -> bool:
-    """Whether f[x] occurs, both by their names; perhaps of other bindings of these names."""
+    """Whether the expression applies the name `function` to an argument that uses the name `place`. The result may also
+    be true for an inner binding of these names."""
     if isinstance(node, tla.Apply) and isinstance(node.function, tla.Name) and node.function.name == function:
         return names_used(node.arg, place) > 0
     return any(applied_to(part.expr, function, place) for part in tla.parts(node))
@@ -50,19 +52,20 @@ def length_of(simple: str) -> str:
 def is_small(node: Expr) -> bool:
     """Whether an expression is a few comparisons, fields and sums: nothing that loops, remembers or defines."""
     nodes = [node]
-    for one in nodes:
-        if len(nodes) > SMALL_MAX or not isinstance(one, PLAIN):
+    for subexpression in nodes:
+        if len(nodes) > SMALL_MAX or not isinstance(subexpression, PLAIN):
             return False
-        nodes += [part.expr for part in tla.parts(one)]
+        nodes += [part.expr for part in tla.parts(subexpression)]
     return True
 
 
 class Calls:
-    """Compiles calls and bindings of one program."""
+    """This base class of `Expressions` compiles the calls and bindings of one program."""
 
     def __init__(self, program: "Program", modules: Modules, facts: Facts) -> None:
         self.program, self.modules, self.facts = program, modules, facts
         self.made = 0
+        """The number of Python names created so far, which makes each name unique."""
 
     def value(self, node: Expr, cx: Context) -> str:
         raise AssertionError(node)
@@ -86,17 +89,18 @@ class Calls:
         if not entry.arity:
             return py
         if entry.value is library.selected and isinstance(test := node.args[1], tla.Lambda) and len(test.params) == 1:
-            one = self.fresh(test.params[0])
-            clause = f"for _, {one} in elements_of({self.value(node.args[0], cx)})"
-            tail = f" if {self.test(test.body, cx.local(test.params[0], one))}])"
-            return resumable(f"tuple([{one}", [clause], tail, "concat", self.program.namespace)
+            element = self.fresh(test.params[0])
+            clause = f"for _, {element} in elements_of({self.value(node.args[0], cx)})"
+            tail = f" if {self.test(test.body, cx.local(test.params[0], element))}])"
+            return resumable(f"tuple([{element}", [clause], tail, "concat", self.program.namespace)
         args = ", ".join([self.any_argument(arg, cx) for arg in node.args])
         if entry.value is library.length and SIMPLE.fullmatch(args):
             return length_of(args)
         return f"{py}({args})"
 
     def any_argument(self, arg: Expr, cx: Context) -> str:
-        """An argument of a standard operator: which are operators shows in the argument alone."""
+        """Compiles an argument of a standard operator. Only the argument itself shows whether it is an operator or a
+        value."""
         if isinstance(arg, tla.Lambda):
             return self.operator_argument(arg, len(arg.params), cx)
         if isinstance(arg, tla.Operator):
@@ -181,7 +185,8 @@ class Calls:
         return f"{py}({', '.join([*states, args] if args else states)})"
 
     def inline(self, node: tla.Name, operator: Operator, level: int, cx: Context) -> str | None:
-        """The text of a small operator's body: a call costs more than a comparison or two."""
+        """Returns the compiled body of a small operator, or None if it cannot be inlined. A Python call costs more than
+        one or two comparisons."""
         if cx.depth >= INLINE_DEPTH_MAX or operator.definition.bounds or not is_small(operator.definition.body):
             return None
         if any(param.arity for param in operator.params) or (level != CONSTANT and not isinstance(cx.now, Whole)):
@@ -190,7 +195,7 @@ class Calls:
             return None
         self.check_arity(node, operator.params)
         texts = [self.value(arg, cx) for arg in node.args]
-        if not all(SIMPLE.fullmatch(one) or one.isdecimal() for one in texts):
+        if not all(SIMPLE.fullmatch(text) or text.isdecimal() for text in texts):
             return None
         bindings: dict[str, Binding] = {p.name: Local(py) for p, py in zip(operator.params, texts, strict=True)}
         now, then = (None, None) if level == CONSTANT else (cx.now, cx.next)
@@ -253,9 +258,10 @@ class Calls:
         return clauses, inner
 
     def walked(self, bound: Bound, cx: Context, inner: Context, body: Expr) -> tuple[str, Context] | None:
-        """A loop over the places of a function that is then applied to them: it has the values at hand.
+        """Compiles a loop over the domain of a function that the body applies to the loop variable. The loop yields the
+        function's values too, which saves the applications. Returns None for other loops.
 
-        So are two neighbours of a sequence where i goes from 1 to Len(q) - 1.
+        If i runs from 1 to Len(q) - 1, the loop yields both q[i] and q[i + 1].
         """
         if bound.tupled or len(bound.patterns) != 1 or not isinstance(bound.set, tla.Builtin):
             return None
@@ -284,14 +290,14 @@ class Calls:
         if not applied_to(body, function.name, name):
             return None
         f = self.value(function, cx)
-        place, here, there = self.fresh(name), self.fresh(f"{name}_here"), self.fresh(f"{name}_next")
-        at_hand = {**inner.at_hand, (f, place): here}
+        index, here, there = self.fresh(name), self.fresh(f"{name}_here"), self.fresh(f"{name}_next")
+        at_hand = {**inner.at_hand, (f, index): here}
         if ends:
-            clause = f"for {place}, ({here}, {there}) in neighbours({f})"
-            at_hand[f, f"({place} + 1)"] = there
+            clause = f"for {index}, ({here}, {there}) in neighbours({f})"
+            at_hand[f, f"({index} + 1)"] = there
         else:
-            clause = f"for {place}, {here} in {'items_of' if bound.set.op == 'domain' else 'elements_of'}({f})"
-        return clause, inner.local(name, place)._replace(at_hand=at_hand)
+            clause = f"for {index}, {here} in {'items_of' if bound.set.op == 'domain' else 'elements_of'}({f})"
+        return clause, inner.local(name, index)._replace(at_hand=at_hand)
 
     def target(self, names: list[str], tupled: bool) -> str:
         return "(" + "".join([name + ", " for name in names]) + ")" if tupled else names[0]
@@ -349,5 +355,5 @@ class Calls:
         return isinstance(body, tla.SetMap) and is_range(body) and names_used(body, called.params[0].name) > 0
 
     def sure(self, py: str) -> str:
-        """The text of a set, which is refused at run time when it is none."""
+        """Wraps the text `py` in a run-time check that its value is a set."""
         return f"({py} if {py}.__class__ is frozenset else as_set({py}))" if SIMPLE.fullmatch(py) else f"as_set({py})"

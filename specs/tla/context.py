@@ -1,7 +1,7 @@
-"""Where an expression is being compiled: what its names are called in Python, and where the two states are.
+"""This module defines the context in which an expression is compiled: the Python name of each bound TLA+ name, and how
+to read the current and the next state.
 
-Knows: bindings and views of states.  Does not know: how an expression becomes Python.
-Invariant: a context is immutable; a nested scope is a new one.
+Invariant: a context is immutable, and a nested scope gets a new one.
 """
 
 from collections.abc import Mapping
@@ -15,7 +15,7 @@ from odradek.specs.tla.syntax import Definition, Expr, Param
 
 @frozen(eq=False)
 class Whole:
-    """A state in one Python tuple."""
+    """This view reads a complete state from the Python tuple that is named `py`."""
 
     py: str
 
@@ -28,7 +28,8 @@ class Whole:
 
 @frozen(eq=False)
 class Partly:
-    """A state that is being put together: one Python local for each variable that has its value already."""
+    """This view reads a state that is under construction. Each variable that already has a value is in a Python
+    local."""
 
     locals: tuple[str | None, ...]
 
@@ -47,28 +48,29 @@ View: TypeAlias = Whole | Partly
 
 @frozen(eq=False)
 class Local:
-    """A value in a Python local."""
+    """This binding is a value in the Python local that is named `py`."""
 
     py: str
 
 
 @frozen(eq=False)
 class LocalOperator:
-    """An operator parameter: a Python callable that returns values."""
+    """This binding is an operator parameter, compiled to a Python callable that returns values."""
 
     py: str
 
 
 @frozen(eq=False)
 class Growing:
-    """The function that is being defined, inside its own definition."""
+    """This binding is a recursive function, as seen from within its own definition."""
 
     py: str
 
 
 @frozen(eq=False)
 class Lazy:
-    """A LET definition without parameters, evaluated when first used: a Python callable without arguments."""
+    """This binding is a LET definition without parameters. It is compiled to a Python callable without arguments, which
+    evaluates it on first use."""
 
     py: str
     expr: Expr
@@ -76,12 +78,13 @@ class Lazy:
     condition: bool
     level: int
     ready: bool = False
-    """It is evaluated at once, because every evaluation of the LET needs it."""
+    """Whether the definition is evaluated at once, because every evaluation of the LET needs it. `py` then holds the
+    value itself."""
 
 
 @frozen(eq=False)
 class LazyOperator:
-    """A LET definition with parameters: a Python callable."""
+    """This binding is a LET definition with parameters, compiled to a Python callable."""
 
     py: str
     definition: Definition
@@ -92,7 +95,8 @@ class LazyOperator:
 
 @frozen(eq=False)
 class Replaced:
-    """A name that stands for an expression, put in its place wherever it is used: with the states of that place."""
+    """This binding is an expression that is inlined at each use of the name, and reads the states that apply at that
+    use."""
 
     expr: Expr
     context: "Context"
@@ -103,6 +107,8 @@ Binding: TypeAlias = Local | LocalOperator | Growing | Lazy | LazyOperator | Rep
 
 
 class Context(NamedTuple):
+    """A context holds the names and the states that are visible at one point of an expression."""
+
     scope: Scope
     env: Mapping[str, Binding]
     now: View | None
@@ -115,10 +121,11 @@ class Context(NamedTuple):
     """The Python local that holds `@`."""
 
     depth: int = 0
-    """How many operators were put in place around this expression."""
+    """The number of inlined operators that enclose this expression."""
 
     at_hand: Mapping[tuple[str, str], str] = {}
-    """Values that a loop around this expression has in a local, by (function, place), all of them Python text."""
+    """The locals in which an enclosing loop already holds function values, by (function, argument). All three are
+    Python text."""
 
     def bind(self, bindings: Mapping[str, Binding]) -> "Context":
         return self._replace(env={**self.env, **bindings})
@@ -130,7 +137,8 @@ class Context(NamedTuple):
         return self._replace(now=other.now, next=other.next, depth=other.depth + 1)
 
     def given(self, index: int, py: str) -> "Context":
-        """With one more variable of the state under construction known."""
+        """Returns the context in which one more variable of the state under construction has its value, in the local
+        `py`."""
         if isinstance(self.next, Partly):
             return self._replace(next=self.next.given(index, py))
         assert isinstance(self.now, Partly)

@@ -1,9 +1,12 @@
-"""From an expression to a Python expression.
+"""This module compiles a TLA+ expression into the source text of a Python expression.
 
-Knows: the Python form of every kind of expression, as a value and as a condition.  Does not know: how a next state is
-found, how operators become functions (program.py does).
-Invariant: `value` gives Python text that evaluates to a TLA+ value, `test` text that evaluates to a Python bool; both
-evaluate parts in the order TLA+ tools do, and no part that TLA+ would leave alone.
+An expression has two forms. `value` returns text that evaluates to a TLA+ value, and `test` returns text that evaluates
+to a Python bool. Both are needed because TRUE and FALSE are not represented by Python's bools (see `values.py`).
+Constant subexpressions are evaluated once, at compile time. `program.py` turns operators into Python functions, and
+`step.py` enumerates next states.
+
+Invariant: both forms evaluate subexpressions in the same order as the TLA+ tools, and never evaluate one that TLA+
+would skip.
 """
 
 import re
@@ -46,7 +49,7 @@ SETTLED: Final = frozenset(NEGATED)
 """Conditions whose truth is known while compiling."""
 
 DEPTH_MAX: Final = 40
-"""How many operators may be put in place inside one another: more is a recursion that would not end."""
+"""The greatest nesting depth of inlined operators. Deeper nesting is taken for a recursion that would not end."""
 
 
 def text(value: str) -> str:
@@ -56,7 +59,8 @@ def text(value: str) -> str:
 
 
 def linked(items: list[str], is_and: bool) -> str:
-    """`and`, `or` of conditions.  What cannot matter is left out; what comes before the one that decides may not."""
+    """Joins conditions with `and` or `or`, and drops constant operands that cannot affect the result. Operands after a
+    deciding constant are dropped too; those before it are kept."""
     idle, decides = ("True", "False") if is_and else ("False", "True")
     if decides in items:
         items = items[: items.index(decides) + 1]
@@ -67,10 +71,11 @@ def linked(items: list[str], is_and: bool) -> str:
 
 
 class Expressions(Calls):
-    """Compiles expressions of one program."""
+    """This class compiles the expressions of one program."""
 
     def value(self, node: Expr, cx: Context) -> str:
-        """Python text of the value.  A constant that is more than a literal is computed once, now."""
+        """Returns Python text for the value of an expression. A constant expression other than a literal is evaluated
+        once, at compile time."""
         hoisted = self.hoisted(node, cx)
         if hoisted is not None:
             return hoisted
@@ -79,9 +84,10 @@ class Expressions(Calls):
         return self.plain(node, cx)
 
     def test(self, node: Expr, cx: Context, marked: bool = False) -> str:
-        """Python text of a condition.  One on constants alone is settled now: `Bug = "R12"`, say.
+        """Returns Python text for a condition. A condition on constants alone, such as `Bug = "R12"`, is evaluated at
+        compile time.
 
-        `marked`: it is counted which part of a disjunction was true.
+        With `marked`, the code counts which disjunct of a disjunction was true.
         """
         if self.facts.condition(node, cx):
             py = self.junction(node, cx, marked) if isinstance(node, tla.Junction) else self.plain(node, cx)
@@ -92,6 +98,8 @@ class Expressions(Calls):
         return f"({py} is TRUE or {py} is not FALSE and truth({py}))" if SIMPLE.fullmatch(py) else f"truth({py})"
 
     def hoisted(self, node: Expr, cx: Context) -> str | None:
+        """Evaluates a constant expression at compile time and returns the text that refers to its value. Returns None
+        if the expression is not suitable."""
         if isinstance(node, tla.Number | tla.Text | tla.Truth | tla.Name | tla.Lambda | tla.Operator):
             return None
         if self.facts.level(node, cx) != CONSTANT or self.facts.uses_locals(node, cx):
@@ -101,7 +109,8 @@ class Expressions(Calls):
         return self.program.constant(self.plain(node, cx))
 
     def plain(self, node: Expr, cx: Context) -> str:
-        """The form of its own: a condition for what is a condition, a value for the rest."""
+        """Compiles an expression in its natural form: a condition to a Python bool, and anything else to a TLA+
+        value."""
         match node:
             case tla.Number(value=number):
                 return str(number)
@@ -202,18 +211,21 @@ class Expressions(Calls):
         return f"subset({a}, {b})" if op in ("subseteq", "supseteq") else f"(listed({a}) < listed({b}))"
 
     def require(self, node: tla.Builtin, cx: Context) -> None:
-        """TLC knows no + without Naturals, so neither do we: a module must mean the same to both."""
+        """Rejects an operator whose standard module is not extended. TLC rejects + without Naturals, and a module must
+        mean the same to both tools."""
         modules = DEFINED_IN.get(node.op)
         if modules is not None and not self.program.provides(cx.scope, modules):
             raise SpecError(node.at, f"the operator {node.op} is defined in {' or '.join(modules)}: extend that module")
 
     def arithmetic(self, node: tla.Builtin, cx: Context) -> str:
-        """One side is checked to be a number; Python refuses a number with anything else, but for strings times."""
+        """Compiles arithmetic or a comparison. It is enough to check that one operand is a number, because Python
+        rejects a number combined with another type. Multiplication checks both operands, because Python can multiply a
+        string by a number."""
         sign = ARITHMETIC.get(node.op) or COMPARISONS[node.op]
         a, b = [self.value(arg, cx) for arg in node.args]
         known = [self.facts.is_number(arg, cx) for arg in node.args]
         if node.op == "mul":
-            a, b = [side if is_one else f"number({side})" for side, is_one in zip((a, b), known, strict=True)]
+            a, b = [side if is_number else f"number({side})" for side, is_number in zip((a, b), known, strict=True)]
         elif not any(known):
             cheaper = SIMPLE.fullmatch(b) and (not SIMPLE.fullmatch(a) or b.count('"') < a.count('"'))  # Fewer fields.
             a, b = (self.checked(a), b) if not cheaper else (a, self.checked(b))
@@ -227,7 +239,7 @@ class Expressions(Calls):
         return f"range({first}, {last} + 1)"
 
     def contents(self, node: Expr, cx: Context) -> str:
-        """A set to look into."""
+        """Compiles a set that is only used for a membership test, without building the set where that is possible."""
         if isinstance(node, tla.Builtin) and node.op == "dots_2" and self.hoisted(node, cx) is None:
             self.require(node, cx)
             return self.span(node, cx)
@@ -248,7 +260,7 @@ class Expressions(Calls):
         return cx._replace(now=cx.next, next=None)
 
     def unchanged(self, node: Expr, now: Context, then: Context) -> str:
-        """Equality of tuples, because Python compares their parts by identity first."""
+        """Compiles UNCHANGED as a comparison of tuples, because Python compares their elements by identity first."""
         before, after = self.parts_of(node, now), self.parts_of(node, then)
         if len(before) == 1:
             return f"({before[0]} == {after[0]})"
@@ -323,7 +335,8 @@ class Expressions(Calls):
         raise AssertionError(binding)
 
     def same_states(self, defined: Lazy | LazyOperator, used: Context) -> bool:
-        """Whether a LET definition means here what it meant where it was made: here may be primed."""
+        """Whether a LET definition has the same value where it is used as where it was defined. The value can differ if
+        the use is primed."""
         return defined.level == CONSTANT or (defined.context.now is used.now and defined.level != ACTION)
 
     def deeper(self, node: Expr, context: Context, cx: Context) -> Context:
@@ -334,39 +347,41 @@ class Expressions(Calls):
     # -- LET
 
     def let(self, node: tla.Let, cx: Context) -> str:
-        made: list[tuple[str, str]] = []
+        assignments: list[tuple[str, str]] = []
         for definition in node.definitions:
             line, cx = self.defined(node, definition, cx)
-            made += [line] if line is not None else []
+            assignments += [line] if line is not None else []
         body = self.form(node.body, cx)(node.body, cx)
-        for py, expr in reversed(made):
+        for py, expr in reversed(assignments):
             body = f"(lambda {py}: {body})({expr})"
         return body
 
     def defined(self, node: tla.Let, definition: Definition, cx: Context) -> tuple[tuple[str, str] | None, Context]:
-        """`definition`, as far as its LET tells how it is used."""
+        """Calls `definition` with what the LET expression shows about how the definition is used."""
         return self.definition(definition, self.uses(node, definition), cx, surely(node.body, definition.name))
 
     def uses(self, node: tla.Let, definition: Definition) -> int:
-        others = [one for one in node.definitions if one is not definition]
+        others = [definition_in_let for definition_in_let in node.definitions if definition_in_let is not definition]
         own = names_used(definition.body, definition.name)
         count = names_used(node.body, definition.name)
-        for one in others:
-            used = names_used(one.body, definition.name)
-            count += used * 2 if one.params or one.bounds else used
+        for other in others:
+            used = names_used(other.body, definition.name)
+            count += used * 2 if other.params or other.bounds else used
         return count + own * 2
 
     def definition(
         self, one: Definition, uses: int, cx: Context, sure: bool = False
     ) -> tuple[tuple[str, str] | None, Context]:
-        """The Python local of a LET definition with its text, or none when it is put in place; the scope with it.
-        `sure`: it will be evaluated in any case.
+        """Compiles the LET definition `one`. Returns the name and the text of its Python local, or None if the
+        definition is inlined, and the context that binds it.
+
+        `sure` means that the definition is evaluated in any case, so that it need not be lazy.
         """
         if one.bounds:
             py = self.fresh(one.name)
             level = self.function_level(one, cx)
-            made = (py, f"later(lambda: {self.function(one, cx)})")
-            return made, cx.bind({one.name: Lazy(py, one.body, cx, False, level)})
+            assignment = (py, f"later(lambda: {self.function(one, cx)})")
+            return assignment, cx.bind({one.name: Lazy(py, one.body, cx, False, level)})
         hidden = frozenset([p.name for p in one.params])
         recursive = names_used(one.body, one.name) > 0
         level = self.facts.level(one.body, cx, hidden | {one.name})
@@ -441,7 +456,8 @@ class Expressions(Calls):
         return resumable(f"frozenset([{element}", clauses, f"{condition}])", "or_", self.program.namespace)
 
     def applied(self, function: str, arg: str) -> str:
-        """Function application, spelt out where both sides may be evaluated twice: calls are what costs most."""
+        """Compiles a function application. It is expanded inline if both operands may be evaluated twice, because
+        Python calls are the main cost."""
         if not SIMPLE.fullmatch(function):
             return f"apply({function}, {arg})"
         if arg.isdecimal() and int(arg):

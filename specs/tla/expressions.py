@@ -1,7 +1,6 @@
-"""From the grammar's nodes to expressions.
+"""This module converts the expression nodes of tree-sitter-tlaplus into the syntax tree of `syntax.py`.
 
-Knows: how each kind of expression is spelt in tree-sitter-tlaplus.  Does not know: modules, what names mean.
-Invariant: a node it does not know is refused with line and column; nothing is skipped silently but comments.
+Invariant: an unsupported node is rejected with its line and column. Only comments are skipped silently.
 """
 
 import re
@@ -33,7 +32,7 @@ def unescaped(found: re.Match[str]) -> str:
 
 
 class Reader:
-    """Reads expressions of one file."""
+    """A reader converts the expressions of one file. The method `read_x` handles the grammar's nodes of type x."""
 
     def __init__(self, file: str) -> None:
         self.file = file
@@ -55,13 +54,15 @@ class Reader:
         return [child for child in node.named_children if child.type not in PUNCTUATION]
 
     def part(self, node: tree_sitter.Node, name: str) -> tree_sitter.Node:
-        found = node.child_by_field_name(name)
-        if found is None:
+        child = node.child_by_field_name(name)
+        if child is None:
             raise SpecError(self.at(node), f"{node.type.replace('_', ' ')} without its {name} is not supported")
-        return found
+        return child
 
     def parts(self, node: tree_sitter.Node, name: str) -> list[tree_sitter.Node]:
-        return [one for one in node.children_by_field_name(name) if one.is_named and one.type not in PUNCTUATION]
+        return [
+            child for child in node.children_by_field_name(name) if child.is_named and child.type not in PUNCTUATION
+        ]
 
     # -- expressions
 
@@ -110,7 +111,7 @@ class Reader:
         return tla.Name(at=self.at(node), name=self.text(node))
 
     def read_bound_op(self, node: tree_sitter.Node) -> Expr:
-        args = tuple([self.argument(one) for one in self.parts(node, "parameter")])
+        args = tuple([self.argument(child) for child in self.parts(node, "parameter")])
         return tla.Name(at=self.at(node), name=self.text(self.part(node, "name")), args=args)
 
     def read_prefixed_op(self, node: tree_sitter.Node) -> Expr:
@@ -151,7 +152,8 @@ class Reader:
         return self.applied(node, symbol, args)
 
     def refuse_mixture(self, node: tree_sitter.Node, symbol: str) -> None:
-        """What the grammar takes and TLA+ does not: operators of one precedence, without parentheses between them."""
+        """Rejects operators of equal precedence without parentheses between them, which the grammar accepts and TLA+
+        does not."""
         for side in ("lhs", "rhs"):
             inner = self.part(node, side)
             if not self.is_infix(inner):
@@ -190,7 +192,7 @@ class Reader:
         arms: list[tuple[Expr, Expr]] = []
         other: Expr | None = None
         for arm in self.children(node):
-            inner = self.exprs([one for one in self.children(arm) if one.type != "OTHER"])
+            inner = self.exprs([child for child in self.children(arm) if child.type != "OTHER"])
             if arm.type == "other_arm":
                 other = inner[0]
             else:
@@ -205,11 +207,11 @@ class Reader:
 
     def patterns(self, intros: list[tree_sitter.Node]) -> tuple[tuple[tuple[str, ...], ...], bool]:
         if intros and intros[0].type == "tuple_of_identifiers":
-            return tuple([tuple([self.text(name) for name in self.children(one)]) for one in intros]), True
-        return tuple([(self.text(one),) for one in intros]), False
+            return tuple([tuple([self.text(name) for name in self.children(intro)]) for intro in intros]), True
+        return tuple([(self.text(intro),) for intro in intros]), False
 
     def bounds(self, node: tree_sitter.Node, name: str) -> tuple[Bound, ...]:
-        return tuple([self.bound(one) for one in self.parts(node, name)])
+        return tuple([self.bound(child) for child in self.parts(node, name)])
 
     def read_bounded_quantification(self, node: tree_sitter.Node) -> Expr:
         every = self.part(node, "quantifier").type == "forall"
@@ -236,7 +238,7 @@ class Reader:
 
     def read_function_literal(self, node: tree_sitter.Node) -> Expr:
         *bounds, body = self.children(node)
-        ranges = tuple([self.bound(one) for one in bounds])
+        ranges = tuple([self.bound(child) for child in bounds])
         return tla.FunctionLiteral(at=self.at(node), bounds=ranges, body=self.expr(body))
 
     def read_set_of_functions(self, node: tree_sitter.Node) -> Expr:
@@ -268,9 +270,9 @@ class Reader:
         return tla.Field(at=self.at(node), record=self.expr(inner), name=self.text(name))
 
     def read_except(self, node: tree_sitter.Node) -> Expr:
-        updates = [one for one in self.children(node) if one.type == "except_update"]
+        updates = [child for child in self.children(node) if child.type == "except_update"]
         function = self.expr(self.part(node, "expr_to_update"))
-        return tla.Except(at=self.at(node), function=function, updates=tuple([self.update(one) for one in updates]))
+        return tla.Except(at=self.at(node), function=function, updates=tuple([self.update(child) for child in updates]))
 
     def update(self, node: tree_sitter.Node) -> Update:
         path: list[Expr] = []
@@ -300,12 +302,12 @@ class Reader:
     def definition(self, node: tree_sitter.Node, local: bool = False) -> Definition:
         name = self.part(node, "name")
         symbol = name.type in ("infix_op_symbol", "prefix_op_symbol", "postfix_op_symbol")
-        bounds = [self.bound(one) for one in self.children(node) if one.type == "quantifier_bound"]
+        bounds = [self.bound(child) for child in self.children(node) if child.type == "quantifier_bound"]
         return Definition(
             name=name.named_children[0].type if symbol else self.text(name),
             at=self.at(node),
             body=self.expr(self.part(node, "definition")),
-            params=tuple([self.param(one) for one in self.parts(node, "parameter")]),
+            params=tuple([self.param(child) for child in self.parts(node, "parameter")]),
             bounds=tuple(bounds) if node.type == "function_definition" else (),
             local=local,
         )

@@ -1,8 +1,8 @@
-"""What can be said of an expression without evaluating it.
+"""This module analyses expressions without evaluating them.
 
-Knows: levels (constant, state, action), which expressions are conditions, which names are used.
-Does not know: values, Python.
-Invariant: what it says is true of every evaluation; where it cannot tell, it says the weaker thing.
+It finds the level of an expression (constant, state or action), whether it is a condition, and which names it uses.
+
+Invariant: each result holds for every evaluation. Where the analysis cannot decide, it returns the conservative result.
 """
 
 from functools import cache
@@ -65,7 +65,7 @@ def surely(node: Expr, name: str) -> bool:
         case tla.Except(function=function):
             return surely(function, name)
         case tla.Let(definitions=definitions, body=body):
-            return all(one.name != name for one in definitions) and surely(body, name)
+            return all(definition.name != name for definition in definitions) and surely(body, name)
         case tla.Lambda() | tla.Operator() | tla.Temporal():
             return False
     return any(surely(part.expr, name) for part in parts(node))
@@ -75,29 +75,34 @@ def is_range(node: tla.SetMap) -> bool:
     """{f[i] : i \\in DOMAIN f}"""
     if len(node.bounds) != 1 or len(node.bounds[0].patterns) != 1 or not isinstance(node.body, tla.Apply):
         return False
-    bound, function, place = node.bounds[0], node.body.function, node.body.arg
+    bound, function, index = node.bounds[0], node.body.function, node.body.arg
     if bound.tupled or not isinstance(bound.set, tla.Builtin) or bound.set.op != "domain":
         return False
     whole = bound.set.args[0]
-    plain = [one for one in (function, place, whole) if isinstance(one, tla.Name) and not one.args and not one.path]
-    names = [one.name for one in plain]
+    plain = [
+        part for part in (function, index, whole) if isinstance(part, tla.Name) and not part.args and not part.path
+    ]
+    names = [part.name for part in plain]
     return len(names) == 3 and names[0] == names[2] and names[1] == bound.patterns[0][0] != names[0]
 
 
 class Facts:
-    """Answers about expressions of one specification, remembered per operator."""
+    """This class analyses the expressions of one specification, and caches the results for each operator."""
 
     def __init__(self, modules: Modules) -> None:
         self.modules = modules
         self.levels: dict[Operator, int] = {}
         self.shapes: dict[Operator, bool | None] = {}
+        """Whether each operator is a condition. The entry is None while the operator is being analysed."""
         self.by_name: dict[Operator, frozenset[str]] = {}
+        """The parameters that each operator primes. Their arguments must be passed by name, not by value."""
         self.primes = cache(self.is_primed)
 
     # -- levels
 
     def level(self, node: Expr, cx: Context, bound: frozenset[str] = frozenset()) -> int:
-        """How many states the value depends on.  `bound`: names that inner scopes hide."""
+        """Returns the level of an expression: the number of states on which its value depends. `bound` holds the names
+        that inner scopes hide."""
         if isinstance(node, tla.Name):
             return self.name_level(node, cx, bound)
         if isinstance(node, tla.Builtin) and node.op in ("prime", "unchanged"):
@@ -178,7 +183,8 @@ class Facts:
     # -- conditions: expressions whose Python form is a Python bool
 
     def condition(self, node: Expr, cx: Context, bound: frozenset[str] = frozenset()) -> bool | None:
-        """None: it depends on the operator that is being analysed."""
+        """Whether the expression is a condition, which compiles to a Python bool. Returns None if that depends on the
+        recursive operator that is being analysed."""
         match node:
             case tla.Junction() | tla.Quantified() | tla.Truth():
                 return True

@@ -1,7 +1,6 @@
-"""The operators of the community modules Json and IOUtils that the trace modules use.
+"""This module implements the operators of the community modules Json and IOUtils that the trace modules use.
 
-Knows: lines of JSON, the environment.  Does not know: what a trace is.
-Invariant: values are what TLC's own modules make of the same file: arrays are sequences, objects are records.
+Invariant: a file yields the same values as with TLC's own modules: arrays are sequences, and objects are records.
 """
 
 import json
@@ -19,16 +18,16 @@ def lines_of(name: Value) -> Value:
     """ndJsonDeserialize: a sequence with one value for each line of the file."""
     if name.__class__ is not str:
         raise EvalError(f"{show(name)} is no file name")
-    found: list[Value] = []
+    entries: list[Value] = []
     try:
         with Path(name).open(encoding="utf-8") as file:
             for number, line in enumerate(file, 1):
                 if number > LINES_MAX:
                     raise EvalError(f"{name} has more than {LINES_MAX} lines")
-                found.append(plain(json.loads(line)))
+                entries.append(plain(json.loads(line)))
     except (OSError, ValueError) as error:
-        raise EvalError(f"{name}: line {len(found) + 1}: {error}") from error
-    return tuple(found)
+        raise EvalError(f"{name}: line {len(entries) + 1}: {error}") from error
+    return tuple(entries)
 
 
 ENVIRONMENT: Final[Value] = from_python(dict(os.environ))

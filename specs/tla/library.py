@@ -1,8 +1,9 @@
-"""The standard modules, and the operators that the language itself has, as Python functions.
+"""This module implements the standard modules of TLA+, and the operators of the language itself, as Python functions.
 
-Knows: Naturals, Integers, Sequences, FiniteSets, Bags and the part of TLC that has a meaning on one state; of the
-community's modules what our modules use.  Does not know: syntax, states.
-Invariant: an argument outside an operator's meaning is an EvalError, never a wrong value.
+It covers Naturals, Integers, Sequences, FiniteSets, Bags, the operators of TLC that have a meaning on one state, and
+those operators of the community modules that our specifications use.
+
+Invariant: an argument for which an operator is undefined raises EvalError, and never yields a wrong value.
 """
 
 import itertools
@@ -146,15 +147,15 @@ def choose(s: Value, test: Callable[[Value], object]) -> Value:
 
 
 def permutations(s: Value) -> Value:
-    places = list(ordered(listed(s)))
-    return frozenset([function(dict(zip(places, p, strict=True))) for p in itertools.permutations(places)])
+    elements = list(ordered(listed(s)))
+    return frozenset([function(dict(zip(elements, p, strict=True))) for p in itertools.permutations(elements)])
 
 
 # -- functions and bags
 
 
 def merged(f: Value, g: Value) -> Value:
-    """f @@ g: where both have a value, that of f."""
+    """f @@ g: where both functions have a value, the value of f is taken."""
     return function({**dict(items_of(g)), **dict(items_of(f))})
 
 
@@ -250,7 +251,7 @@ def smallest(s: Value) -> int:
 
 
 def numbers(s: Value, wanted: str) -> Collection[int]:
-    """The set, which must be of numbers and have one at least."""
+    """Returns the set after checking that it is not empty and contains only integers."""
     elements: Collection[int] = as_set(s)
     for element in elements:
         if element.__class__ is not int:
@@ -261,7 +262,8 @@ def numbers(s: Value, wanted: str) -> Collection[int]:
 
 
 class Entry:
-    """An operator of a standard module: its Python function, or its value when it takes nothing."""
+    """An entry describes an operator of a standard module. `value` is its Python function, or its value if it has no
+    parameters."""
 
     __slots__ = ("arity", "value")
 
@@ -343,5 +345,5 @@ LANGUAGE: Final = {"BOOLEAN": Entry(BOOLEAN, 0), "STRING": Entry(STRING, 0)}
 
 
 def module_of(name: str) -> str | None:
-    """The module that defines an operator, for the error message that asks for it."""
+    """Returns the module that defines an operator, so that an error message can suggest extending it."""
     return next((module for module, entries in MODULES.items() if name in entries), None)

@@ -1,7 +1,8 @@
-"""From the text of a module to its tree.
+"""This module parses the text of a TLA+ module into a syntax tree, with the grammar of tree-sitter-tlaplus.
 
-Knows: the grammar of tree-sitter-tlaplus.  Does not know: what names mean, which modules exist.
-Invariant: text that the grammar could not make sense of never becomes a tree; the error says where.
+Names are not resolved here, and other modules are not loaded; `scope.py` does both.
+
+Invariant: text with a syntax error never becomes a tree, and the error gives the position.
 """
 
 import re
@@ -48,6 +49,7 @@ def parse(text: str, file: str = "<text>") -> Module:
 
 
 def refuse_errors(node: tree_sitter.Node, file: str) -> None:
+    """Raises SpecError at the first syntax error in the tree, if there is one."""
     if not node.has_error:
         return
     if node.is_missing:
@@ -61,7 +63,8 @@ def refuse_errors(node: tree_sitter.Node, file: str) -> None:
 
 
 def after_units(node: tree_sitter.Node) -> tree_sitter.Node:
-    """Where the trouble begins, when the whole module is one error: behind the last unit that was understood."""
+    """Returns the node after the last unit that was parsed. This locates a syntax error for which tree-sitter has
+    marked the whole module as one error."""
     units = [i for i, child in enumerate(node.children) if child.type in UNITS or child.type == "single_line"]
     return node.children[units[-1] + 1] if units and units[-1] + 1 < len(node.children) else node
 
@@ -73,7 +76,7 @@ def place(node: tree_sitter.Node, file: str) -> Place:
 
 
 class ModuleReader(Reader):
-    """The units of one module, gathered by kind."""
+    """A reader collects the units (declarations, definitions, instances and assumptions) of one module by kind."""
 
     def __init__(self, file: str, lines: tuple[str, ...]) -> None:
         super().__init__(file)
@@ -106,7 +109,7 @@ class ModuleReader(Reader):
             case "extends":
                 self.extends += [(self.text(name), self.at(name)) for name in self.children(node)]
             case "constant_declaration":
-                self.constants += [self.param(one) for one in self.children(node)]
+                self.constants += [self.param(declaration) for declaration in self.children(node)]
             case "variable_declaration":
                 self.variables += [(self.text(name), self.at(name)) for name in self.children(node)]
             case "operator_definition" | "function_definition":
@@ -136,7 +139,7 @@ class ModuleReader(Reader):
 
     def instance(self, node: tree_sitter.Node, name: str | None, local: bool) -> Instance:
         module, *rest = self.children(node)
-        pairs = [self.children(one) for one in rest]
+        pairs = [self.children(substitution) for substitution in rest]
         return Instance(
             name=name,
             module=self.text(module),

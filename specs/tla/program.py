@@ -1,7 +1,8 @@
-"""A specification as Python functions: one per operator, made when it is first called.
+"""This module compiles a specification into Python functions, one for each operator, when the operator is first needed.
 
-Knows: the namespace that compiled text lives in, coverage marks.  Does not know: the form of expressions.
-Invariant: an operator is compiled once; a constant is evaluated once.
+It owns the namespace in which the compiled code runs, and the coverage counters.
+
+Invariant: an operator is compiled once, and a constant is evaluated once.
 """
 
 from collections.abc import Callable
@@ -19,7 +20,7 @@ from odradek.specs.tla.syntax import Expr, Place
 from odradek.specs.tla.values import EvalError, Value, boolean
 
 REMEMBERED_MAX: Final = 2048
-"""Results that one recursive operator remembers."""
+"""The number of results that are cached for one recursive operator."""
 
 NESTING_MAX: Final = 16
 """Python allows 20 loops inside one another."""
@@ -32,7 +33,7 @@ NEXT = Whole("t")
 
 
 class Mark(NamedTuple):
-    """A place whose passing is counted: an action, or a disjunct of one."""
+    """A mark is a coverage point: an action, or a disjunct of an action."""
 
     label: str
     at: Place
@@ -49,7 +50,7 @@ def loops(node: Expr) -> bool:
 
 
 class Program:
-    """The compiled form of what `modules` resolved."""
+    """A program is the compiled form of the specification that `modules` has loaded."""
 
     def __init__(self, modules: Modules) -> None:
         self.modules = modules
@@ -60,9 +61,11 @@ class Program:
         self.functions: dict[Operator, str] = {}
         self.constants: dict[Operator, str] = {}
         self.hits: list[int] = []
+        """How often each entry of `marks` was passed."""
         self.namespace["hit"] = self.hits
         self.marks: list[Mark] = []
         self.marked: dict[object, int] = {}
+        """The index into `marks` for each marked operator or expression."""
         self.texts: list[str] = []
 
     # -- constants
@@ -100,7 +103,8 @@ class Program:
     # -- operators
 
     def function(self, operator: Operator) -> str:
-        """The Python function of an operator: of two states and its arguments."""
+        """Compiles an operator and returns the name of its Python function, which takes the current state, the next
+        state and the operator's arguments."""
         if operator not in self.functions:
             definition = operator.definition
             py = self.expressions.fresh("".join([c if c.isalnum() else "_" for c in operator.label]))
@@ -120,8 +124,8 @@ class Program:
         return self.functions[operator]
 
     def remember(self, py: str, names: list[str], definition: tla.Definition) -> None:
-        """Lets a function of values alone remember: a recursive one what it found for equal arguments, one that goes
-        through its arguments what it found last, for the same ones."""
+        """Adds a cache to an operator that depends only on its arguments. A recursive operator caches its results for
+        equal arguments. An operator with a loop caches its last result, for identical arguments."""
         if names_used(definition.body, definition.name):
             self.namespace[py] = lru_cache(REMEMBERED_MAX)(self.namespace[py])
         elif loops(definition.body):
@@ -129,18 +133,18 @@ class Program:
             self.namespace[f"{py}_last"] = [object()] * (len(names) + 1)
             args = ", ".join(names)
             same = " and ".join([f"last[{i}] is {name}" for i, name in enumerate(names)])
-            found = f" last[:] = ({args}, {py}_worked_out(None, None, {args}))"
+            recompute = f" last[:] = ({args}, {py}_worked_out(None, None, {args}))"
             head = [f"def {py}(s, t, {args}):", f" last = {py}_last", f" if {same}: return last[-1]"]
-            self.run([*head, found, " return last[-1]"])
+            self.run([*head, recompute, " return last[-1]"])
 
     def body(self, node: Expr, cx: Context, condition: bool, indent: int) -> list[str]:
-        """Statements for what may be statements: LET and IF at the outside."""
+        """Compiles the body of an operator to lines of Python. An outermost LET or IF becomes statements."""
         pad = " " * indent
         if isinstance(node, tla.Let):
             lines: list[str] = []
             for definition in node.definitions:
-                made, cx = self.expressions.defined(node, definition, cx)
-                lines += [f"{pad}{made[0]} = {made[1]}"] if made is not None else []
+                assignment, cx = self.expressions.defined(node, definition, cx)
+                lines += [f"{pad}{assignment[0]} = {assignment[1]}"] if assignment is not None else []
             return lines + self.body(node.body, cx, condition, indent)
         if isinstance(node, tla.If):
             return [
@@ -175,19 +179,19 @@ class Program:
         exec(compile(text, f"<specification {len(self.texts)}>", "exec"), self.namespace)
 
     def callable(self, operator: Operator) -> Callable[..., Any]:
-        made: Callable[..., Any] = self.namespace[self.function(operator)]
-        return made
+        compiled: Callable[..., Any] = self.namespace[self.function(operator)]
+        return compiled
 
     def expression(self, node: Expr, cx: Context, names: tuple[str, ...]) -> Callable[..., Value]:
         """An expression as a function of two states and the locals of its context."""
         text = self.expressions.value(node, cx)
-        made: Callable[..., Value] = eval(f"lambda {', '.join(['s', 't', *names])}: {text}", self.namespace)
-        return made
+        compiled: Callable[..., Value] = eval(f"lambda {', '.join(['s', 't', *names])}: {text}", self.namespace)
+        return compiled
 
     def value_of(self, operator: Operator, *args: Any) -> Value:
         """The operator's value as a TLA+ one, whatever form its function returns."""
-        found = self.callable(operator)(*args)
-        return boolean(found) if found.__class__ is bool else found
+        result = self.callable(operator)(*args)
+        return boolean(result) if result.__class__ is bool else result
 
     # -- what a module may use
 
@@ -196,7 +200,9 @@ class Program:
         return self.extends(scope.module, frozenset(modules))
 
     def extends(self, module: tla.Module, wanted: frozenset[str]) -> bool:
-        named = [name for name, _ in module.extends] + [one.module for one in module.instances if one.name is None]
+        named = [name for name, _ in module.extends] + [
+            instance.module for instance in module.instances if instance.name is None
+        ]
         if any(name in wanted for name in named):
             return True
         others = [self.modules.parsed[name] for name in named if name in self.modules.parsed]

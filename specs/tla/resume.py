@@ -1,10 +1,11 @@
-"""Resumes a loop over a sequence that has grown since the loop last ran.
+"""This module lets a compiled loop over a sequence resume where it ended, if the sequence has only grown since the loop
+last ran.
 
-Knows: the Python text of loops, and their last results.  Does not know: TLA+ syntax, states.
-Invariant: a result is used again only if the old sequence is a prefix of the new one, and everything else that the loop
-reads is the same object.  So the value is that of the whole loop.
+Invariants read a whole log after each step, and logs mostly grow at their ends. So the result of a loop is cached, and
+is combined with the result for the new elements.
 
-Logs mostly grow at their ends, and invariants read all of a log after each step.
+Invariant: a cached result is used only if the old sequence is a prefix of the new one, and every other input of the
+loop is the same object as before. The value is therefore that of the whole loop.
 """
 
 import ast
@@ -16,10 +17,10 @@ from typing import Final
 from odradek.specs.tla.values import Value
 
 LENGTH_MIN: Final = 6
-"""A shorter sequence is read again in less time than a look-up takes."""
+"""The shortest sequence for which results are cached. A shorter one is read again in less time than a look-up takes."""
 
 RESULTS_MAX: Final = 1024
-"""How many results are kept; then all are forgotten."""
+"""The number of cached results at which the cache is cleared."""
 
 OVER_SEQUENCE: Final = re.compile(
     r"(for \w+(?:, \w+|, \(\w+, \w+\))? in (?:values_of|items_of|elements_of|neighbours))\((.*)\)"
@@ -33,7 +34,8 @@ RESULTS: Final[dict[tuple[int, ...], tuple[Value, Value, object, object]]] = {}
 def resumed(
     q: Value, inputs: tuple[Value, ...], loop: Callable[[Value, int], Value], join: Callable[[Value, Value], Value]
 ) -> Value:
-    """`loop(q, 0)`.  `join` makes it from the result for the first n elements and `loop(q, n)`."""
+    """Returns the value of `loop(q, 0)`. If the result for the first n elements is cached, `join` combines it with
+    `loop(q, n)`."""
     if type(q) is not tuple or len(q) < LENGTH_MIN:
         return loop(q, 0)
     code = loop.__code__
@@ -60,13 +62,14 @@ def resumable(head: str, clauses: list[str], tail: str, join: str, constants: Co
         loop = f"lambda whole, skip: {head} {over[1]}(whole, skip){tail}"
         inputs = _inputs(loop, constants)
         if inputs is not None:
-            return f"resumed({over[2]}, ({''.join([f'{one}, ' for one in inputs])}), {loop}, {join})"
+            return f"resumed({over[2]}, ({''.join([f'{name}, ' for name in inputs])}), {loop}, {join})"
     return f"{head} {' '.join(clauses)}{tail}"
 
 
 def _inputs(loop: str, constants: Container[str]) -> list[str] | None:
-    """The variables and the outer locals that a loop reads.  None if it counts branches, or reads what is another
-    object each time: a whole state, or a closure.  No two locals of compiled text share a name."""
+    """Returns the state variables and outer locals that a loop reads. Returns None if the loop cannot be cached: if it
+    counts coverage, or reads a whole state or a closure, which is a new object each time. This relies on the unique
+    names of all locals in compiled code."""
     read: set[str] = set()
     bound: set[str] = set()
     unsteady = {"s", "t"}

@@ -1,6 +1,9 @@
-"""What compiled specifications call, beside the operators of the library.
+"""This module holds the run-time support that compiled specifications call, apart from the operators of the standard
+modules.
 
-Knows: laziness, recursion, the errors that Python raises where TLA+ has no value.  Does not know: syntax, states.
+It provides lazy values and recursion, and translates the errors that Python raises where a TLA+ expression has no
+value.
+
 Invariant: a lazy value is evaluated at most once, and only if it is used.
 """
 
@@ -15,7 +18,7 @@ T = TypeVar("T")
 
 
 class later(Generic[T]):
-    """A value that is worked out when it is first called for."""
+    """A lazy value is computed on the first call, and cached for later calls."""
 
     __slots__ = ("made", "make")
 
@@ -43,9 +46,10 @@ def recursive(define: Callable[[Any], Callable[..., Any]]) -> Callable[..., Any]
 
 
 def defined(places: list[Value], body: Callable[[Unfinished, Value], Value]) -> Value:
-    """The function f[x \\in places] == body, which may ask f for other places."""
+    """Returns the value of a recursive function definition. `places` is its domain, and `body` may apply the function
+    to other elements of the domain."""
     growing = Unfinished(places, body)
-    return function({place: growing.at(place) for place in places})
+    return function({argument: growing.at(argument) for argument in places})
 
 
 def no_arm(where: str) -> NoReturn:
@@ -57,23 +61,23 @@ def incomplete(names: str) -> NoReturn:
 
 
 def described(error: Exception, what: str) -> EvalError:
-    """The Python error in the words of the specification."""
+    """Translates a Python error into an EvalError in the terms of the specification."""
     match error:
         case KeyError(args=(missing, *_)):
-            said = f"{values.show(missing)} is not in the domain of the function or record it is asked of"
+            message = f"{values.show(missing)} is not in the domain of the function or record it is asked of"
         case RecursionError():
-            said = "the recursion is too deep"
+            message = "the recursion is too deep"
         case _:
-            said = f"an operator was given values it has no meaning for ({error})"
-    made = EvalError(said)
-    made.add_note(f"while evaluating {what}")
-    return made
+            message = f"an operator was given values it has no meaning for ({error})"
+    eval_error = EvalError(message)
+    eval_error.add_note(f"while evaluating {what}")
+    return eval_error
 
 
 def names() -> dict[str, Any]:
-    """The namespace that compiled text runs in, before anything of a specification is in it."""
-    found: dict[str, Any] = {"later": later, "recursive": recursive, "defined": defined}
-    found |= {"no_arm": no_arm, "incomplete": incomplete, "EvalError": EvalError}
+    """Returns the initial namespace of compiled code, to which the definitions of a specification are added."""
+    namespace: dict[str, Any] = {"later": later, "recursive": recursive, "defined": defined}
+    namespace |= {"no_arm": no_arm, "incomplete": incomplete, "EvalError": EvalError}
     for module, wanted in (
         (values, ("values_of", "TRUE", "FALSE", "UNSET", "Fn", "apply", "changed", "domain", "function", "places")),
         (sets, ("Functions", "Product", "Records", "Subsets", "as_set", "big_union", "difference", "intersection")),
@@ -84,5 +88,5 @@ def names() -> dict[str, Any]:
         (library, ("elements_of", "neighbours")),
         (library, ("choose", "joined", "number", "power", "quotient", "remainder", "truth", "largest", "smallest")),
     ):
-        found |= {name: getattr(module, name) for name in wanted}
-    return found
+        namespace |= {name: getattr(module, name) for name in wanted}
+    return namespace

@@ -1,7 +1,8 @@
-"""What each name of a specification refers to.
+"""This module loads TLA+ modules and resolves their names.
 
-Knows: EXTENDS, INSTANCE, LOCAL, constants and the values they were given.  Does not know: how anything is evaluated.
-Invariant: a name has one meaning in a module; a name without a meaning is refused where it stands.
+It implements EXTENDS, INSTANCE and LOCAL, and binds constants to the values of the configuration. It evaluates nothing.
+
+Invariant: a name has one meaning in a module, and an undefined name is rejected with its position.
 """
 
 from collections.abc import Mapping
@@ -26,17 +27,20 @@ class Constant:
 
 @frozen(eq=False)
 class Variable:
+    """A state variable has its name, and its index in the tuple that represents a state."""
+
     name: str
     index: int
 
 
 @frozen(eq=False)
 class Operator:
-    """A definition, in the module it was written in.  `label` is its name as a reader would write it."""
+    """An operator is a definition together with the scope of the module in which it was written."""
 
     home: "Scope"
     definition: Definition
     label: str
+    """The name for messages, with the prefix of its instance, as in `Inst!Op`."""
 
     @property
     def params(self) -> tuple[Param, ...]:
@@ -53,7 +57,7 @@ class Standard:
 
 @frozen(eq=False)
 class Substituted:
-    """A constant or variable of an instance: an expression of the module that made the instance."""
+    """A constant or variable of an instance stands for an expression of the instantiating module."""
 
     home: "Scope"
     expr: Expr
@@ -61,7 +65,7 @@ class Substituted:
 
 @define(eq=False)
 class Inner:
-    """A named instance, loaded when it is first asked for."""
+    """A named instance is loaded when it is first used."""
 
     home: "Scope"
     instance: Instance
@@ -73,7 +77,7 @@ Entity: TypeAlias = Constant | Variable | Operator | Standard | Substituted | In
 
 @define(eq=False)
 class Scope:
-    """The names of one module, or of one instance of it."""
+    """A scope holds the names of one module, or of one instance of a module."""
 
     name: str
     prefix: str
@@ -92,21 +96,21 @@ class Override:
 
 @define(eq=False)
 class Family:
-    """Modules that are loaded together: the root with all it extends, or an instance with all that extends.
-
-    `given` is what stands for the constants and variables of an instance; None for the root.
-    """
+    """A family is a set of modules that are loaded together: the root module or an instance, with all modules that it
+    extends."""
 
     prefix: str
     given: dict[str, Entity] | None = None
+    """What stands for each constant and variable of an instance. It is None for the root module."""
     scopes: dict[str, Scope] = field(factory=dict)
 
 
 class Modules:
-    """Loads a root module and all it needs, and resolves names.
+    """This class loads a root module and all modules that it needs, and resolves names.
 
-    `constants` gives every constant of the root a value, or an `Override`.  It may also replace a definition without
-    parameters, as TLC allows.  Directories are searched in order, the root's own first.
+    `constants` gives every constant of the root module a value or an `Override`. As in TLC, it may also replace a
+    definition that has no parameters. Directories are searched in order, beginning with the directory of the root
+    module.
     """
 
     def __init__(
@@ -234,11 +238,11 @@ class Modules:
 
     def parameters(self, module: Module) -> list[tuple[str, Place]]:
         """Constants and variables of a module, those of the modules it extends included."""
-        found: list[tuple[str, Place]] = []
+        inherited: list[tuple[str, Place]] = []
         for name, at in module.extends:
             if self.standard(name) is None:
-                found += self.parameters(self.find(name, at))
-        return [*found, *[(param.name, module.at) for param in module.constants], *module.variables]
+                inherited += self.parameters(self.find(name, at))
+        return [*inherited, *[(param.name, module.at) for param in module.constants], *module.variables]
 
     def inside(self, inner: Inner) -> Scope:
         if inner.scope is None:
@@ -249,7 +253,8 @@ class Modules:
     # -- names
 
     def override(self) -> None:
-        """Definitions that the configuration replaces, by a value or another definition, wherever they are seen."""
+        """Replaces the definitions that the configuration overrides with a value or another definition, in every scope
+        of the root's family that sees them."""
         for name, value in self.constants.items():
             known = self.root.names.get(name)
             if known is None:
@@ -264,18 +269,19 @@ class Modules:
                     scope.names[name] = entity
 
     def resolve(self, scope: Scope, path: tuple[str, ...], name: str, at: Place) -> tuple[Scope, Entity]:
-        """What a name means in a module, and the scope it was found in.  Raises SpecError where it means nothing."""
+        """Returns the scope in which a name was found, and the entity that it refers to. Raises SpecError if the name
+        is undefined."""
         for step in path:
             inner = scope.names.get(step)
             if isinstance(inner, Inner):
                 scope = self.inside(inner)
             else:
                 raise SpecError(at, f"{step}! is not an instance of a module")
-        found = scope.names.get(name)
-        if found is None and name in library.LANGUAGE:
-            found = Standard(name, library.LANGUAGE[name])
-        if found is None:
+        entity = scope.names.get(name)
+        if entity is None and name in library.LANGUAGE:
+            entity = Standard(name, library.LANGUAGE[name])
+        if entity is None:
             module = library.module_of(name)
             hint = f"; the module {module} defines it: extend that" if module else ""
             raise SpecError(at, f"unknown: {name}{hint}")
-        return scope, found
+        return scope, entity

@@ -1,7 +1,9 @@
-"""Sets that are described rather than listed: SUBSET S, [S -> T], Nat.  They list themselves only when they must.
+"""This module implements the set operations, and the lazy sets that are defined by a rule, such as SUBSET S, [S -> T]
+and Nat.
 
-Knows: membership and, where the set is finite, its elements in a fixed order.  Does not know: syntax, states.
-Invariant: such a set equals, and hashes as, the frozenset of its elements.
+A lazy set enumerates its elements only when that is necessary. A finite set is enumerated in a fixed order.
+
+Invariant: a finite lazy set is equal to the frozenset of its elements, and has the same hash.
 """
 
 import itertools
@@ -12,7 +14,8 @@ from odradek.specs.tla.values import FALSE, TRUE, EvalError, Fn, Value, domain, 
 
 
 class Described:
-    """A set known by what is in it.  Subclasses say `__contains__` and, when finite, `__iter__`."""
+    """This is the base class of lazy sets. A subclass implements `__contains__`, and also `__iter__` if the set is
+    finite."""
 
     __slots__ = ("listed",)
 
@@ -49,7 +52,7 @@ class Described:
 
 
 class Infinite(Described):
-    """Nat, Int, STRING, Seq(S): membership alone."""
+    """An infinite set (Nat, Int, STRING or Seq(S)) supports only membership tests."""
 
     __slots__ = ("name", "test")
 
@@ -112,9 +115,9 @@ class Functions(Described):
         return all(x in self.range for x in (value.values() if value.__class__ is Fn else value))
 
     def __iter__(self) -> Iterator[Value]:
-        places = ordered(self.base)
-        choices = itertools.product(ordered(self.range), repeat=len(places))
-        return (function(dict(zip(places, chosen, strict=True))) for chosen in choices)
+        arguments = ordered(self.base)
+        choices = itertools.product(ordered(self.range), repeat=len(arguments))
+        return (function(dict(zip(arguments, chosen, strict=True))) for chosen in choices)
 
 
 class Records(Described):
@@ -199,7 +202,7 @@ def listed(value: Value) -> frozenset[Value]:
 
 ORDERED: Final[dict[frozenset[Value], tuple[Value, ...]]] = {}
 ORDERED_MAX: Final = 50_000
-"""How many sets remember their order; then all are forgotten."""
+"""The number of sets with a cached order at which the cache is cleared."""
 
 
 def ordered(value: Value) -> Collection[Value]:
@@ -252,4 +255,4 @@ def subset(a: Value, b: Value) -> bool:
 
 
 def big_union(sets: Value) -> frozenset[Value]:
-    return frozenset([x for one in as_set(sets) for x in as_set(one)])
+    return frozenset([x for member in as_set(sets) for x in as_set(member)])

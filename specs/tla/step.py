@@ -1,11 +1,14 @@
-"""From an action to a Python generator of next states; from an initial predicate, of first states.
+"""This module compiles an action into a Python generator of next states, and an initial predicate into a generator of
+initial states.
 
-Knows: which conjuncts give a variable its value and which only test, in the order they are written, as TLC has it.
-Does not know: the Python form of expressions, what is done with the states.
-Invariant: a state is yielded only with every variable given, and once for each way the action allows it.
+As in TLC, conjuncts are evaluated in the order in which they are written. A conjunct `x' = e` assigns x' if x' has no
+value yet, and otherwise only tests it.
 
-The generator is one function: operators are put in place, so it is known while compiling which variables have a value
-at each point, and a variable's next value is a Python local.
+Each generator is a single function, into which all operators are inlined. The compiler therefore knows which variables
+have a value at each point, and the next value of a variable is a Python local. A disjunction repeats the code of the
+conjuncts that follow it in each of its branches, which is why the size of an action is bounded.
+
+Invariant: a state is yielded only when every variable has a value, and once for each way in which the action allows it.
 """
 
 from collections.abc import Callable, Sequence
@@ -19,7 +22,8 @@ from odradek.specs.tla.scope import Operator, Substituted, Variable
 from odradek.specs.tla.syntax import Definition, Expr, SpecError
 
 Rest: TypeAlias = Callable[[Context, int], list[str]]
-"""What follows: the lines at an indentation, in the context where this much is known."""
+"""A continuation that compiles the rest of the action. It takes the context with the variables that are assigned so
+far, and an indentation, and returns lines of Python."""
 
 LINES_MAX: Final = 60_000
 """An action whose branches multiply beyond this is refused."""
@@ -29,17 +33,19 @@ INDENT_MAX: Final = 95
 
 
 class Steps:
-    """Compiles the actions of one program."""
+    """This class compiles the actions of one program into generators."""
 
     def __init__(self, program: Program) -> None:
         self.program = program
         self.expressions, self.facts = program.expressions, program.facts
         self.size = len(program.modules.variables)
         self.successors: dict[tuple[Operator, bool], str] = {}
+        """The Python name of each compiled generator, by its operator and by whether it yields initial states."""
         self.lines = 0
 
     def generator(self, operator: Operator, first: bool = False) -> Callable[..., object]:
-        """The generator of an action, of a state and its arguments; with `first`, of an initial predicate."""
+        """Returns the generator of an action, which takes a state and the action's arguments. With `first`, the
+        operator is compiled as an initial predicate."""
         key = (operator, first)
         if key not in self.successors:
             py = self.expressions.fresh("first" if first else "steps")
@@ -50,8 +56,8 @@ class Steps:
             self.lines = 0
             lines = self.act(operator.definition.body, cx, 1, lambda inner, at: self.counted(operator, inner, at))
             self.program.run([f"def {py}({', '.join(['s', *names])}):", *lines, " return", " yield"])
-        made: Callable[..., object] = self.program.namespace[self.successors[key]]
-        return made
+        compiled: Callable[..., object] = self.program.namespace[self.successors[key]]
+        return compiled
 
     def counted(self, operator: Operator, cx: Context, indent: int) -> list[str]:
         return [*self.hit(self.program.mark_action(operator), indent), *self.leaf(cx, indent)]
@@ -60,6 +66,7 @@ class Steps:
         return [f"{' ' * indent}hit[{mark}] += 1"]
 
     def leaf(self, cx: Context, indent: int) -> list[str]:
+        """Returns the line that yields the finished state, or that raises an error if a variable has no value."""
         state = cx.next if isinstance(cx.next, Partly) else cx.now
         assert isinstance(state, Partly)
         pairs = zip(state.locals, self.program.modules.variables, strict=True)
@@ -113,7 +120,7 @@ class Steps:
         return self.emit([f"{' ' * indent}if {test}:"]) + rest(cx, indent + 1)
 
     def guard(self, node: Expr, cx: Context) -> str:
-        """A condition of an action; of a disjunction it is marked which part let the action pass."""
+        """Compiles a condition of an action. For a disjunction, the code also counts which disjunct was true."""
         return self.expressions.test(node, cx, marked=isinstance(node, tla.Junction))
 
     def all_of(self, items: Sequence[Expr], cx: Context, indent: int, rest: Rest) -> list[str]:
@@ -124,13 +131,13 @@ class Steps:
             guards += 1
         if guards > 1:
             test = " and ".join([self.guard(item, cx) for item in items[:guards]])
-            left = items[guards:]
-            return self.emit([f"{' ' * indent}if {test}:"]) + self.all_of(left, cx, indent + 1, rest)
-        first, left = items[0], items[1:]
-        return self.act(first, cx, indent, lambda inner, at: self.all_of(left, self.back(cx, inner), at, rest))
+            remaining = items[guards:]
+            return self.emit([f"{' ' * indent}if {test}:"]) + self.all_of(remaining, cx, indent + 1, rest)
+        first, remaining = items[0], items[1:]
+        return self.act(first, cx, indent, lambda inner, at: self.all_of(remaining, self.back(cx, inner), at, rest))
 
     def back(self, outer: Context, inner: Context) -> Context:
-        """The outer scope with what is known of the states now."""
+        """Returns the outer context with the variable assignments of the inner context."""
         return outer._replace(now=inner.now, next=inner.next)
 
     def one_of(self, items: Sequence[Expr], cx: Context, indent: int, rest: Rest) -> list[str]:
@@ -163,6 +170,7 @@ class Steps:
         return lines + self.act(node.other, cx, indent + 1, lambda inner, at: rest(self.back(cx, inner), at))
 
     def some(self, node: tla.Quantified, cx: Context, indent: int, rest: Rest) -> list[str]:
+        """Compiles an existential quantifier into one loop for each bound name or tuple of names."""
         lines, inner = [], cx
         for bound in node.bounds:
             source = self.expressions.elements(bound.set, cx, in_order=True)
@@ -176,8 +184,8 @@ class Steps:
     def let(self, node: tla.Let, cx: Context, indent: int, rest: Rest) -> list[str]:
         lines, inner = [], cx
         for definition in node.definitions:
-            made, inner = self.expressions.defined(node, definition, inner)
-            lines += [f"{' ' * indent}{made[0]} = {made[1]}"] if made is not None else []
+            assignment, inner = self.expressions.defined(node, definition, inner)
+            lines += [f"{' ' * indent}{assignment[0]} = {assignment[1]}"] if assignment is not None else []
         return self.emit(lines) + self.act(node.body, inner, indent, lambda known, at: rest(self.back(cx, known), at))
 
     # -- operators, put in place
@@ -208,7 +216,7 @@ class Steps:
         )
 
     def entered(self, node: tla.Name, operator: Operator, cx: Context, indent: int) -> tuple[list[str], Context]:
-        """The context of an operator's body, and the lines that evaluate its arguments."""
+        """Returns the lines that evaluate the arguments of an operator, and the context of the operator's body."""
         self.expressions.check_arity(node, operator.params)
         inner = self.expressions.deeper(node, Context(operator.home, {}, cx.now, cx.next), cx)
         primed = self.facts.primed_params(operator)
@@ -272,7 +280,8 @@ class Steps:
         return self.emit(lines) + rest(cx.given(index, py), indent)
 
     def kept(self, node: Expr, cx: Context, indent: int, rest: Rest) -> list[str]:
-        """UNCHANGED: the next value is the present one; a test where there is a next value already."""
+        """Compiles UNCHANGED. It assigns the present value as the next value, or tests for equality if the variable
+        already has a next value."""
         if isinstance(node, tla.TupleLiteral):
             return self.all_of([tla.Builtin(at=x.at, op="unchanged", args=(x,)) for x in node.items], cx, indent, rest)
         index = self.variable(node, cx)

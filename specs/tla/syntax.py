@@ -1,8 +1,7 @@
-"""The tree of a TLA+ module, as this package sees it.
+"""This module defines the syntax tree of a TLA+ module: the kinds of expressions and definitions, and the names that
+each of them binds.
 
-Knows: what kinds of expression and definition there are, and which names each part of an expression binds.
-Does not know: how they are parsed, what a name refers to.
-Invariant: a tree is immutable; a node is itself and equal to no other, so it can key a table.
+Invariant: a tree is immutable. Nodes are compared by identity, so a node can be the key of a dictionary.
 """
 
 from collections.abc import Iterator
@@ -13,7 +12,7 @@ from attrs import evolve, frozen
 
 
 class Place(NamedTuple):
-    """Where something stands in a source file.  Lines and columns count from 1, the end is included."""
+    """A place is a range in a source file. Lines and columns count from 1, and the end is included."""
 
     file: str
     line: int
@@ -26,7 +25,7 @@ class Place(NamedTuple):
 
 
 class SpecError(Exception):
-    """The module cannot be used: what is wrong, and where."""
+    """This error says why a module cannot be used, and gives the position."""
 
     def __init__(self, at: Place | str, what: str) -> None:
         super().__init__(f"{at}: {what}")
@@ -250,12 +249,13 @@ class Instance:
 
 @frozen(eq=False, kw_only=True)
 class Module:
-    """One source file, in order.  `constants` gives each its number of arguments."""
+    """A module holds the units of one source file, each kind in the order of the file."""
 
     name: str
     at: Place
     extends: tuple[tuple[str, Place], ...] = ()
     constants: tuple[Param, ...] = ()
+    """The declared constants, each with its number of arguments."""
     variables: tuple[tuple[str, Place], ...] = ()
     definitions: tuple[Definition, ...] = ()
     instances: tuple[Instance, ...] = ()
@@ -273,7 +273,8 @@ class Part(NamedTuple):
 
 
 def in_bounds(bounds: tuple[Bound, ...], body: Expr) -> Iterator[Part]:
-    """The sets of bounds see no name of the same list, as TLA+ has it."""
+    """Yields the parts of an expression that binds names. As TLA+ specifies, the names are visible in the body, and not
+    in the sets of the same list of bounds."""
     for bound in bounds:
         yield Part(bound.set)
     yield Part(body, tuple([name for bound in bounds for name in bound.names()]))
@@ -281,7 +282,8 @@ def in_bounds(bounds: tuple[Bound, ...], body: Expr) -> Iterator[Part]:
 
 @lru_cache(maxsize=16384)
 def parts(node: Expr) -> tuple[Part, ...]:
-    """The direct parts of an expression in the order they are written.  The compiler asks for them many times."""
+    """Returns the direct parts of an expression in source order. The result is cached because the compiler needs it
+    many times."""
     return tuple(_parts(node))
 
 
@@ -324,12 +326,13 @@ def _parts(node: Expr) -> Iterator[Part]:
 
 
 def without(node: Expr, gone: Expr) -> Expr:
-    """The tree with one item of a conjunction taken out.  A conjunction of one item less than two is that item."""
+    """Returns the tree without the item `gone` of a conjunction or disjunction. If only one item remains, that item
+    replaces the junction."""
     if isinstance(node, Junction) and gone in node.items:
-        left = tuple([item for item in node.items if item is not gone])
-        if not left:
+        remaining = tuple([item for item in node.items if item is not gone])
+        if not remaining:
             return Truth(at=node.at, value=node.is_and)
-        return left[0] if len(left) == 1 else evolve(node, items=left)
+        return remaining[0] if len(remaining) == 1 else evolve(node, items=remaining)
     match node:
         case Junction(items=items):
             return evolve(node, items=tuple([without(item, gone) for item in items]))

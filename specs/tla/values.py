@@ -1,7 +1,7 @@
-"""The values of TLA+ as Python objects: immutable, hashable, equal exactly when TLA+ says so.
+"""This module represents TLA+ values as immutable, hashable Python objects, and orders, applies, updates and prints
+them.
 
-Knows: how each kind of value is represented, ordered, applied, changed and shown.  Does not know: syntax, states.
-Invariant: two values are `==` if and only if they are the same TLA+ value, and a value that was made is never changed.
+Invariant: two values are `==` if and only if they are the same TLA+ value, and a value never changes.
 
     TLA+                          Python
     ----------------------------  ----------------------------------------------------------------
@@ -9,7 +9,7 @@ Invariant: two values are `==` if and only if they are the same TLA+ value, and 
     1, "a"                        int, str
     model value                   `ModelValue`, equal to itself alone
     {1, 2}                        frozenset (or a set of sets.py, which equals the frozenset of its elements)
-    <<a, b>>, [i \\in 1..n |-> e]   tuple: a function whose domain is 1..n *is* a sequence
+    <<a, b>>, a function on 1..n  tuple: a function whose domain is 1..n *is* a sequence
     <<>>, the empty function      () (and the empty record, and the empty bag: all the same value)
     any other function, record    `Fn`, a dict that cannot be changed; a record is a function on strings
 """
@@ -18,7 +18,8 @@ from collections.abc import Callable, Iterable, Mapping, Reversible
 from typing import Any, Final, NoReturn, TypeAlias
 
 Value: TypeAlias = Any
-"""A TLA+ value in the representation above.  Python's types cannot say it: any operator may meet any value."""
+"""A TLA+ value in the representation above. The type is `Any` because TLA+ is untyped: any operator may be applied to
+any value."""
 
 
 class EvalError(Exception):
@@ -26,7 +27,8 @@ class EvalError(Exception):
 
 
 class Bool:
-    """TRUE and FALSE.  Python truth of one is its TLA+ truth, so that it can stand in an `if`."""
+    """This is the class of TRUE and FALSE. Their Python truth value is their TLA+ truth value, so they can be tested
+    with `if`."""
 
     __slots__ = ("truth",)
 
@@ -61,7 +63,7 @@ def boolean(truth: bool) -> Bool:
 
 
 class ModelValue:
-    """A value that is equal to nothing but itself, as a configuration names them.  One object per name."""
+    """A model value is named by a configuration, and is equal only to itself. There is one object for each name."""
 
     __slots__ = ("name",)
     known: dict[str, "ModelValue"] = {}  # noqa: RUF012
@@ -69,11 +71,11 @@ class ModelValue:
     name: str
 
     def __new__(cls, name: str) -> "ModelValue":
-        made = cls.known.get(name)
-        if made is None:
-            made = cls.known[name] = super().__new__(cls)
-            made.name = name
-        return made
+        instance = cls.known.get(name)
+        if instance is None:
+            instance = cls.known[name] = super().__new__(cls)
+            instance.name = name
+        return instance
 
     def __repr__(self) -> str:
         return self.name
@@ -83,7 +85,8 @@ class ModelValue:
 
 
 class Unset:
-    """What stands for a variable that has no next value yet.  Any use of it is an error, never a wrong answer."""
+    """This placeholder stands for a variable that has no next value yet. Any use of it raises an error, so that it
+    cannot cause a wrong result."""
 
     __slots__ = ()
 
@@ -108,7 +111,8 @@ UNSET: Final = Unset()
 
 
 class Fn(dict[Value, Value]):
-    """A function that is not a sequence; a record.  Make one with `function`, which returns a tuple where it must."""
+    """An `Fn` is a record, or any other function that is not a sequence. Create it with `function`, which returns a
+    tuple if the domain is 1..n."""
 
     __slots__ = ("known_hash",)
 
@@ -149,7 +153,8 @@ def function(mapping: dict[Value, Value]) -> Value:
 
 
 class Unfinished:
-    """A function inside its own definition: values are worked out when they are asked for."""
+    """This class stands for a recursive function within its own definition. Its values are computed on demand, and
+    cached."""
 
     __slots__ = ("body", "known", "places")
 
@@ -223,7 +228,8 @@ def items_of(f: Value, skip: int = 0) -> list[tuple[Value, Value]]:
 
 
 def changed(f: Value, at: Value, new: Callable[[Value], Value]) -> Value:
-    """[f EXCEPT ![at] = new(@)].  As TLC does, a place outside the domain is left out silently."""
+    """[f EXCEPT ![at] = new(@)]. As in TLC, an argument outside the domain leaves the function unchanged, without an
+    error."""
     if type(f) is tuple:
         if type(at) is not int or not 0 < at <= len(f):
             return f
