@@ -10,16 +10,19 @@ from typing import Final
 
 from odradek.core.connections.session import Call
 from odradek.core.quorum.image import Image
-from odradek.core.wire.mirrors import CLIENT_IDS, MIRRORING
 
 REFUSAL: Final = "The topic is a mirror, or is being restored: make this change at its source, or after its promotion."
 
 GUARDED_SETTINGS: Final = ("cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "remote.storage.enable")
-"""These can remove records of a copy.  Retention cannot, because it rests until the promotion."""
+"""These can remove records of a copy.  Retention cannot, because it is suspended until the promotion."""
 
 
 def is_closed_to(call: Call, image: Image, topic_name: str) -> bool:
     """Whether the topic is being mirrored, and the request does not come from a mirror."""
     topic = image.topics.get(topic_name)
     mirror = None if topic is None else image.mirrors.topics.get(topic.topic_id)
-    return mirror is not None and mirror.state == MIRRORING and call.client_id not in CLIENT_IDS
+    if mirror is None:
+        return False
+    from odradek.core.wire.mirrors import CLIENT_IDS, MIRRORING  # noqa: PLC0415 - start-up time
+
+    return mirror.state == MIRRORING and call.client_id not in CLIENT_IDS
