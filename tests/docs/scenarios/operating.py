@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import time
 from pathlib import Path
 
 import yaml
@@ -359,6 +360,7 @@ def _damage_in_a_cluster(page):
     write(broker, "orders", [{"value": value} for value in acknowledged[:100]])
     leader = json.loads(page.shell("odradek partition list orders -o json"))["leader"]
 
+    time.sleep(1.1)  # For a second after it has written records, a node sends them without checking their CRCs again.
     assert _overwrite(directory / f"data{leader}", b"order-050")
     assert values(broker, "orders") == acknowledged[:100]
     write(broker, "orders", [{"value": value} for value in acknowledged[100:]])
