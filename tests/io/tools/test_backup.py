@@ -298,6 +298,7 @@ def test_a_backup_with_a_batch_that_cannot_be_read_does_not_pass_the_check(odrad
     assert "cannot be read" in odradek("restore", saved, "--verify").err
 
 
+@pytest.mark.expects_errors("shard cannot be loaded", "a partition is damaged")
 def test_a_backup_saves_what_is_served_and_names_the_rest(odradek, tmp_path):
     with Broker(config={"offsets.topic.num.partitions": "2"}) as broker:
         at = ("-b", broker.bootstrap_servers)
