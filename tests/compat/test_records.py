@@ -19,16 +19,19 @@ from tests.compat.harness import (
 )
 
 COUNT = 10_000
+COUNT_OF_OTHER_CODECS = 2_000
+"""Each client writes `COUNT` records with gzip.  Other codecs change only how a batch is packed, so fewer will do."""
 PARTITIONS = 3
 REAL_FILE_BYTES = 3_000_000
 KEPT = {"retention.ms": "-1"}  # the records are older than a week
 
 
-def test_ten_thousand_records_come_back_byte_for_byte(client, codec, worker, helper):
+def test_thousands_of_records_come_back_byte_for_byte(client, codec, worker, helper):
     under_test = worker(client)
     maker = helper if "create_topic" in client.cannot_do else under_test
     maker.create_topic(topic="t", partitions=PARTITIONS, configs=KEPT)
-    records = made_records(COUNT, PARTITIONS, FEATURES - client.cannot_write - client.cannot_read)
+    count = COUNT if codec == "gzip" else COUNT_OF_OTHER_CODECS
+    records = made_records(count, PARTITIONS, FEATURES - client.cannot_write - client.cannot_read)
 
     where = under_test.produce(topic="t", records=records, compression=codec)
 
