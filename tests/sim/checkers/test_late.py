@@ -80,10 +80,10 @@ NEGLECTS = {
     "RoomNoticed": (alone, COMMIT, "(other := self.fullness.retry_due)", "(other := None)"),
     "ShrunkAtLast": (cluster, REPLICAS, "lag_ms * MS // 2", "lag_ms * MS * 20"),
     "LaggardsIgnored": (cluster, FOLLOWERS, "and one.caught_up >= since", ""),
-    "IsrRequestSound": (cluster, FOLLOWERS, "if one.takes and not", "if not"),
+    "IsrRequestSound": (cluster, FOLLOWERS, "if follower.takes and not", "if not"),
     "FullHandsOver": (cluster, "replica.leader", "if self.member.full and", "if False and"),
-    "CopyingEnds": (cluster, "replica.leader", "or last == NO_EPOCH", "or last != NO_EPOCH"),
-    "DamagedIsCopied": (damaged, REPLICAS, "self._mend(known, state, now, out)", "pass"),
+    "CopyingEnds": (cluster, "replica.leader", "or last_epoch == NO_EPOCH", "or last_epoch != NO_EPOCH"),
+    "DamagedIsCopied": (damaged, REPLICAS, "self._mend(current, state, now, out)", "pass"),
     "DamagedHandsOver": (damaged, REPLICAS, "replica.review(now, out)  # It", "pass  # It"),
 }
 
