@@ -13,13 +13,13 @@ from odradek.sim.run import OK, perform
 from odradek.sim.workloads.crowd import MET, POSTPONED, SHARED, TOGETHER
 
 
-def plan(nodes, *more):
-    return draw_plan("5", safety_ms=20_000, within=True, nodes=nodes, workloads=("crowd", *more))
+def plan(nodes, *more, seed="5"):
+    return draw_plan(seed, safety_ms=20_000, within=True, nodes=nodes, workloads=("crowd", *more))
 
 
-@pytest.mark.parametrize(("nodes", "more"), [(1, ("compaction", "access")), (3, ())])
-def test_requests_that_share_their_work_break_no_rule(nodes, more):
-    outcome = perform(plan(nodes, *more))
+@pytest.mark.parametrize(("nodes", "more", "seed"), [(1, ("compaction", "access"), "2"), (3, (), "5")])
+def test_requests_that_share_their_work_break_no_rule(nodes, more, seed):
+    outcome = perform(plan(nodes, *more, seed=seed))
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
     assert outcome.tallies[SHARED] > 0
