@@ -58,6 +58,7 @@ OUTAGES = {
     ),
     "a log is damaged": Said("critical", "partitions-offline quarantine", "1 damaged log: t-0", "is damaged"),
     "a disk is full": Said("critical", "disk-full", "is full: it takes no records", "the disk is full"),
+    "the journal and a log are gone": Said("warning", "data-loss hanging-transaction", "t-0 from offset 1 on"),
     "a transaction hangs": Said("warning", "hanging-transaction", "t-0 at offset 0"),
     "a certificate expires": Said("warning", "certificate-expiring", "for OUT expires", "must be renewed"),
     "an upgrade is not finished": Said("warning", "upgrade-unfinished", "odradek.version is at level 1"),
@@ -194,6 +195,8 @@ def test_the_outages_of_one_node(odradek, witness, tmp_path):
         for name in (lost, "journal"):
             shutil.rmtree(Path(broker.data_dir, name))
         broker.start()
+        expect("the journal and a log are gone")  # Without its journal, the node cannot know that t is complete.
+        follow_advice(odradek, "data-loss")
         expect("a transaction hangs")
         follow_advice(odradek, "hanging-transaction")
 
