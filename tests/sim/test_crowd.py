@@ -2,6 +2,7 @@
 
 from io import StringIO
 
+import attrs
 import pytest
 
 from odradek.core.limits import Limits
@@ -72,10 +73,19 @@ def test_a_rare_but_correct_run_is_not_reported(seed, nodes):
     [
         pytest.param("419", ("compaction",), id="a resigned leader grants a pre-vote and leaves its epoch"),
         pytest.param("6653", (), id="a replica fetches in the step that removes it"),
-        pytest.param("6655", (), id="followers cannot keep up with the crowd"),
     ],
 )
 def test_a_rare_but_correct_run_of_a_cluster_is_not_reported(seed, more):
     outcome = perform(draw_plan(seed, nodes=3, workloads=("crowd", *more)), hashed=False)
+
+    assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
+
+
+def test_a_run_whose_followers_cannot_keep_up_with_the_crowd_is_not_reported():
+    """The network of this plan is so slow that the crowd needs most of the time that is allowed for it to finish.  The
+    second seed chooses the order of events within the plan."""
+    slow = attrs.evolve(draw_plan("6655", nodes=3, workloads=("crowd",)), seed="6655-1")
+
+    outcome = perform(slow, hashed=False)
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
