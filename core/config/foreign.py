@@ -47,10 +47,8 @@ MISSED: Final = {
 """Settings of Kafka whose effect a user would miss, unless they have Kafka's default."""
 
 MISSED_AT_START: Final = {
-    "group.share.assignors": "share groups have only the assignor 'simple'",
     "group.share.dlq.manager.class.name": _PLUGIN,
     "group.share.persister.class.name": _PLUGIN,
-    "group.streams.assignors": "streams groups have only the assignor 'sticky'",
     "group.streams.topology.description.plugin.class": _PLUGIN,
     "initial.broker.registration.timeout.ms": "a broker keeps trying to register, and does not exit",
     "server.max.startup.time.ms": "a node keeps waiting for its cluster, and does not exit",
