@@ -21,7 +21,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import made
 from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.invariants import SYNC, Marks
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.world import Violation, World
 from odradek.sim.world.disk import Disk
 from odradek.sim.world.host import Host
@@ -99,7 +99,7 @@ class Agreement:
         """By log, the newest epoch that had a leader."""
         self.highs: dict[str, int] = {}
         """By log, the largest high watermark that was seen."""
-        self.led: Callable[[Place, str, int], None] = lambda place, node, epoch: None
+        self.led: Callable[[NamedPartition, str, int], None] = lambda place, node, epoch: None
         """Called when a node begins to lead a partition in a new epoch."""
         self.roles: dict[str, tuple[int, int]] = {}
         """By node: how much metadata it had applied, and how many replicas it had, when its roles were last seen."""

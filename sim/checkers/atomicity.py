@@ -12,7 +12,7 @@ from typing import Final, Protocol
 
 import attrs
 
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.world import Violation, World
 
 INPUT: Final = "txn-in"
@@ -36,12 +36,12 @@ class Txn:
     """This is one transaction of a simulated producer."""
 
     name: str
-    records: dict[Place, list[str]]
+    records: dict[NamedPartition, list[str]]
     """The texts of its records, by partition. Each text is unique in the run."""
-    offsets: dict[Place, int]
+    offsets: dict[NamedPartition, int]
     """The offsets of the input that it commits for the group."""
     standing: Standing = Standing.OPEN
-    acked: dict[tuple[Place, str], int] = attrs.field(factory=dict)
+    acked: dict[tuple[NamedPartition, str], int] = attrs.field(factory=dict)
     """The offset of each acknowledged record."""
     offsets_acked: bool = False
     doom: Violation | None = None
@@ -53,7 +53,7 @@ def copied(text: str, txn: str) -> str:
     return f"{text}>{txn}"
 
 
-def target(text: str, partitions: int) -> Place:
+def target(text: str, partitions: int) -> NamedPartition:
     """Where the output for an input belongs."""
     return OUTPUT, sum(text.encode()) % partitions
 
@@ -79,7 +79,7 @@ class Atomicity:
         """Whether clients write entries for the history checker."""
         self.witness: Witness | None = None
         self.txns: list[Txn] = []
-        self.writers: dict[tuple[Place, str], Txn] = {}
+        self.writers: dict[tuple[NamedPartition, str], Txn] = {}
         self.sessions: dict[str, int] = {}
         """By transactional id: when the newest initialized producer had sent its request."""
 
@@ -116,7 +116,7 @@ class Atomicity:
 
     # What readers were told ------------------------------------------------------------------------------------------
 
-    def read(self, partition: Place, offset: int, text: str) -> None:
+    def read(self, partition: NamedPartition, offset: int, text: str) -> None:
         """A record was read at read_committed."""
         txn = self.writers.get((partition, text))
         if txn is None:
@@ -130,7 +130,7 @@ class Atomicity:
         self.committed(txn)
         self.world.count("committed records read")
 
-    def stable(self, partition: Place, end: int) -> None:
+    def stable(self, partition: NamedPartition, end: int) -> None:
         """A reader received the last stable offset `end`, so every transaction with a record below it has ended."""
         for txn in self.txns:
             if txn.standing is Standing.OPEN and any(at < end for (to, _), at in txn.acked.items() if to == partition):
@@ -140,7 +140,7 @@ class Atomicity:
         """The transactions whose offsets the group has acknowledged so far."""
         return [txn for txn in self.txns if txn.offsets_acked]
 
-    def fetched(self, partition: Place, offset: int, earlier: Iterable[Txn]) -> None:
+    def fetched(self, partition: NamedPartition, offset: int, earlier: Iterable[Txn]) -> None:
         """OffsetFetch gave this offset.  `earlier`: `with_offsets` from before the request, if that required stable
         offsets.  Offsets only rise, because each transaction continues where the last one ended."""
         asked = [txn for txn in self.txns if txn.standing in (Standing.ASKED, Standing.COMMITTED)]
@@ -154,14 +154,14 @@ class Atomicity:
 
     # The end ---------------------------------------------------------------------------------------------------------
 
-    def check_atomic(self, read: Mapping[Place, list[str]]) -> None:
+    def check_atomic(self, read: Mapping[NamedPartition, list[str]]) -> None:
         """These partitions were read from start to end: no record of a committed transaction is missing."""
         found = {(place, text) for place, texts in read.items() for text in texts}
         for (place, text), txn in self.writers.items():
             if txn.standing is Standing.COMMITTED and place in read and (place, text) not in found:
                 self.broken("AtomicAcrossPartitions", f"{txn.name} committed, but {text} is not in {place}")
 
-    def exactly_once(self, read: Mapping[Place, list[str]]) -> None:
+    def exactly_once(self, read: Mapping[NamedPartition, list[str]]) -> None:
         """All input was copied: each record has one output, in its partition and in the order of the input."""
         outputs = {place: [text.partition(">")[0] for text in read[place]] for place in read if place[0] == OUTPUT}
         for source in [place for place in read if place[0] == INPUT]:

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from odradek.core.types import MS, Instant
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.world import Violation, World
 
 HANDED_OVER: Final = "partitions handed from one member to another"
@@ -26,19 +26,19 @@ class Grant(NamedTuple):
 class Holders:
     """This class tracks which client of one group owns which partitions, and until when it cannot have been removed."""
 
-    def __init__(self, world: World, clients: Collection[str], places: Collection[Place]) -> None:
+    def __init__(self, world: World, clients: Collection[str], places: Collection[NamedPartition]) -> None:
         self.world = world
         self.places = sorted(places)
-        self.held: dict[str, dict[Place, Instant]] = {client: {} for client in clients}
+        self.held: dict[str, dict[NamedPartition, Instant]] = {client: {} for client in clients}
         """By client: its partitions, and when it got each."""
         self.leases = dict.fromkeys(clients, 0)
         """By client, the time until which no coordinator has a reason to remove it."""
-        self.grants: dict[Place, Grant] = {}
+        self.grants: dict[NamedPartition, Grant] = {}
         self.resting: dict[str, int] = {}
         """After the faults: the epochs of the clients that have nothing to give up."""
         self.converged = False
 
-    def given(self, grant: Grant, partitions: Collection[Place]) -> None:
+    def given(self, grant: Grant, partitions: Collection[NamedPartition]) -> None:
         """A client begins to read those of these partitions that it does not have."""
         own = self.held[grant.client]
         for place in [place for place in partitions if place not in own]:
@@ -48,7 +48,7 @@ class Holders:
             self.grants[place] = grant
         self._check(grant.client)
 
-    def released(self, client: str, partitions: Collection[Place]) -> None:
+    def released(self, client: str, partitions: Collection[NamedPartition]) -> None:
         """A client no longer reads these partitions."""
         self.held[client] = {
             partition: at for partition, at in self.held[client].items() if partition not in partitions
@@ -71,14 +71,14 @@ class Holders:
             if both:
                 raise Violation("NoDoubleOwnership", f"{client} and {other} may both read {both} for {left // MS} ms")
 
-    def overtaken(self, client: str, epoch: int) -> list[Place]:
+    def overtaken(self, client: str, epoch: int) -> list[NamedPartition]:
         """The partitions that a client has not given up, though another has got them since, in a later epoch."""
         last = [(partition, at, self.grants[partition]) for partition, at in self.held[client].items()]
         return [
             partition for partition, at, it in last if it.client != client and it.epoch > epoch and it.asked_at > at
         ]
 
-    def committed(self, client: str, epoch: int, lost: Collection[Place]) -> None:
+    def committed(self, client: str, epoch: int, lost: Collection[NamedPartition]) -> None:
         """A commit was acknowledged.  `lost`: those of its partitions that were lost before it was sent."""
         if lost:
             raise Violation(

@@ -15,8 +15,8 @@ import attrs
 from odradek.core.types import made
 from odradek.sim.world import Violation, World
 
-Place = tuple[str, int]
-"""A topic's name and a partition."""
+NamedPartition = tuple[str, int]
+"""A partition by the name of its topic, as clients know it.  The `TopicPartition` of the core has the topic id."""
 
 
 class Payload(NamedTuple):
@@ -112,10 +112,10 @@ class Moment(NamedTuple):
 class Witness(Protocol):
     """Observes the batches of idempotent producers, and the responses."""
 
-    def sends(self, partition: Place, producer_id: int, epoch: int, sequence: int, count: int) -> None:
+    def sends(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, count: int) -> None:
         """A batch goes out for the first time."""
 
-    def answered(self, partition: Place, producer_id: int, epoch: int, sequence: int, base: int) -> None:
+    def answered(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, base: int) -> None:
         """A client received the base offset of its batch."""
 
 
@@ -127,36 +127,36 @@ class Model:
         self.world = world
         self.beyond = beyond
         self.alone = alone
-        self.sent: dict[str, tuple[Place, int]] = {}
+        self.sent: dict[str, tuple[NamedPartition, int]] = {}
         """By text, where it was sent to, and its timestamp."""
-        self.places: dict[Place, Kept] = {}
-        self.deletions: dict[Place, int] = {}
+        self.places: dict[NamedPartition, Kept] = {}
+        self.deletions: dict[NamedPartition, int] = {}
         """By partition, the offset below which clients requested deletion, whatever the response."""
         self.witness: Witness | None = None
-        self.leads: dict[tuple[Place, str], int] = {}
+        self.leads: dict[tuple[NamedPartition, str], int] = {}
         """By partition and node, the newest epoch under which the node leads, or said so."""
-        self.in_sync: Callable[[Place, str], bool] = lambda partition, node: True
+        self.in_sync: Callable[[NamedPartition, str], bool] = lambda partition, node: True
         """Whether a node's replica must have deleted what an admin was told is deleted.  One that is fenced need not:
         its broker is not waited for, and may go on for a while with what it has (KIP-107)."""
 
-    def expect(self, partition: Place, survives_power: bool, shrinks: bool, judged: bool) -> None:
+    def expect(self, partition: NamedPartition, survives_power: bool, shrinks: bool, judged: bool) -> None:
         """A partition that clients will use."""
         self.places[partition] = Kept(judged, survives_power, shrinks)
 
-    def send(self, partition: Place, times: dict[str, int]) -> None:
+    def send(self, partition: NamedPartition, times: dict[str, int]) -> None:
         """These are about to be sent, each with its timestamp."""
         for text, time_ms in times.items():
             assert text not in self.sent, text
             self.sent[text] = (partition, time_ms)
 
-    def led(self, partition: Place, node: str, epoch: int) -> None:
+    def led(self, partition: NamedPartition, node: str, epoch: int) -> None:
         """A node begins to lead a partition in a new epoch."""
         if partition in self.places:
             kept = self.places[partition]
             kept.reigns.append(Reign(epoch, node, kept.known))
             self.leads[partition, node] = epoch
 
-    def demanded(self, partition: Place, node: str) -> Known:
+    def demanded(self, partition: NamedPartition, node: str) -> Known:
         """Return what a node must know when it responds as leader: everything that any client knows. If it has a
         successor that it is unaware of, only what clients knew before that successor began to lead."""
         kept = self.places[partition]
@@ -164,12 +164,14 @@ class Model:
         later = [reign for reign in kept.reigns if reign.epoch > own >= 0]
         return later[0].known if later else kept.known
 
-    def moment(self, partition: Place) -> Moment:
+    def moment(self, partition: NamedPartition) -> Moment:
         """The state to remember when a request for a partition is sent."""
         kept = self.places[partition]
         return made(Moment, (kept.forgiven, kept.cuts))
 
-    def ack(self, partition: Place, base: int, texts: list[str], *, since: Moment, committed: bool, once: bool) -> None:
+    def ack(
+        self, partition: NamedPartition, base: int, texts: list[str], *, since: Moment, committed: bool, once: bool
+    ) -> None:
         """Record the acknowledgement of a batch. A response that was in flight during a loss is ignored.
 
         `committed` means acks=all, and `once` an idempotent producer. `since` is the `moment` at which the request was
@@ -189,7 +191,7 @@ class Model:
             elif kept.cuts == since.cuts:
                 kept.written[offset] = text
 
-    def read(self, partition: Place, offset: int, text: str, time_ms: int) -> None:
+    def read(self, partition: NamedPartition, offset: int, text: str, time_ms: int) -> None:
         """A consumer was given a record."""
         kept = self.places[partition]
         sent_to, sent_ms = self.sent.get(text, (None, 0))
@@ -203,7 +205,7 @@ class Model:
         kept.seen[offset] = text
         self.world.count("records read")
 
-    def _agree(self, kept: Kept, partition: Place, offset: int, text: str, how: str) -> None:
+    def _agree(self, kept: Kept, partition: NamedPartition, offset: int, text: str, how: str) -> None:
         if text == kept.acked.get(offset, text) == kept.seen.get(offset, text) == kept.written.get(offset, text):
             return
         for known in (kept.acked.get(offset), kept.seen.get(offset), kept.written.get(offset)):
@@ -211,7 +213,7 @@ class Model:
             if known is not None and known != text and not self.beyond:
                 raise Violation("LogEqualsModel", f"{partition} at {offset}: {known} was there, {text} was {how}")
 
-    def highs(self, partition: Place, high: int, asked_at: int, listed: bool) -> None:
+    def highs(self, partition: NamedPartition, high: int, asked_at: int, listed: bool) -> None:
         """Check a high watermark that a client received. `asked_at` is the largest that any client had received when
         the request was sent.
 
@@ -237,7 +239,7 @@ class Model:
                 kept.forgiven += 1
                 kept.reigns = [reign._replace(known=NOTHING) for reign in kept.reigns]
 
-    def first_since(self, partition: Place, time_ms: int, found: int, known: frozenset[int]) -> None:
+    def first_since(self, partition: NamedPartition, time_ms: int, found: int, known: frozenset[int]) -> None:
         """ListOffsets gave `found` (-1: none) for the first record of this time or later.  `known`: offsets of records
         that the answering node must have known of when it was asked."""
         kept = self.places[partition]
@@ -253,7 +255,7 @@ class Model:
         if found in records and self.sent[records[found]][1] < time_ms:
             raise Violation("TimeLookup", f"{partition}: {found} for {time_ms}, {records[found]} there is older")
 
-    def whole(self, partition: Place, start: int, records: dict[int, str]) -> None:
+    def whole(self, partition: NamedPartition, start: int, records: dict[int, str]) -> None:
         """At the end a partition was read from its start to its high watermark: nothing acknowledged is missing."""
         kept = self.places[partition]
         if self.beyond:

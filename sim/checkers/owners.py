@@ -6,7 +6,7 @@ acknowledged before the fetch was sent, unless a commit of another generation we
 
 from typing import Protocol
 
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.world import Violation, World
 
 
@@ -16,7 +16,7 @@ class Witness(Protocol):
     def assigned(self, group: str, member: str, generation: int, assignment: bytes) -> None:
         """A member received its assignment."""
 
-    def committed(self, group: str, member: str, offsets: dict[Place, int]) -> None:
+    def committed(self, group: str, member: str, offsets: dict[NamedPartition, int]) -> None:
         """A member was told that its offsets are committed."""
 
 
@@ -29,13 +29,13 @@ class Owners:
         self.incarnations: dict[str, int] = {}
         """How often each group was removed.  It then begins at generation 1 again, as in Kafka, so generations are
         compared within one incarnation."""
-        self.given_to: dict[tuple[str, int, int, Place], str] = {}
+        self.given_to: dict[tuple[str, int, int, NamedPartition], str] = {}
         self.generations: dict[tuple[str, int], int] = {}
-        self.acked: dict[tuple[str, Place], tuple[int, int]] = {}
+        self.acked: dict[tuple[str, NamedPartition], tuple[int, int]] = {}
         """By group and partition: (generation, offset) of the newest acknowledged commit."""
-        self.floating: dict[tuple[str, Place], dict[int, None]] = {}
+        self.floating: dict[tuple[str, NamedPartition], dict[int, None]] = {}
         """The offsets that were sent in some commit, and so may be in force."""
-        self.unsure: dict[tuple[str, Place], dict[int, None]] = {}
+        self.unsure: dict[tuple[str, NamedPartition], dict[int, None]] = {}
         """The offsets of commits that never got a response."""
         self.holders: dict[tuple[str, str, str], tuple[str | None, int]] = {}
         """By group, static instance and coordinator: the member that joined last under it (None: unknown), and when
@@ -69,7 +69,9 @@ class Owners:
         """A coordinator removed a group that had neither members nor offsets."""
         self.incarnations[group] = self.incarnations.get(group, 0) + 1
 
-    def given(self, group: str, generation: int, member: str, partitions: list[Place], incarnation: int = 0) -> None:
+    def given(
+        self, group: str, generation: int, member: str, partitions: list[NamedPartition], incarnation: int = 0
+    ) -> None:
         """A member received its partitions."""
         for partition in partitions:
             owner = self.given_to.setdefault((group, incarnation, generation, partition), member)
@@ -81,13 +83,15 @@ class Owners:
         newest = self.generations.get((group, incarnation), -1)
         self.generations[group, incarnation] = max(newest, generation)
 
-    def commit_asked(self, group: str, generation: int, offsets: dict[Place, int], incarnation: int = 0) -> int:
+    def commit_asked(
+        self, group: str, generation: int, offsets: dict[NamedPartition, int], incarnation: int = 0
+    ) -> int:
         """A commit is about to be sent.  Returns the newest known generation."""
         for partition, offset in offsets.items():
             self.floating.setdefault((group, partition), {})[offset] = None
         return self.generations.get((group, incarnation), -1)
 
-    def commit_acked(self, group: str, generation: int, offsets: dict[Place, int], newest: int) -> None:
+    def commit_acked(self, group: str, generation: int, offsets: dict[NamedPartition, int], newest: int) -> None:
         """A commit was acknowledged. `newest` is what `commit_asked` returned."""
         if generation < newest:
             raise Violation(
@@ -97,18 +101,18 @@ class Owners:
         for partition, offset in offsets.items():
             self.acked[group, partition] = (generation, offset)
 
-    def commit_unknown(self, group: str, offsets: dict[Place, int]) -> None:
+    def commit_unknown(self, group: str, offsets: dict[NamedPartition, int]) -> None:
         """The outcome of a commit is unknown: it may take effect at any later time."""
         for partition, offset in offsets.items():
             self.unsure.setdefault((group, partition), {})[offset] = None
 
-    def known(self, group: str, partitions: list[Place]) -> dict[Place, int]:
+    def known(self, group: str, partitions: list[NamedPartition]) -> dict[NamedPartition, int]:
         """The acknowledged commits of these partitions, taken before a fetch is sent."""
         return {
             partition: self.acked[group, partition][1] for partition in partitions if (group, partition) in self.acked
         }
 
-    def fetched(self, group: str, partition: Place, offset: int, known: dict[Place, int]) -> None:
+    def fetched(self, group: str, partition: NamedPartition, offset: int, known: dict[NamedPartition, int]) -> None:
         """Check a committed offset that a client fetched. `known` is what `known` returned before the request."""
         self.world.count("committed offsets fetched")
         if offset >= 0 and offset not in self.floating.get((group, partition), {}):

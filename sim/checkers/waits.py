@@ -8,7 +8,7 @@ from collections.abc import Callable
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.types import MS, Instant
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import Host
 
@@ -18,7 +18,7 @@ LONGEST = "ms from a death to the next ack at most"
 class Waits:
     """This watcher measures the time from the death of a node to the next acknowledgement in each partition."""
 
-    def __init__(self, world: World, places: list[Place], most_ms: int, rests: Callable[[], bool]) -> None:
+    def __init__(self, world: World, places: list[NamedPartition], most_ms: int, rests: Callable[[], bool]) -> None:
         self.world = world
         self.places = places
         self.most_ms = most_ms
@@ -27,7 +27,7 @@ class Waits:
         """Returns whether the cluster has settled."""
         self.since: Instant = 0
         """The last death."""
-        self.standing: dict[Place, None] = {}
+        self.standing: dict[NamedPartition, None] = {}
         """Partitions without an acknowledgement since then."""
 
     def began(self, host: Host) -> None:
@@ -41,7 +41,7 @@ class Waits:
         self.since = self.world.now
         self.standing = dict.fromkeys(self.places if self.rests() else ())
 
-    def acked(self, partition: Place, sent: Instant) -> None:
+    def acked(self, partition: NamedPartition, sent: Instant) -> None:
         """A record was acknowledged."""
         if partition not in self.standing or sent < self.since:
             return

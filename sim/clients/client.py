@@ -16,7 +16,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, Instant, made
 from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.core.wire.registry import APIS
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.channel import Channel
 from odradek.sim.clients.guide import Guide
 from odradek.sim.clients.history import History
@@ -277,7 +277,7 @@ class Client:
         factor = min(1 << max(0, self.retries - QUICK_RETRIES), BACKOFF_MAX)
         return made(Sleep, (between(self.rng, 20, ms_max) * factor,))
 
-    def leader(self, place: Place) -> Generator[Wish, Any, str]:
+    def leader(self, place: NamedPartition) -> Generator[Wish, Any, str]:
         """Wait until connected to the leader of a partition; returns it."""
         while True:
             lead = self.guide.leads.get(place)

@@ -20,7 +20,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
-from odradek.sim.checkers.model import Model, Place
+from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.checkers.owners import Owners
 from odradek.sim.clients import words
 from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Program, Sleep, Wish
@@ -69,14 +69,16 @@ class Committer:
         self.model = model
         self.owners = owners
         self.group = f"{client.name}-alone"
-        self.places: list[Place] = [(topic, index) for topic, count in options["topics"] for index in range(count)]
+        self.places: list[NamedPartition] = [
+            (topic, index) for topic, count in options["topics"] for index in range(count)
+        ]
         self.steady = bool(options["steady"])
         """Whether no clock jumps.  Otherwise an offset with a retention time may expire at any time."""
         self.keeps_ms = int(options["keeps_ms"])
         """`offsets.retention.minutes` of the brokers, where a run is long enough for it; else 0."""
         self.slack_ms = 10 if model.alone else CLOCKS_MS
         self.last = dict.fromkeys(self.places, Told(NOTHING))
-        self.unsure: dict[Place, list[Told]] = {partition: [] for partition in self.places}
+        self.unsure: dict[NamedPartition, list[Told]] = {partition: [] for partition in self.places}
         """Requests without a response: they may still take effect for a while."""
         self.made = 0
         """The number of commits so far. It is also the offset of the latest commit, so offsets are unique."""
@@ -88,7 +90,7 @@ class Committer:
         node = yield from self.client.coordinator(self.group)
         return (yield from self.client.one(body, version=version, at=node))
 
-    def commit(self, place: Place, keeps_ms: int) -> Generator[Wish, Any, int | None]:
+    def commit(self, place: NamedPartition, keeps_ms: int) -> Generator[Wish, Any, int | None]:
         """Commit a new offset for one partition. Returns the error code, or None if no response came. `keeps_ms` is the
         retention time of the offset; 0 selects the broker's default."""
         self.made += 1
@@ -160,7 +162,7 @@ class Committer:
             return
         self._outcome(partition, state, code)
 
-    def _outcome(self, place: Place, told: Told, code: int | None) -> None:
+    def _outcome(self, place: NamedPartition, told: Told, code: int | None) -> None:
         if code == 0:
             self.last[place] = told
             self.unsure[place] = [
@@ -190,7 +192,7 @@ class Committer:
             self._judge(partition, offset)
         return any(offset != NOTHING for _, offset in offsets.values())
 
-    def _judge(self, place: Place, offset: int) -> None:
+    def _judge(self, place: NamedPartition, offset: int) -> None:
         if self.model.beyond:
             return
         now, last = self.client.world.now, self.last[place]

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import made
-from odradek.sim.checkers.model import Model, Place
+from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.clients import words
 from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
 from odradek.sim.clients.words import Stand, Wants
@@ -36,7 +36,7 @@ class Session:
         self.number = 0
         """The session id, or 0 if the node keeps no session."""
         self.epoch = 0
-        self.told: dict[Place, Stand] = {}
+        self.told: dict[NamedPartition, Stand] = {}
         """The position and epochs that the node last received for each partition of the session."""
 
     def answered(self, number: int) -> None:
@@ -61,11 +61,11 @@ class Consuming:
     """This is the state of a consumer: its positions in some partitions, and a fetch session with each of their
     leaders."""
 
-    def __init__(self, client: Client, model: Model, places: list[Place]) -> None:
+    def __init__(self, client: Client, model: Model, places: list[NamedPartition]) -> None:
         self.client = client
         self.model = model
-        self.positions: dict[Place, int] = dict.fromkeys(places, 0)
-        self.last_epochs: dict[Place, int] = {}
+        self.positions: dict[NamedPartition, int] = dict.fromkeys(places, 0)
+        self.last_epochs: dict[NamedPartition, int] = {}
         """The leader epoch of the last record read."""
         self.process = client.history.process()
         self.sessions: dict[str, Session] = {}
@@ -75,16 +75,16 @@ class Consuming:
         self.by_id = bool(client.plan.options.get("by_id", False))
         """Names topics by id (KIP-516)."""
         self.rebalance_log: list[dict[str, Any]] = []
-        self.before: dict[Place, Before] = {}
-        self.read: dict[Place, dict[int, str]] = {place: {} for place in places}
-        self.lives: dict[Place, int] = {place: model.places[place].forgiven for place in places}
+        self.before: dict[NamedPartition, Before] = {}
+        self.read: dict[NamedPartition, dict[int, str]] = {place: {} for place in places}
+        self.lives: dict[NamedPartition, int] = {place: model.places[place].forgiven for place in places}
         """For each partition, the model's count of forgiven losses as this consumer last saw it (see `_forgive`)."""
         client.guide.care(places)
 
-    def judged(self) -> list[Place]:
+    def judged(self) -> list[NamedPartition]:
         return [place for place in self.positions if self.model.places[place].judged]
 
-    def key(self, place: Place) -> int:
+    def key(self, place: NamedPartition) -> int:
         return self.client.history.key(*place)
 
     def assign(self, from_start: bool) -> None:
@@ -124,17 +124,17 @@ class Consuming:
         session.answered(response.session_id)
         return (yield from self._take(node, response))
 
-    def _known(self, place: Place, node: str) -> "Before":
+    def _known(self, place: NamedPartition, node: str) -> "Before":
         kept = self.model.places[place]
         start = kept.start_asked if self.model.in_sync(place, node) else 0
         return made(Before, (kept.high, start, self.model.leads.get((place, node), -1)))
 
-    def _question(self, node: str, session: Session, wants: Wants) -> tuple[Any, dict[Place, Stand]]:
+    def _question(self, node: str, session: Session, wants: Wants) -> tuple[Any, dict[NamedPartition, Stand]]:
         """Return the next request of a session, and the positions that the node will have once it has accepted it."""
         guide = self.client.guide
         if session.epoch == 0:
             session.told = {}
-        positions: dict[Place, Stand] = {}
+        positions: dict[NamedPartition, Stand] = {}
         for place, at in self.positions.items():
             lead = guide.leads.get(place)
             if lead is not None and lead.node == node:
@@ -165,8 +165,8 @@ class Consuming:
     # Answers -----------------------------------------------------------------------------------------------------
 
     def _take(self, node: str, answer: Any) -> Generator[Wish, Any, int]:
-        came: dict[Place, list[tuple[int, str]]] = {}
-        lost: list[Place] = []
+        came: dict[NamedPartition, list[tuple[int, str]]] = {}
+        lost: list[NamedPartition] = []
         guide = self.client.guide
         for topic in answer.responses:
             name = guide.names.get(bytes(topic.topic_id), "") if self.by_id else topic.topic
@@ -189,7 +189,9 @@ class Consuming:
             yield from self._reset(place)
         return sum(map(len, came.values()))
 
-    def _part(self, node: str, place: Place, part: Any, came: dict[Place, list[tuple[int, str]]]) -> None:
+    def _part(
+        self, node: str, place: NamedPartition, part: Any, came: dict[NamedPartition, list[tuple[int, str]]]
+    ) -> None:
         """Check the data of one partition in a fetch response, and add its records to `came`."""
         model = self.model
         kept = model.places[place]
@@ -215,7 +217,7 @@ class Consuming:
         if part.records:
             self._records(place, part, came)
 
-    def _records(self, place: Place, part: Any, came: dict[Place, list[tuple[int, str]]]) -> None:
+    def _records(self, place: NamedPartition, part: Any, came: dict[NamedPartition, list[tuple[int, str]]]) -> None:
         model = self.model
         try:
             records = words.texts(part.records, self.positions[place])
@@ -248,7 +250,7 @@ class Consuming:
             self.last_epochs[place] = epoch
             came.setdefault(place, []).append((offset, text))
 
-    def _done(self, came: dict[Place, list[tuple[int, str]]]) -> None:
+    def _done(self, came: dict[NamedPartition, list[tuple[int, str]]]) -> None:
         value = {
             str(self.key(partition)): [[offset, text] for offset, text in records]
             for partition, records in came.items()
@@ -258,7 +260,7 @@ class Consuming:
         self.rebalance_log = []
         self.client.history.add("ok", self.process, "poll", [["poll", value]], **more)
 
-    def _reset(self, place: Place) -> Generator[Wish, Any, None]:
+    def _reset(self, place: NamedPartition) -> Generator[Wish, Any, None]:
         """Move a position that is out of range to the log start offset."""
         kept = self.model.places[place]
         if not kept.shrinks and not kept.forgiven and not self.model.beyond:
@@ -273,7 +275,7 @@ class Consuming:
             self.seek()
 
 
-def offset_of(client: Client, place: Place, timestamp: int) -> Generator[Wish, Any, tuple[int, int]]:
+def offset_of(client: Client, place: NamedPartition, timestamp: int) -> Generator[Wish, Any, tuple[int, int]]:
     """Return (error code, offset) from ListOffsets for a partition. The error code is -1 if no response came."""
     node = yield from client.leader(place)
     response = yield from client.one(words.list_offsets([place], timestamp), at=node)
@@ -285,7 +287,7 @@ def offset_of(client: Client, place: Place, timestamp: int) -> Generator[Wish, A
     return code, offset
 
 
-def _places(client: Client) -> list[Place]:
+def _places(client: Client) -> list[NamedPartition]:
     return [(topic, index) for topic, count in client.plan.options["topics"] for index in range(count)]
 
 
@@ -334,7 +336,7 @@ def final_reader(client: Client, model: Model) -> Program:
             raise Violation("LsoReachesHw", f"{place} cannot be read beyond {consuming.positions[place]}")
 
 
-def final_ends(client: Client, model: Model) -> Generator[Wish, Any, dict[Place, int]]:
+def final_ends(client: Client, model: Model) -> Generator[Wish, Any, dict[NamedPartition, int]]:
     """Return the end offset of each partition, and check that it is not below a high watermark that clients have seen.
     The end may still grow, by records for whose commit no client waited."""
     high_watermarks = {place: kept.high for place, kept in model.places.items()}
@@ -345,10 +347,12 @@ def final_ends(client: Client, model: Model) -> Generator[Wish, Any, dict[Place,
     return ends
 
 
-def _positions(client: Client, places: list[Place], timestamp: int) -> Generator[Wish, Any, dict[Place, int]]:
+def _positions(
+    client: Client, places: list[NamedPartition], timestamp: int
+) -> Generator[Wish, Any, dict[NamedPartition, int]]:
     """Return the offset that ListOffsets gives for each partition. It is 0 if the request keeps failing, as it may
     after damage beyond the fault budget."""
-    offsets: dict[Place, int] = {}
+    offsets: dict[NamedPartition, int] = {}
     for partition in places:
         for _ in range(40):
             client.doing = f"asking for the offsets of {partition}"

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 
 
 class Lead(NamedTuple):
@@ -24,16 +24,16 @@ class Guide:
     def __init__(self, trusting: bool = False) -> None:
         self.trusting = trusting
         """Whether it believes metadata that is older than its own, as clients before KIP-320 do."""
-        self.heard: Callable[[Place, Lead], None] = lambda place, lead: None
+        self.heard: Callable[[NamedPartition, Lead], None] = lambda place, lead: None
         """Called when a node reports itself as the leader of a partition."""
         self.topics: dict[str, None] = {}
         """The topics that the client uses, as an ordered set."""
-        self.leads: dict[Place, Lead] = {}
-        self.epochs: dict[Place, int] = {}
+        self.leads: dict[NamedPartition, Lead] = {}
+        self.epochs: dict[NamedPartition, int] = {}
         self.ids: dict[str, bytes] = {}
         self.names: dict[bytes, str] = {}
 
-    def care(self, places: Iterable[Place]) -> None:
+    def care(self, places: Iterable[NamedPartition]) -> None:
         """Include the topics of these partitions in all later Metadata requests."""
         self.topics.update(dict.fromkeys(topic for topic, _ in places))
 
@@ -59,11 +59,11 @@ class Guide:
                     if lead.node == told_by:
                         self.heard(partition, lead)
 
-    def forget(self, place: Place) -> None:
+    def forget(self, place: NamedPartition) -> None:
         """Remove the cached leader of a partition, because it is wrong or unreachable."""
         self.leads.pop(place, None)
 
-    def epoch(self, place: Place) -> int:
+    def epoch(self, place: NamedPartition) -> int:
         """The leader epoch to name in a request; -1 when none is known."""
         lead = self.leads.get(place)
         return -1 if lead is None else lead.epoch

@@ -9,7 +9,7 @@ from typing import Any
 from odradek.core.wire.frames import encode_request
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.registry import APIS, OWN_KEYS
-from odradek.sim.checkers.model import Model, Payload, Place
+from odradek.sim.checkers.model import Model, NamedPartition, Payload
 from odradek.sim.clients import words
 from odradek.sim.clients.client import Client, Program, Throw
 from odradek.sim.world.chance import between, chosen
@@ -30,7 +30,7 @@ def hostile(client: Client, model: Model) -> Program:
             client.world.count("hostile connection closed by the node")
 
 
-def nastiness(client: Client, places: list[Place]) -> bytes:
+def nastiness(client: Client, places: list[NamedPartition]) -> bytes:
     """Return the bytes of a random invalid input."""
     rng = client.rng
     kind = between(rng, 0, 7)

@@ -11,7 +11,7 @@ from typing import Any
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.producers import InitProducerIdRequest
-from odradek.sim.checkers.model import Model, Moment, Place
+from odradek.sim.checkers.model import Model, Moment, NamedPartition
 from odradek.sim.clients import words
 from odradek.sim.clients.client import RETRIABLE, Ask, Client, Program, Sleep, Wish
 from odradek.sim.clients.producers import Outgoing, Producing
@@ -46,8 +46,8 @@ class IdempotentProducer:
         """The probability that the producer gives up after a failure (as with Java's `delivery.timeout.ms`)."""
         self.identity = (-1, -1)
         """The current producer id and epoch."""
-        self.sequences: dict[Place, int] = {}
-        self.known: dict[Place, int] = {}
+        self.sequences: dict[NamedPartition, int] = {}
+        self.known: dict[NamedPartition, int] = {}
         """Partitions that have taken a batch of this id and epoch, and the offset of the newest."""
         self.stale: list[Outgoing] = []
         """Batches of older epochs that were given up."""
@@ -82,7 +82,7 @@ class IdempotentProducer:
         client.left -= len(batches)
         return batches
 
-    def _batch(self, place: Place) -> Outgoing:
+    def _batch(self, place: NamedPartition) -> Outgoing:
         payloads = self.producing.draw(place)
         (producer_id, epoch), sequence = self.identity, self.sequences[place]
         self.sequences[place] = (sequence + len(payloads)) % SEQUENCES
@@ -96,14 +96,14 @@ class IdempotentProducer:
         client, producing = self.client, self.producing
         left = list(batches)
         while left:
-            nodes: dict[Place, str] = {}
+            nodes: dict[NamedPartition, str] = {}
             for one in left:
                 nodes[one.place] = yield from client.leader(one.place)
             since = {one.place: self.model.moment(one.place) for one in left}
             requests = tuple([(nodes[one.place], producing.request(one)) for one in left])
             responses = yield Ask(requests, producing.patience_ms, producing.version)
             unacked: list[Outgoing] = []
-            stopped: dict[Place, None] = {}
+            stopped: dict[NamedPartition, None] = {}
             for one, response in zip(left, responses, strict=True):
                 result = None if response is None else words.produced(response)
                 if result is not None and result.error_code == 0:
@@ -147,7 +147,7 @@ class IdempotentProducer:
             raise Violation("RetryIsAnswered", f"{self.client.name}: {code.name} for a repeated batch")
         return True
 
-    def _may_forget(self, place: Place) -> bool:
+    def _may_forget(self, place: NamedPartition) -> bool:
         """Whether records, and with them their producers, may have been deleted."""
         kept = self.model.places[place]
         return bool(self.model.beyond or kept.forgiven or kept.shrinks)

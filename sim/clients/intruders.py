@@ -11,7 +11,7 @@ from typing import Any, Final
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_OVERHEAD, LOG_APPEND_BIT, Header, pack, parse, seal
-from odradek.sim.checkers.model import Model, Payload, Place
+from odradek.sim.checkers.model import Model, NamedPartition, Payload
 from odradek.sim.clients import words
 from odradek.sim.clients.client import RETRIABLE, Client, Program
 from odradek.sim.world import Violation
@@ -57,7 +57,9 @@ INTERNAL: Final = "a broker's own topic"
 
 def intruder(client: Client, model: Model) -> Program:
     """Run a client that sends `ops` forbidden batches, and checks that none is accepted."""
-    places: list[Place] = [(topic, index) for topic, count in client.plan.options["topics"] for index in range(count)]
+    places: list[NamedPartition] = [
+        (topic, index) for topic, count in client.plan.options["topics"] for index in range(count)
+    ]
     client.guide.care(places)
     while client.more():
         client.doing = f"{client.left} left of {client.plan.ops}"

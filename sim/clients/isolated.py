@@ -10,7 +10,7 @@ from typing import Any
 
 from odradek.core.errors import ErrorCode
 from odradek.sim.checkers.atomicity import GROUP, SIDE, Atomicity
-from odradek.sim.checkers.model import Place, read_payload
+from odradek.sim.checkers.model import NamedPartition, read_payload
 from odradek.sim.clients import txn_words, words
 from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Wish
 from odradek.sim.clients.txn_words import READ_COMMITTED
@@ -23,15 +23,15 @@ class Isolated:
     def __init__(self, client: Client, atomicity: Atomicity) -> None:
         self.client = client
         self.atomicity = atomicity
-        self.positions: dict[Place, int] = {}
+        self.positions: dict[NamedPartition, int] = {}
         self.process = client.history.process()
 
-    def seek(self, place: Place, offset: int) -> None:
+    def seek(self, place: NamedPartition, offset: int) -> None:
         self.positions[place] = offset
         for kind in ("invoke", "ok"):
             self._record(place, kind, "seek", {str(self.client.history.key(*place)): offset})
 
-    def poll(self, place: Place, wants: words.Wants) -> Generator[Wish, Any, list[str]]:
+    def poll(self, place: NamedPartition, wants: words.Wants) -> Generator[Wish, Any, list[str]]:
         """Fetch once, and return the texts of the committed records."""
         client = self.client
         node = yield from client.leader(place)
@@ -52,7 +52,7 @@ class Isolated:
             self.atomicity.broken("FetchAnswers", f"{client.name}: {ErrorCode(part.error_code).name} for {place}")
         return [text for _, text in records]
 
-    def _take(self, place: Place, part: Any) -> list[tuple[int, str]]:
+    def _take(self, place: NamedPartition, part: Any) -> list[tuple[int, str]]:
         atomicity, before = self.atomicity, self.positions[place]
         try:
             records, self.positions[place] = txn_words.committed(part, before)
@@ -74,7 +74,7 @@ class Isolated:
             texts.append((record.offset, payload.text))
         return texts
 
-    def listed(self, place: Place, timestamp: int) -> Generator[Wish, Any, int]:
+    def listed(self, place: NamedPartition, timestamp: int) -> Generator[Wish, Any, int]:
         """The offset that ListOffsets gives; -1 if it gives none."""
         node = yield from self.client.leader(place)
         request = words.list_offsets([place], timestamp)
@@ -87,7 +87,9 @@ class Isolated:
         self.atomicity.stable(place, offset if timestamp in (words.LATEST, words.EARLIEST) else offset + 1)
         return offset
 
-    def offsets(self, places: list[Place], stable: bool = True) -> Generator[Wish, Any, dict[Place, int] | None]:
+    def offsets(
+        self, places: list[NamedPartition], stable: bool = True
+    ) -> Generator[Wish, Any, dict[NamedPartition, int] | None]:
         """The committed offsets of the group; None when it must be tried again."""
         client = self.client
         node = yield from client.coordinator(GROUP)
@@ -107,7 +109,7 @@ class Isolated:
             self.atomicity.fetched(place, offset, earlier)
         return {place: max(0, offset) for place, (_, offset) in offsets.items()}
 
-    def _record(self, place: Place, kind: str, f: str, value: Any) -> None:
+    def _record(self, place: NamedPartition, kind: str, f: str, value: Any) -> None:
         """Write an entry for the history checker."""
         if place[0] != SIDE and self.atomicity.in_history:
             self.client.history.add(kind, self.process, f, value)

@@ -18,7 +18,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
-from odradek.sim.checkers.model import Model, Place
+from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.checkers.owners import Owners
 from odradek.sim.clients import words
 from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Program, Sleep, Wish
@@ -54,7 +54,9 @@ class Member:
         self.session_ms = int(options["session_ms"])
         self.rebalance_ms = int(options["rebalance_ms"])
         self.topics: list[str] = [topic for topic, _ in options["topics"]]
-        self.places: list[Place] = [(topic, index) for topic, count in options["topics"] for index in range(count)]
+        self.places: list[NamedPartition] = [
+            (topic, index) for topic, count in options["topics"] for index in range(count)
+        ]
         self.member = ""
         self.generation = -1
         self.incarnation = 0
@@ -67,7 +69,7 @@ class Member:
         the partitions."""
         self.safe_until = 0
         """The time until which no coordinator has a reason to remove this member."""
-        self.past: tuple[words.Membership, dict[Place, int]] | None = None
+        self.past: tuple[words.Membership, dict[NamedPartition, int]] | None = None
         """The previous generation, and the positions in it."""
 
     def ask(self, body: Any, timeout_ms: int = 10_000, version: int | None = None) -> Generator[Wish, Any, Any]:
@@ -84,7 +86,7 @@ class Member:
         places = yield from self.assigned()
         return places is not None and (yield from self._take_over(places))
 
-    def assigned(self) -> Generator[Wish, Any, list[Place] | None]:
+    def assigned(self) -> Generator[Wish, Any, list[NamedPartition] | None]:
         """Join and be synced; returns the member's partitions, None when it must be tried again."""
         client = self.client
         client.doing = f"joining {self.group}"
@@ -123,7 +125,7 @@ class Member:
         while self.client.world.now < until and (yield from self.heartbeat()):
             yield Sleep(max(1, self.session_ms // 3))
 
-    def _sync(self, joined: Any) -> Generator[Wish, Any, list[Place] | None]:
+    def _sync(self, joined: Any) -> Generator[Wish, Any, list[NamedPartition] | None]:
         self.incarnation = self.owners.incarnations.get(self.group, 0)
         assignments: tuple[SyncGroupRequestAssignment, ...] = ()
         if joined.leader == self.member and not joined.skip_assignment:
@@ -149,7 +151,7 @@ class Member:
 
     def _shared_out(self, members: list[str]) -> tuple[SyncGroupRequestAssignment, ...]:
         """Assign the partitions round robin to the members, in the order of their ids."""
-        shares: dict[str, list[Place]] = {member: [] for member in sorted(members)}
+        shares: dict[str, list[NamedPartition]] = {member: [] for member in sorted(members)}
         for number, partition in enumerate(self.places):
             shares[sorted(members)[number % len(members)]].append(partition)
         return tuple(
@@ -157,10 +159,10 @@ class Member:
             for member, places in shares.items()
         )
 
-    def _take_over(self, places: list[Place]) -> Generator[Wish, Any, bool]:
+    def _take_over(self, places: list[NamedPartition]) -> Generator[Wish, Any, bool]:
         """Start at the group's committed offsets."""
-        offsets: dict[Place, tuple[int, int]] = {}
-        known: dict[Place, int] = {}
+        offsets: dict[NamedPartition, tuple[int, int]] = {}
+        known: dict[NamedPartition, int] = {}
         if places:
             known = self.owners.known(self.group, places)
             response = yield from self.ask(words.fetch_offsets(self.group, places), version=9)
@@ -244,11 +246,11 @@ class Member:
                 self.client.world.count("commits of an old generation refused")
         self.past = None
 
-    def _offsets(self) -> dict[Place, int]:
+    def _offsets(self) -> dict[NamedPartition, int]:
         assert self.consuming is not None
         return {partition: at for partition, at in self.consuming.positions.items() if at > 0}
 
-    def _commit(self, who: words.Membership, offsets: dict[Place, int]) -> Generator[Wish, Any, list[int]]:
+    def _commit(self, who: words.Membership, offsets: dict[NamedPartition, int]) -> Generator[Wish, Any, list[int]]:
         """Commit offsets. Returns the error code of each partition, or an empty list if no response came."""
         if not offsets:
             return []

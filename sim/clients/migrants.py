@@ -28,7 +28,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequestAssignment,
 )
 from odradek.sim.checkers.holders import Grant, Holders
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import words
 from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Program, Sleep, Wish
 from odradek.sim.clients.delays import Delays
@@ -65,11 +65,11 @@ class Process(ABC):
         self.node = ""
         self.promise: tuple[str, Instant] = ("", 0)
         """A coordinator, and until when it will not remove this member."""
-        self.late: tuple[int, list[Place]] | None = None
+        self.late: tuple[int, list[NamedPartition]] | None = None
         """An earlier epoch, and partitions of it that the coordinator is known to have taken away."""
 
     @property
-    def held(self) -> list[Place]:
+    def held(self) -> list[NamedPartition]:
         """The partitions that it reads."""
         return list(self.holders.held[self.name])
 
@@ -148,9 +148,9 @@ class EpochProcess(Process):
     def __init__(self, client: Client, holders: Holders) -> None:
         super().__init__(client, holders)
         self.id = f"{self.name}-{client.rng.getrandbits(32):08x}"
-        self.assigned: list[Place] = []
+        self.assigned: list[NamedPartition] = []
         self.revoke_at: Instant = 0
-        self.released: tuple[int, list[Place]] = (0, [])
+        self.released: tuple[int, list[NamedPartition]] = (0, [])
         self.sent: dict[str, Any] = {}
         self.delays = Delays(client)
 
@@ -166,7 +166,7 @@ class EpochProcess(Process):
     def _read_assignment(self, answer: Any) -> None:
         """Set `assigned`, if the response has an assignment."""
 
-    def _revoking(self) -> list[Place]:
+    def _revoking(self) -> list[NamedPartition]:
         return [place for place in self.held if place not in self.assigned]
 
     def _is_revoking(self) -> bool:

@@ -15,7 +15,7 @@ from odradek.core.wire.placement import (
     ReassignablePartition,
     ReassignableTopic,
 )
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
 from odradek.sim.plans.plan import REPLICAS_MAX
 from odradek.sim.world import Violation
@@ -32,7 +32,9 @@ NOT_NOW: Final = RETRIABLE | {ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, ErrorCode.I
 def mover(client: Client) -> Program:
     """Perform `ops` moves, then restore the number of replicas.  With `elects` it moves only leadership, of all
     partitions."""
-    places: list[Place] = [(topic, index) for topic, count in client.plan.options["topics"] for index in range(count)]
+    places: list[NamedPartition] = [
+        (topic, index) for topic, count in client.plan.options["topics"] for index in range(count)
+    ]
     while client.plan.options.get("elects") and client.more() and not client.final:
         yield client.gap()
         yield from _moved(client, {place: _drawn(client, REPLICAS_MAX) for place in places})
@@ -65,7 +67,9 @@ def _drawn(client: Client, count: int) -> tuple[int, ...]:
     return tuple(client.rng.sample(nodes, min(count, len(nodes))))
 
 
-def _moved(client: Client, wanted: Mapping[Place, tuple[int, ...] | None]) -> Generator[Wish, Any, list[Place]]:
+def _moved(
+    client: Client, wanted: Mapping[NamedPartition, tuple[int, ...] | None]
+) -> Generator[Wish, Any, list[NamedPartition]]:
     """Request these replicas; None cancels.  Returns the partitions for which this succeeded, or that need no move."""
     topics = tuple(
         ReassignableTopic(name=topic, partitions=(ReassignablePartition(partition_index=index, replicas=nodes),))

@@ -18,7 +18,7 @@ from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS
 from odradek.core.wire.producers import InitProducerIdRequest
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.mirror import Mirrored
 from odradek.sim.clients import txn_words, words
 from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
@@ -58,14 +58,14 @@ class Move:
         self.mirrors: list[MirrorProcess] = []
         self.processes = 0
         self.forced = False
-        self.planned: list[Place] = []
+        self.planned: list[NamedPartition] = []
         """The partitions whose planned promotion succeeded."""
-        self.at_source: dict[Place, ReadBack] = {}
-        self.marks: dict[Place, int] = {}
+        self.at_source: dict[NamedPartition, ReadBack] = {}
+        self.marks: dict[NamedPartition, int] = {}
         """The committed offsets of `GROUP` at the source, after the planned promotion."""
-        self.acked: dict[Place, dict[int, Record]] = {place: {} for place in self.places}
+        self.acked: dict[NamedPartition, dict[int, Record]] = {place: {} for place in self.places}
         self.sequences = dict.fromkeys(self.places, 0)
-        self.unanswered: dict[Place, Record] = {}
+        self.unanswered: dict[NamedPartition, Record] = {}
         self.producer_id = -1
 
     # The mirror and its promotion --------------------------------------------------------------------------------
@@ -156,7 +156,7 @@ class Move:
             yield from self._produce(client, chosen(client.rng, self.places))
             yield client.gap()
 
-    def _produce(self, client: Client, place: Place) -> Generator[Wish, Any, bool]:
+    def _produce(self, client: Client, place: NamedPartition) -> Generator[Wish, Any, bool]:
         """Send one record until it is acknowledged or finally rejected, as by a topic that is not promoted yet. Returns
         False if the topic is missing."""
         while self.producer_id < 0:
@@ -224,7 +224,7 @@ class Move:
                 self._compare(place, self.at_source[place], copy)
                 client.world.count("copies compared with their source")
 
-    def _compare(self, place: Place, source: ReadBack, copy: ReadBack) -> None:
+    def _compare(self, place: NamedPartition, source: ReadBack, copy: ReadBack) -> None:
         """Each side compacts by itself: they must give the same table, if no clock made a tombstone expire early."""
         common = range(max(source.start, copy.start), source.end)
         views: list[dict[Any, Record]] = [
@@ -240,7 +240,7 @@ class Move:
                 raise Violation("CopyIsPrefix", f"{place} has {views[0].get(key)}, its copy {views[1].get(key)}")
 
 
-def _read_back(client: Client, place: Place) -> Generator[Wish, Any, ReadBack]:
+def _read_back(client: Client, place: NamedPartition) -> Generator[Wish, Any, ReadBack]:
     records: dict[int, Record] = {}
     position = 0
     while True:
@@ -263,7 +263,7 @@ def _read_back(client: Client, place: Place) -> Generator[Wish, Any, ReadBack]:
             yield client.pause()
 
 
-def _committed(client: Client, places: list[Place]) -> Generator[Wish, Any, dict[Place, int]]:
+def _committed(client: Client, places: list[NamedPartition]) -> Generator[Wish, Any, dict[NamedPartition, int]]:
     while places:
         response = yield from client.one(
             words.fetch_offsets(GROUP, places), version=9, at=(yield from client.coordinator(GROUP))

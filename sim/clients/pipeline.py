@@ -13,7 +13,7 @@ from typing import Any, Final
 from odradek.core.types import MS
 from odradek.core.wire.transactions import ListTransactionsRequest
 from odradek.sim.checkers.atomicity import GROUP, INPUT, OUTPUT, SIDE, Atomicity, Txn, copied, target
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import words
 from odradek.sim.clients.client import Client, Program, Sleep, Wish
 from odradek.sim.clients.consumers import AS_IT_IS, offset_of
@@ -33,7 +33,7 @@ UNFINISHED: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 class Pipeline:
     """This class holds the partitions of one run's pipeline. Its public methods are the programs of the clients."""
 
-    def __init__(self, atomicity: Atomicity, places: list[Place]) -> None:
+    def __init__(self, atomicity: Atomicity, places: list[NamedPartition]) -> None:
         self.atomicity = atomicity
         self.places = places
         self.inputs = [place for place in places if place[0] == INPUT]
@@ -57,7 +57,7 @@ class Pipeline:
         None."""
         producer = Transacting(client, self.atomicity, client.plan.options["id"])
         reader = Isolated(client, self.atomicity)
-        places: list[Place] | None = None
+        places: list[NamedPartition] | None = None
         positioned = False
         while client.more():
             yield from producer.initialize()
@@ -74,14 +74,19 @@ class Pipeline:
         if member is not None and member.member:
             yield from member.leave()
 
-    def _resume(self, reader: Isolated, places: list[Place]) -> Succeeds:
+    def _resume(self, reader: Isolated, places: list[NamedPartition]) -> Succeeds:
         offsets = yield from reader.offsets(places)
         for place, offset in (offsets or {}).items():
             reader.seek(place, offset)
         return offsets is not None
 
     def _copy(
-        self, reader: Isolated, producer: Transacting, places: list[Place], wants: words.Wants, member: Member | None
+        self,
+        reader: Isolated,
+        producer: Transacting,
+        places: list[NamedPartition],
+        wants: words.Wants,
+        member: Member | None,
     ) -> Succeeds:
         """Poll, and write the output with the new offsets; whether the reader may continue at its positions."""
         texts: list[str] = []
@@ -152,7 +157,7 @@ class Pipeline:
         for place in self.inputs:
             yield from self._copy_rest(reader, producer, place)
 
-    def _copy_rest(self, reader: Isolated, producer: Transacting, place: Place) -> Program:
+    def _copy_rest(self, reader: Isolated, producer: Transacting, place: NamedPartition) -> Program:
         """Copy a partition to its end.  Aborted input is skipped only once: that may take longer than an idle
         transactional id lasts."""
         end, placed, skipped = (yield from self._end(reader, place)), False, range(0)
@@ -175,7 +180,7 @@ class Pipeline:
         """Read everything, and compare the output with the input."""
         yield from self.closer(client)
         reader = Isolated(client, self.atomicity)
-        read: dict[Place, list[str]] = {}
+        read: dict[NamedPartition, list[str]] = {}
         for place in self.places:
             end, texts = (yield from self._end(reader, place)), []
             reader.seek(place, 0)
@@ -188,7 +193,7 @@ class Pipeline:
         self.atomicity.check_atomic(read)
         self.atomicity.exactly_once(read)
 
-    def _end(self, reader: Isolated, place: Place) -> Generator[Wish, Any, int]:
+    def _end(self, reader: Isolated, place: NamedPartition) -> Generator[Wish, Any, int]:
         while (end := (yield from reader.listed(place, words.LATEST))) < 0:
             yield reader.client.pause()
         return end

@@ -10,7 +10,7 @@ from typing import Any
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, Instant, made
-from odradek.sim.checkers.model import Model, Payload, Place
+from odradek.sim.checkers.model import Model, NamedPartition, Payload
 from odradek.sim.clients import words
 from odradek.sim.clients.client import Ask, Client, Program, Sleep, Wish
 from odradek.sim.world.chance import between, chosen
@@ -36,7 +36,12 @@ class Outgoing:
     __slots__ = ("base", "data", "payloads", "place", "producer", "sequence", "texts")
 
     def __init__(
-        self, place: Place, payloads: list[Payload], data: bytes, sequence: int, producer: tuple[int, int] = (-1, -1)
+        self,
+        place: NamedPartition,
+        payloads: list[Payload],
+        data: bytes,
+        sequence: int,
+        producer: tuple[int, int] = (-1, -1),
     ) -> None:
         self.place = place
         self.payloads = payloads
@@ -60,7 +65,9 @@ class Producing:
         """The number of records generated so far, which makes the text of each record unique."""
         self.process = client.history.process()
         options = client.plan.options
-        self.places: list[Place] = [(topic, index) for topic, count in options["topics"] for index in range(count)]
+        self.places: list[NamedPartition] = [
+            (topic, index) for topic, count in options["topics"] for index in range(count)
+        ]
         self.records_max = int(options["records_max"])
         self.pad_max = int(options["pad_max"])
         self.acks = int(options["acks"])
@@ -73,11 +80,11 @@ class Producing:
         self.spread_ms = int(options.get("spread_ms", 0))
         """Records of one batch are made at different times, up to this long before it is sent, and in no order."""
 
-    def where(self) -> Place:
+    def where(self) -> NamedPartition:
         """Choose the partition of the next batch at random."""
         return chosen(self.client.rng, self.places)
 
-    def draw(self, place: Place) -> list[Payload]:
+    def draw(self, place: NamedPartition) -> list[Payload]:
         """Generate the payloads of the next batch for a partition, and report them to the model as sent."""
         rng = self.client.rng
         count = between(rng, 1, self.records_max)
@@ -150,7 +157,7 @@ def plain(client: Client, model: Model) -> Program:
         yield from _send_once(producing, producing.where())
 
 
-def steady(client: Client, model: Model, acked: Callable[[Place, Instant], None]) -> Program:
+def steady(client: Client, model: Model, acked: Callable[[NamedPartition, Instant], None]) -> Program:
     """Writes to one partition continuously, and so notices every delay.  `acked(place, sent)` is called for each
     acknowledged record, with the time at which the client first wanted to send it."""
     producing = Producing(client, model)
@@ -165,7 +172,7 @@ def steady(client: Client, model: Model, acked: Callable[[Place, Instant], None]
         acked(partition, sent)
 
 
-def _send_once(producing: Producing, place: Place) -> Generator[Wish, Any, bool]:
+def _send_once(producing: Producing, place: NamedPartition) -> Generator[Wish, Any, bool]:
     """Send one batch to the leader of a partition, and return whether it was acknowledged."""
     client, model = producing.client, producing.model
     node = yield from client.leader(place)

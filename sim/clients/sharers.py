@@ -16,7 +16,7 @@ from odradek.core.types import MS
 from odradek.core.wire import configs, share_offsets
 from odradek.core.wire import share as wire
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import words
 from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Program, Sleep, Wish
 from odradek.sim.world import Violation
@@ -35,21 +35,21 @@ LATE: Final = "acknowledgements after the end of their locks"
 AGAIN: Final = "records delivered again"
 
 Act = Generator[Wish, Any, None]
-Acks = dict[Place, dict[int, str]]
+Acks = dict[NamedPartition, dict[int, str]]
 
 
 class SharedQueue:
     """This is the state that all share group members of one run have in common. Its methods are the programs of the
     clients."""
 
-    def __init__(self, places: list[Place], limit: int, settings: dict[str, str]) -> None:
+    def __init__(self, places: list[NamedPartition], limit: int, settings: dict[str, str]) -> None:
         self.places = places
         self.limit = limit
         self.drained = False
         self.settings = settings
         self.unaware: list[str] | None = None
         """The brokers that have not shown the group's settings yet; None before these are set."""
-        self.accepted: Callable[[Place, list[int]], None] = lambda partition, offsets: None
+        self.accepted: Callable[[NamedPartition, list[int]], None] = lambda partition, offsets: None
         """Called with the partition and the offsets whenever a broker has confirmed that records were accepted."""
 
     def configured(self, client: Client) -> Act:
@@ -165,10 +165,10 @@ class Sharer:
         self.queue = queue
         self.id = f"{client.name}-{client.history.process()}"
         self.epoch = self.beat_at = 0
-        self.assigned: list[Place] = []
-        self.sessions: dict[str, tuple[object, int, list[Place]]] = {}
+        self.assigned: list[NamedPartition] = []
+        self.sessions: dict[str, tuple[object, int, list[NamedPartition]]] = {}
         """For each node: the connection of the share session, the next session epoch, and the session's partitions."""
-        self.held: dict[str, dict[Place, dict[int, None]]] = {}
+        self.held: dict[str, dict[NamedPartition, dict[int, None]]] = {}
         """For each node and partition, the offsets that the member has acquired and not yet acknowledged."""
 
     def happens(self, mishap: str) -> bool:
@@ -231,7 +231,7 @@ class Sharer:
                     acks.setdefault(partition, {})[offset] = "renew"
         return acks
 
-    def _exchange(self, node: str, places: list[Place]) -> Act:
+    def _exchange(self, node: str, places: list[NamedPartition]) -> Act:
         client, channel = self.client, self.client.channels.get(node)
         known, epoch, wanted = self.sessions.pop(node, (None, 0, []))
         if known is not channel:
@@ -273,7 +273,9 @@ class Sharer:
         for place in places if response is None else [place for place, it in results.items() if it.error_code]:
             client.guide.forget(place)
 
-    def _request(self, epoch: int, acks: Acks, places: list[Place] | None, wanted: list[Place]) -> Any:
+    def _request(
+        self, epoch: int, acks: Acks, places: list[NamedPartition] | None, wanted: list[NamedPartition]
+    ) -> Any:
         client, rng = self.client, self.client.rng
         topic_id = client.guide.ids[self.queue.places[0][0]]
         ids: dict[str, Any] = {"group_id": GROUP, "member_id": self.id, "share_session_epoch": epoch}
@@ -302,7 +304,7 @@ class Sharer:
             **ids,
         )
 
-    def _outcome(self, place: Place, acks: dict[int, str], result: Any) -> str:
+    def _outcome(self, place: NamedPartition, acks: dict[int, str], result: Any) -> str:
         code = (
             ErrorCode.REQUEST_TIMED_OUT
             if result is None
@@ -317,7 +319,7 @@ class Sharer:
         _expect(code, "an acknowledgement")
         return "info"
 
-    def _take(self, node: str, results: dict[Place, Any]) -> dict[str, list[list[int]]]:
+    def _take(self, node: str, results: dict[NamedPartition, Any]) -> dict[str, list[list[int]]]:
         acquired = {}
         for partition, data in results.items():
             _expect(data.error_code, "ShareFetch")

@@ -17,7 +17,7 @@ from odradek.core.wire.streams import (
     StreamsGroupHeartbeatRequestTopology,
 )
 from odradek.sim.checkers.holders import Holders
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.migrants import EpochProcess, processes
 
@@ -39,12 +39,12 @@ TOPOLOGY: Final = StreamsGroupHeartbeatRequestTopology(
 )
 
 
-def _task_ids(tasks: list[Place]) -> tuple[StreamsGroupHeartbeatRequestTaskIds, ...]:
+def _task_ids(tasks: list[NamedPartition]) -> tuple[StreamsGroupHeartbeatRequestTaskIds, ...]:
     lists = [(name, tuple([index for topic, index in tasks if topic == name])) for name in SOURCES]
     return tuple(StreamsGroupHeartbeatRequestTaskIds(subtopology_id=name, partitions=its) for name, its in lists if its)
 
 
-def _tasks(task_ids: Iterable[Any]) -> list[Place]:
+def _tasks(task_ids: Iterable[Any]) -> list[NamedPartition]:
     return [(entry.subtopology_id, index) for entry in task_ids for index in entry.partitions]
 
 
@@ -58,8 +58,8 @@ class StreamThread(EpochProcess):
     def __init__(self, client: Client, holders: Holders) -> None:
         super().__init__(client, holders)
         self.process_id = self.id if self.happens("loses_state") else str(client.plan.options["process"])
-        self.standbys: list[Place] = []
-        self.assigned_standbys: list[Place] = []
+        self.standbys: list[NamedPartition] = []
+        self.assigned_standbys: list[NamedPartition] = []
 
     def drop(self) -> None:
         super().drop()

@@ -15,7 +15,7 @@ from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS
 from odradek.core.wire.producers import InitProducerIdRequest
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import words
 from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
 from odradek.sim.clients.operators import alteration
@@ -71,7 +71,7 @@ class Tables:
                 if again not in (None, base) and not self.beyond:
                     raise Violation("NoDuplicate", f"{client.name}: a batch at offset {base} got offset {again} too")
 
-    def _batch(self, client: Client, place: Place, process: int, **more: Any) -> tuple[list[Record], bytes]:
+    def _batch(self, client: Client, place: NamedPartition, process: int, **more: Any) -> tuple[list[Record], bytes]:
         rng, options, records = client.rng, client.plan.options, []
         for index in range(between(rng, 1, 3)):
             name = f"{client.name}.{len(self.sent)}"
@@ -92,7 +92,7 @@ class Tables:
         self._record(client, place, "invoke", process, "send", sends)
         return records, bytes(build(records, compression=options["codec"], **more))
 
-    def _produce(self, client: Client, place: Place, batch: bytes) -> Generator[Wish, Any, int | None]:
+    def _produce(self, client: Client, place: NamedPartition, batch: bytes) -> Generator[Wish, Any, int | None]:
         node = yield from client.leader(place)
         response = yield from client.one(words.produce(place, batch, -1), PATIENCE_MS, words.BY_NAME, node)
         code = ErrorCode.REQUEST_TIMED_OUT if response is None else words.produced(response).error_code
@@ -104,7 +104,9 @@ class Tables:
         client.guide.forget(place)
         return None
 
-    def _completed(self, client: Client, place: Place, process: int, records: list[Record], base: int | None) -> None:
+    def _completed(
+        self, client: Client, place: NamedPartition, process: int, records: list[Record], base: int | None
+    ) -> None:
         if base is None:
             self._record(client, place, "info", process, "send", None)
             return
@@ -141,14 +143,14 @@ class Tables:
                     offset, high = yield from self._poll(client, TABLE, process, node, offset, 1 << 20)
                     client.has_read(node, offset)
 
-    def _seek(self, client: Client, place: Place, offset: int) -> int:
+    def _seek(self, client: Client, place: NamedPartition, offset: int) -> int:
         process = client.history.process()
         for kind in ("invoke", "ok"):
             self._record(client, place, kind, process, "seek", {str(client.history.key(*place)): offset})
         return process
 
     def _poll(
-        self, client: Client, place: Place, process: int, node: str, offset: int, size: int
+        self, client: Client, place: NamedPartition, process: int, node: str, offset: int, size: int
     ) -> Generator[Wish, Any, tuple[int, int]]:
         """Returns the offset after the last record, and the high watermark."""
         self._record(client, place, "invoke", process, "poll", [["poll"]])
@@ -164,7 +166,7 @@ class Tables:
             part.high_watermark if part is not None and served else -1
         )
 
-    def _checked(self, place: Place, data: bytes, offset: int) -> list[Record]:
+    def _checked(self, place: NamedPartition, data: bytes, offset: int) -> list[Record]:
         try:
             records = [record for record, _ in words.fetched(data, offset)]
         except words.Torn as torn:
@@ -178,7 +180,7 @@ class Tables:
             raise Violation("NoEmptyBatchForConsumers", f"{place} from offset {offset}")
         return records
 
-    def _record(self, client: Client, place: Place, kind: str, process: int, f: str, value: Any) -> None:
+    def _record(self, client: Client, place: NamedPartition, kind: str, process: int, f: str, value: Any) -> None:
         if place == TABLE and not self.beyond:
             client.history.add(kind, process, f, value)
 

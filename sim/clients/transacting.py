@@ -21,7 +21,7 @@ from odradek.core.types import MS
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import AddOffsetsToTxnRequest, EndTxnRequest
 from odradek.sim.checkers.atomicity import GROUP, SIDE, Atomicity, Standing, Txn
-from odradek.sim.checkers.model import Payload, Place
+from odradek.sim.checkers.model import NamedPartition, Payload
 from odradek.sim.clients import txn_words, words
 from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Sleep, Wish
 from odradek.sim.clients.delays import Delays
@@ -66,7 +66,7 @@ class Transacting:
         """Whether the next transaction may use `who`."""
         self.since = 0
         """When the last InitProducerId succeeded."""
-        self.sequences: dict[Place, int] = {}
+        self.sequences: dict[NamedPartition, int] = {}
         self.delays = Delays(client)
         self.attempts = 0
         """How often the last request was sent."""
@@ -131,7 +131,7 @@ class Transacting:
         txn.offsets_acked = bool((yield from self._ask(GROUP, commit, dialect.offsets, gives_up=True)))
         return txn.offsets_acked
 
-    def _produce(self, txn: Txn, place: Place, texts: list[str]) -> Succeeds:
+    def _produce(self, txn: Txn, place: NamedPartition, texts: list[str]) -> Succeeds:
         client, sequence = self.client, self.sequences.get(place, 0)
         self.sequences[place] = sequence + len(texts)
         batch = words.batch(
@@ -178,7 +178,9 @@ class Transacting:
 
     # Requests --------------------------------------------------------------------------------------------------------
 
-    def _ask(self, to: Place | str, body: Any, version: int, gives_up: bool = False) -> Generator[Wish, Any, Any]:
+    def _ask(
+        self, to: NamedPartition | str, body: Any, version: int, gives_up: bool = False
+    ) -> Generator[Wish, Any, Any]:
         """Repeat a request until it succeeds: to the leader of a partition, or to a coordinator.  Returns None after an
         error that ends the transaction.  `gives_up`: sometimes also when no response came."""
         client, what = self.client, type(body).__name__.removesuffix("Request")
@@ -204,7 +206,7 @@ class Transacting:
                 client.coordinators.pop(to, None)
             yield client.pause() if self.attempts < 20 else Sleep(PATIENCE_MS)
 
-    def _attempt(self, to: Place | str, body: Any, version: int) -> Generator[Wish, Any, Any]:
+    def _attempt(self, to: NamedPartition | str, body: Any, version: int) -> Generator[Wish, Any, Any]:
         client = self.client
         if self.delays.held and self._happens("delivers"):
             self.delays.deliver()

@@ -10,7 +10,7 @@ from odradek.core.records.batch import check_crc, scan
 from odradek.core.records.build import Record, records
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.produce import ProduceResponse
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import words
 
 READ_COMMITTED: Final = 1
@@ -52,7 +52,7 @@ class Holder(NamedTuple):
     producer_epoch: int = -1
 
 
-def add_partitions(who: Holder, places: Iterable[Place]) -> wire.AddPartitionsToTxnRequest:
+def add_partitions(who: Holder, places: Iterable[NamedPartition]) -> wire.AddPartitionsToTxnRequest:
     return wire.AddPartitionsToTxnRequest(
         v3_and_below_transactional_id=who.transactional_id,
         v3_and_below_producer_id=who.producer_id,
@@ -61,7 +61,7 @@ def add_partitions(who: Holder, places: Iterable[Place]) -> wire.AddPartitionsTo
     )
 
 
-def commit(who: Holder, member: words.Membership, offsets: dict[Place, int]) -> wire.TxnOffsetCommitRequest:
+def commit(who: Holder, member: words.Membership, offsets: dict[NamedPartition, int]) -> wire.TxnOffsetCommitRequest:
     """Build a TxnOffsetCommit request. The metadata of each offset names the generation and the member, for checkers
     that read the log."""
     topics, by = [], f"{member.generation} {member.member}"

@@ -24,7 +24,7 @@ from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, Fo
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.core.wire.schema import maker
-from odradek.sim.checkers.model import Payload, Place, text_of
+from odradek.sim.checkers.model import NamedPartition, Payload, text_of
 from odradek.sim.clients.unpacked import unpack, unpacked
 
 LATEST, EARLIEST = -1, -2
@@ -51,7 +51,9 @@ def batch(payloads: Sequence[Payload], times: Sequence[int], key: bytes, **more:
     return bytes(build(records, **more))
 
 
-def produce(place: Place, data: bytes, acks: int, topic_id: bytes = NO_ID, timeout_ms: int = 5000) -> ProduceRequest:
+def produce(
+    place: NamedPartition, data: bytes, acks: int, topic_id: bytes = NO_ID, timeout_ms: int = 5000
+) -> ProduceRequest:
     """Build a Produce request with one batch for one partition. Versions that name topics by id use `topic_id`."""
     part = _produce_part(index=place[1], records=data)
     topic = _produce_topic(name=place[0], topic_id=topic_id, partition_data=(part,))
@@ -83,10 +85,10 @@ class Wants(NamedTuple):
 
 
 def fetch(
-    positions: Iterable[tuple[Place, Stand]],
+    positions: Iterable[tuple[NamedPartition, Stand]],
     wants: Wants,
     session: tuple[int, int] = (0, -1),
-    given_up: Iterable[Place] = (),
+    given_up: Iterable[NamedPartition] = (),
     ids: Mapping[str, bytes] = NO_IDS,
 ) -> FetchRequest:
     """Build a Fetch request. `session` is the id and the epoch of its fetch session, by default none; `given_up` are
@@ -169,7 +171,7 @@ def _held(whole: bytes, header: Header, read: Callable[[bytes], tuple[Record, ..
     return held
 
 
-def list_offsets(places: Iterable[Place], timestamp: int) -> ListOffsetsRequest:
+def list_offsets(places: Iterable[NamedPartition], timestamp: int) -> ListOffsetsRequest:
     topics = tuple(
         ListOffsetsTopic(name=topic, partitions=(ListOffsetsPartition(partition_index=index, timestamp=timestamp),))
         for topic, index in places
@@ -177,7 +179,7 @@ def list_offsets(places: Iterable[Place], timestamp: int) -> ListOffsetsRequest:
     return ListOffsetsRequest(replica_id=-1, topics=topics)
 
 
-def listed(answer: Any) -> list[tuple[Place, int, int]]:
+def listed(answer: Any) -> list[tuple[NamedPartition, int, int]]:
     """Return (partition, error code, offset) for each partition in a ListOffsets response."""
     return [
         ((topic.name, part.partition_index), part.error_code, part.offset)
@@ -195,7 +197,7 @@ class Membership(NamedTuple):
     instance: str | None = None
 
 
-def commit(who: Membership, offsets: dict[Place, int]) -> OffsetCommitRequest:
+def commit(who: Membership, offsets: dict[NamedPartition, int]) -> OffsetCommitRequest:
     topics = tuple(
         OffsetCommitRequestTopic(
             name=topic,
@@ -214,12 +216,12 @@ def commit(who: Membership, offsets: dict[Place, int]) -> OffsetCommitRequest:
     )
 
 
-def fetch_offsets(group: str, places: Iterable[Place]) -> OffsetFetchRequest:
+def fetch_offsets(group: str, places: Iterable[NamedPartition]) -> OffsetFetchRequest:
     topics = tuple(OffsetFetchRequestTopics(name=topic, partition_indexes=(index,)) for topic, index in places)
     return OffsetFetchRequest(groups=(OffsetFetchRequestGroup(group_id=group, topics=topics),))
 
 
-def offsets_fetched(answer: Any) -> tuple[int, dict[Place, tuple[int, int]]]:
+def offsets_fetched(answer: Any) -> tuple[int, dict[NamedPartition, tuple[int, int]]]:
     """Return the group's error code, and (error code, offset) by partition, from an OffsetFetch response for one
     group."""
     group = answer.groups[0]
@@ -245,20 +247,20 @@ def subscription(topics: Iterable[str]) -> bytes:
     return _INT16.pack(0) + _INT32.pack(len(names)) + b"".join(map(_text, names)) + _INT32.pack(-1)
 
 
-def assignment(places: Iterable[Place]) -> bytes:
+def assignment(places: Iterable[NamedPartition]) -> bytes:
     """ConsumerProtocolAssignment, version 0: one topic entry for each partition."""
     held = list(places)
     parts = [_text(topic) + _INT32.pack(1) + _INT32.pack(index) for topic, index in held]
     return _INT16.pack(0) + _INT32.pack(len(held)) + b"".join(parts) + _INT32.pack(-1)
 
 
-def assigned(data: Buffer) -> list[Place]:
+def assigned(data: Buffer) -> list[NamedPartition]:
     """The partitions of an assignment that `assignment` wrote; none for an empty one."""
     if len(data) == 0:
         return []
     count = _INT32.unpack_from(data, 2)[0]
     at = 6
-    places: list[Place] = []
+    places: list[NamedPartition] = []
     for _ in range(count):
         size = _INT16.unpack_from(data, at)[0]
         topic = bytes(data[at + 2 : at + 2 + size]).decode()

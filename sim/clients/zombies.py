@@ -14,7 +14,7 @@ from odradek.core.wire import membership
 from odradek.core.wire.consumer_groups import ConsumerGroupHeartbeatRequest
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import AddOffsetsToTxnRequest, EndTxnRequest
-from odradek.sim.checkers.model import Payload, Place
+from odradek.sim.checkers.model import NamedPartition, Payload
 from odradek.sim.checkers.refinement.txn_ids import IdWalks
 from odradek.sim.clients import txn_words, words
 from odradek.sim.clients.client import ELSEWHERE, Client, Program, Wish
@@ -26,7 +26,7 @@ from odradek.sim.world import Violation
 from odradek.sim.world.chance import chosen
 from odradek.sim.world.host import EPOCH_WALL_MS
 
-PLACE: Final[Place] = ("haunted", 0)
+PLACE: Final[NamedPartition] = ("haunted", 0)
 REFUSED: Final = "requests of an earlier generation or epoch refused"
 SESSION_MS: Final = 3000
 TIMEOUT_MS: Final = 5000
@@ -51,10 +51,10 @@ class Actor:
         self.dialect: Dialect = DIALECTS["v2"]
         self.node = ""
         """Where the last request went."""
-        self.acked_by: dict[Place | str | Holder, str] = {}
+        self.acked_by: dict[NamedPartition | str | Holder, str] = {}
         """For each destination, the node that acknowledged the last request sent with `done`."""
 
-    def ask(self, to: Place | str | Holder, body: Any, version: int | None = None) -> Answer:
+    def ask(self, to: NamedPartition | str | Holder, body: Any, version: int | None = None) -> Answer:
         """Send a request to the leader of a partition, or to the coordinator of a group or a transactional id, and
         retry after retriable errors. Raises `SceneOver` if no response comes, or the attempts run out."""
         client = self.client
@@ -79,7 +79,7 @@ class Actor:
             yield client.pause()
         raise SceneOver
 
-    def done(self, to: Place | str | Holder, body: Any, version: int | None = None) -> Answer:
+    def done(self, to: NamedPartition | str | Holder, body: Any, version: int | None = None) -> Answer:
         """Send a request that the scene depends on, as `ask` does. Raises `SceneOver` also if the response has an
         error."""
         response = yield from self.ask(to, body, version)
@@ -114,7 +114,7 @@ class Actor:
         return who
 
 
-Stale = tuple[Place | str | Holder, Any, int | None]
+Stale = tuple[NamedPartition | str | Holder, Any, int | None]
 """Where a request goes, the request, and its version."""
 
 

@@ -32,8 +32,8 @@ FOUND, CHANGED, SAME, NO_CASE, UNREACHED = FATES = ("found", "lives", "same step
 ROW: Final = "{:<24} {:>8} {:>6} {:>6} {:>11} {:>8} {:>12}  {}"
 
 
-class Place(NamedTuple):
-    """A place is the code to mutate: some modules of the core, or one `line` of a single module."""
+class MutationSite(NamedTuple):
+    """The code to mutate: some modules of the core, or one `line` of a single module."""
 
     name: str
     modules: list[str]
@@ -54,7 +54,7 @@ class Baseline(NamedTuple):
     cases: Counter[Mutant]
 
 
-def place_of(text: str) -> Place:
+def place_of(text: str) -> MutationSite:
     """A folder, file or line of the core, named as `log`, `log/retention.py` or `log/retention.py:40`.  Raises
     ValueError."""
     path, colon, line = text.partition(":")
@@ -64,16 +64,16 @@ def place_of(text: str) -> Place:
     except ImportError:
         raise ValueError(f"core/ has no folder or module {path!r}") from None
     if colon:
-        if not line.isdecimal() or not (place := Place(text, [name], int(line))).mutants():
+        if not line.isdecimal() or not (place := MutationSite(text, [name], int(line))).mutants():
             raise ValueError(f"no condition, comparison or call begins at {text!r}")
         return place
     if not hasattr(module, "__path__"):
-        return Place(text, [name], None)
+        return MutationSite(text, [name], None)
     inside = pkgutil.walk_packages(module.__path__, f"{name}.")
-    return Place(text, sorted(submodule.name for submodule in inside if not submodule.ispkg), None)
+    return MutationSite(text, sorted(submodule.name for submodule in inside if not submodule.ispkg), None)
 
 
-def sampled(places: Sequence[Place], size: int, seed: str) -> list[Mutant]:
+def sampled(places: Sequence[MutationSite], size: int, seed: str) -> list[Mutant]:
     """Draw `size` mutants, taking one from each target in turn."""
     heaps = [place.mutants() for place in places]
     for place, heap in zip(places, heaps, strict=True):
@@ -112,7 +112,7 @@ def fate_of(mutant: Mutant, baselines: Sequence[Baseline]) -> tuple[str, str]:
     return CHANGED if changed else SAME, "in seeds " + " ".join(compared.plan.seed for compared in changed or baselines)
 
 
-def measure(places: Sequence[Place], plans: Sequence[Plan], size: int, tries: int, jobs: int) -> int:
+def measure(places: Sequence[MutationSite], plans: Sequence[Plan], size: int, tries: int, jobs: int) -> int:
     """Try a sample of the mutants of these places, and print the report.  A plan that fails with the code as it is
     takes no part.  Returns the worst exit code of those, otherwise 0."""
     modules = list(dict.fromkeys(name for place in places for name in place.modules))

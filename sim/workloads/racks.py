@@ -15,7 +15,7 @@ from odradek.core.config.broker import RACK_AWARE
 from odradek.core.errors import ErrorCode
 from odradek.core.replica.leader import Leader
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import words
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.clients.operators import Abandoned, Answer, Operator, number_of, staged
@@ -73,10 +73,10 @@ class Racks:
         configs = {node.name: node.lives[0].config for node in run.plan.nodes if node.is_broker}
         self.racks = {number_of(name): config.get(RACK) for name, config in configs.items()}
         self.selecting = [name for name, config in configs.items() if SELECTOR in config]
-        self.read: list[tuple[Place, int, str | None, str]] = []
+        self.read: list[tuple[NamedPartition, int, str | None, str]] = []
         """The offset and text of each record that a follower served, and its node."""
 
-    def _leading(self, node: str, place: Place) -> tuple[Leader, int] | None:
+    def _leading(self, node: str, place: NamedPartition) -> tuple[Leader, int] | None:
         """The leader on this node, and its partition epoch: while both stay, so does its ISR."""
         running = self.hosts[node].node
         topic = running.broker.topics.get(place[0]) if running is not None else None
@@ -88,7 +88,7 @@ class Racks:
         directs = node in self.selecting and self.racks[number_of(node)] != rack
         return [number for number, own in self.racks.items() if directs and own == rack]
 
-    def _fetch(self, client: Client, node: str, place: Place, offset: int, rack: str) -> Answer:
+    def _fetch(self, client: Client, node: str, place: NamedPartition, offset: int, rack: str) -> Answer:
         """The response for the partition, if there is one."""
         request = words.fetch([(place, words.Stand(offset))], WANTS)
         request.rack_id = rack
@@ -112,7 +112,7 @@ class Racks:
         moves to another rack."""
         rng, options = client.rng, client.plan.options
         offsets = {(options["topic"], index): 0 for index in range(options["partitions"])}
-        rack, near = chosen(rng, RACKS), dict[Place, str]()
+        rack, near = chosen(rng, RACKS), dict[NamedPartition, str]()
         while client.more():
             yield client.gap()
             if rng.random() < 0.15:
@@ -131,7 +131,7 @@ class Racks:
                 near |= {place: follower} if follower else {}
                 offsets[place] = self._take(client, node, place, offsets[place], part)
 
-    def _take(self, client: Client, node: str, place: Place, offset: int, part: Any) -> int:
+    def _take(self, client: Client, node: str, place: NamedPartition, offset: int, part: Any) -> int:
         """Check and record the fetched records of a partition, and return the next offset."""
         for at, _, _, text in words.texts(part.records or b"", offset):
             if at >= part.high_watermark:

@@ -27,7 +27,7 @@ from odradek.specs.tla.context import Context, Local, Replaced
 from odradek.specs.tla.facts import ACTION, CONSTANT, names_used
 from odradek.specs.tla.parse import parse_file
 from odradek.specs.tla.scope import Operator
-from odradek.specs.tla.syntax import Expr, Module, Place, SpecError, without
+from odradek.specs.tla.syntax import Expr, Module, SourceRange, SpecError, without
 
 PLANTED = re.compile(r'Bug = "(\w+)"')
 
@@ -44,7 +44,7 @@ class Guard:
     defensive: bool
 
     @property
-    def at(self) -> Place:
+    def at(self) -> SourceRange:
         return self.item.at
 
 

@@ -18,7 +18,7 @@ from odradek.specs.tla.program import NEXT, NOW, PYTHON_ERRORS, Program
 from odradek.specs.tla.runtime import described
 from odradek.specs.tla.scope import Operator, Variable
 from odradek.specs.tla.sets import ordered
-from odradek.specs.tla.syntax import Expr, Place, parts
+from odradek.specs.tla.syntax import Expr, SourceRange, parts
 from odradek.specs.tla.values import EvalError, Value, show
 
 WIDTH_MAX = 400
@@ -36,7 +36,7 @@ class Refusal:
     """The definition that contains the conjunct, with its arguments."""
     conjunct: str
     """The source text of the conjunct."""
-    at: Place
+    at: SourceRange
     values: tuple[tuple[str, str], ...] = ()
     """The source text and the value of each reported part of the conjunct."""
     error: str | None = None

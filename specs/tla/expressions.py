@@ -10,7 +10,7 @@ from typing import Final
 import tree_sitter
 
 from odradek.specs.tla import syntax as tla
-from odradek.specs.tla.syntax import Bound, Definition, Expr, Param, Place, SpecError, Update
+from odradek.specs.tla.syntax import Bound, Definition, Expr, Param, SourceRange, SpecError, Update
 
 PUNCTUATION: Final = frozenset(
     {
@@ -42,10 +42,10 @@ class Reader:
 
     # -- the grammar's tree
 
-    def at(self, node: tree_sitter.Node) -> Place:
+    def at(self, node: tree_sitter.Node) -> SourceRange:
         row, column = node.start_point
         end_row, end_column = node.end_point
-        return Place(self.file, row + 1, column + 1, end_row + 1, end_column)
+        return SourceRange(self.file, row + 1, column + 1, end_row + 1, end_column)
 
     def text(self, node: tree_sitter.Node) -> str:
         return (node.text or b"").decode()

@@ -15,7 +15,7 @@ import tree_sitter_tlaplus
 
 from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.expressions import Reader
-from odradek.specs.tla.syntax import Definition, Instance, Module, Param, Place, SpecError
+from odradek.specs.tla.syntax import Definition, Instance, Module, Param, SourceRange, SpecError
 
 with warnings.catch_warnings():
     # The grammar still hands its language over as an integer, which the binding deprecates.
@@ -43,7 +43,7 @@ def parse(text: str, file: str = "<text>") -> Module:
     refuse_errors(root, file)
     modules = [node for node in root.named_children if node.type == "module"]
     if not modules:
-        raise SpecError(Place(file, 1, 1, 1, 1), "no module: the file must begin with ---- MODULE Name ----")
+        raise SpecError(SourceRange(file, 1, 1, 1, 1), "no module: the file must begin with ---- MODULE Name ----")
     lines = tuple(text.split("\n"))
     return ModuleReader(file, lines).module(modules[0])
 
@@ -69,10 +69,10 @@ def after_units(node: tree_sitter.Node) -> tree_sitter.Node:
     return node.children[units[-1] + 1] if units and units[-1] + 1 < len(node.children) else node
 
 
-def place(node: tree_sitter.Node, file: str) -> Place:
+def place(node: tree_sitter.Node, file: str) -> SourceRange:
     row, column = node.start_point
     end_row, end_column = node.end_point
-    return Place(file, row + 1, column + 1, end_row + 1, end_column)
+    return SourceRange(file, row + 1, column + 1, end_row + 1, end_column)
 
 
 class ModuleReader(Reader):
@@ -81,9 +81,9 @@ class ModuleReader(Reader):
     def __init__(self, file: str, lines: tuple[str, ...]) -> None:
         super().__init__(file)
         self.lines = lines
-        self.extends: list[tuple[str, Place]] = []
+        self.extends: list[tuple[str, SourceRange]] = []
         self.constants: list[Param] = []
-        self.variables: list[tuple[str, Place]] = []
+        self.variables: list[tuple[str, SourceRange]] = []
         self.definitions: list[Definition] = []
         self.instances: list[Instance] = []
         self.assumptions: list[tla.Expr] = []

@@ -16,7 +16,7 @@ from odradek.specs.tla.express import Expressions
 from odradek.specs.tla.facts import CONSTANT, Facts, names_used
 from odradek.specs.tla.resume import OVER_SEQUENCE
 from odradek.specs.tla.scope import Modules, Operator, Scope
-from odradek.specs.tla.syntax import Expr, Place
+from odradek.specs.tla.syntax import Expr, SourceRange
 from odradek.specs.tla.values import EvalError, Value, boolean
 
 REMEMBERED_MAX: Final = 2048
@@ -36,7 +36,7 @@ class Mark(NamedTuple):
     """A mark is a coverage point: an action, or a disjunct of an action."""
 
     label: str
-    at: Place
+    at: SourceRange
     is_action: bool
 
 

@@ -13,7 +13,7 @@ from attrs import define, field, frozen
 
 from odradek.specs.tla import library
 from odradek.specs.tla.parse import parse_file
-from odradek.specs.tla.syntax import Definition, Expr, Instance, Module, Param, Place, SpecError
+from odradek.specs.tla.syntax import Definition, Expr, Instance, Module, Param, SourceRange, SpecError
 from odradek.specs.tla.values import Value
 
 
@@ -131,7 +131,7 @@ class Modules:
 
     # -- files
 
-    def find(self, name: str, at: Place) -> Module:
+    def find(self, name: str, at: SourceRange) -> Module:
         if name not in self.parsed:
             paths = [directory / f"{name}.tla" for directory in self.directories]
             path = next((path for path in paths if path.exists()), None)
@@ -168,7 +168,7 @@ class Modules:
             self.assumptions += [(scope, expr) for expr in module.assumptions]
         return scope
 
-    def extend(self, scope: Scope, extended: Scope, at: Place) -> None:
+    def extend(self, scope: Scope, extended: Scope, at: SourceRange) -> None:
         for name, entity in extended.names.items():
             if name in extended.hidden:
                 continue
@@ -236,9 +236,9 @@ class Modules:
                 raise SpecError(instance.at, what)
         return self.load(module, Family(prefix, given))
 
-    def parameters(self, module: Module) -> list[tuple[str, Place]]:
+    def parameters(self, module: Module) -> list[tuple[str, SourceRange]]:
         """Constants and variables of a module, those of the modules it extends included."""
-        inherited: list[tuple[str, Place]] = []
+        inherited: list[tuple[str, SourceRange]] = []
         for name, at in module.extends:
             if self.standard(name) is None:
                 inherited += self.parameters(self.find(name, at))
@@ -268,7 +268,7 @@ class Modules:
                 if scope.names.get(name) is known:
                     scope.names[name] = entity
 
-    def resolve(self, scope: Scope, path: tuple[str, ...], name: str, at: Place) -> tuple[Scope, Entity]:
+    def resolve(self, scope: Scope, path: tuple[str, ...], name: str, at: SourceRange) -> tuple[Scope, Entity]:
         """Returns the scope in which a name was found, and the entity that it refers to. Raises SpecError if the name
         is undefined."""
         for step in path:

@@ -11,8 +11,8 @@ from typing import NamedTuple
 from attrs import evolve, frozen
 
 
-class Place(NamedTuple):
-    """A place is a range in a source file. Lines and columns count from 1, and the end is included."""
+class SourceRange(NamedTuple):
+    """A range in a source file. Lines and columns count from 1, and the end is included."""
 
     file: str
     line: int
@@ -27,14 +27,14 @@ class Place(NamedTuple):
 class SpecError(Exception):
     """This error says why a module cannot be used, and gives the position."""
 
-    def __init__(self, at: Place | str, what: str) -> None:
+    def __init__(self, at: SourceRange | str, what: str) -> None:
         super().__init__(f"{at}: {what}")
         self.at, self.what = at, what
 
 
 @frozen(eq=False, kw_only=True)
 class Expr:
-    at: Place
+    at: SourceRange
 
 
 @frozen(eq=False)
@@ -223,7 +223,7 @@ class Definition:
     """name(params) == body; when `bounds` is given, the function name[bounds] == body."""
 
     name: str
-    at: Place
+    at: SourceRange
     body: Expr
     params: tuple[Param, ...] = ()
     bounds: tuple[Bound, ...] = ()
@@ -242,7 +242,7 @@ class Instance:
 
     name: str | None
     module: str
-    at: Place
+    at: SourceRange
     substitutions: tuple[tuple[str, Expr], ...] = ()
     local: bool = False
 
@@ -252,11 +252,11 @@ class Module:
     """A module holds the units of one source file, each kind in the order of the file."""
 
     name: str
-    at: Place
-    extends: tuple[tuple[str, Place], ...] = ()
+    at: SourceRange
+    extends: tuple[tuple[str, SourceRange], ...] = ()
     constants: tuple[Param, ...] = ()
     """The declared constants, each with its number of arguments."""
-    variables: tuple[tuple[str, Place], ...] = ()
+    variables: tuple[tuple[str, SourceRange], ...] = ()
     definitions: tuple[Definition, ...] = ()
     instances: tuple[Instance, ...] = ()
     assumptions: tuple[Expr, ...] = ()

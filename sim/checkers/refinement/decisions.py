@@ -31,7 +31,7 @@ from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import AMONG_NODES, Host
 
-Place = tuple[int, int]
+DecisionId = tuple[int, int]
 """Identifies a decision: the epoch in which it was written, and its end offset."""
 
 
@@ -108,8 +108,8 @@ class Decisions:
         self.world = world
         self.opens = opens
         self.branches = Branches()
-        self.written: dict[Place, WrittenDecision] = {}
-        self.log: list[Place] = []
+        self.written: dict[DecisionId, WrittenDecision] = {}
+        self.log: list[DecisionId] = []
         self.first = Image("")
         """The image before the first decision, from the snapshot with which the first voters were formatted."""
         self.image = self.first

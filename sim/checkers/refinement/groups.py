@@ -23,7 +23,7 @@ from odradek.core.coordinator.groups.out import GroupAction as GroupLabel
 from odradek.core.coordinator.groups.shard import Shard
 from odradek.core.coordinator.groups.states import GroupState
 from odradek.core.coordinator.host import ShardHost
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.sim.clients import words
@@ -216,7 +216,7 @@ class GroupWalk:
         """A member has received its assignment."""
         self._receives("ReceiveSync", {"to": member, "gen": generation, "parts": parts(assignment)})
 
-    def committed(self, member: str, offsets: dict[Place, int]) -> None:
+    def committed(self, member: str, offsets: dict[NamedPartition, int]) -> None:
         """A member has received the response to an offset commit."""
         for partition, offset in offsets.items():
             self._receives("ReceiveCommit", {"by": member, "part": partition, "offset": offset})

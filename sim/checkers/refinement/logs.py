@@ -33,7 +33,7 @@ from odradek.core.raft.leader import RaftLeader as QuorumLeader
 from odradek.core.records.batch import Header, scan
 from odradek.core.types import made
 from odradek.sim.checkers.files import parsed_file
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.stages import Piece, Places, Stages
 from odradek.sim.checkers.refinement.walk import Seen, Walk, whole
 from odradek.sim.checkers.refinement.walk_trace import Label
@@ -147,7 +147,7 @@ class LogWalk:
         """For each death since the log was last seen: whether power was cut."""
         self.acked: frozenset[int] = frozenset()
         self.generation = 0
-        self.place: Place | None = None
+        self.place: NamedPartition | None = None
         self.floor = 0
         """Where the segment begins that is the walk's first."""
         self.epochs: tuple[Any, Value] = ((), ())
@@ -160,7 +160,7 @@ class LogWalk:
 
     # Restarts --------------------------------------------------------------------------------------------------------
 
-    def begin(self, log: Log, place: Place | None) -> None:
+    def begin(self, log: Log, place: NamedPartition | None) -> None:
         """A log that has just been made: it is empty.  `place`: the partition that clients know it by."""
         self.place = place
         self.sync = log.config.durability is Durability.SYNC

@@ -32,7 +32,7 @@ from odradek.core.records.build import Record, records
 from odradek.core.replica.leader import Leader
 from odradek.core.types import TopicPartition
 from odradek.core.wire import mirrors as wire
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import Host
@@ -104,7 +104,7 @@ class CommittedReader:
 class MirroredPartition:
     """This class checks one mirrored partition against the specification."""
 
-    def __init__(self, world: World, place: Place, compacts: bool, timely: bool) -> None:
+    def __init__(self, world: World, place: NamedPartition, compacts: bool, timely: bool) -> None:
         values: dict[str, Value] = dict.fromkeys(module().variables, EMPTY)
         values |= dict.fromkeys(("srcStart", "srcEnd", "end", "resets", "copied"), 0)
         values |= {"compacts": boolean(compacts), "timely": boolean(timely), "late": boolean(False)}
@@ -183,10 +183,10 @@ class Mirrored:
     """This `Tie` observes the hosts of both clusters. `partitions` are those of which neither cluster may lose
     records."""
 
-    def __init__(self, partitions: dict[Place, MirroredPartition], targets: tuple[str, ...]) -> None:
+    def __init__(self, partitions: dict[NamedPartition, MirroredPartition], targets: tuple[str, ...]) -> None:
         self.partitions = partitions
         self.targets = targets
-        self.readers: dict[tuple[str, Place], CommittedReader] = {}
+        self.readers: dict[tuple[str, NamedPartition], CommittedReader] = {}
         self.highs: dict[str, dict[object, tuple[int, int]]] = {}
         """By node: the high watermark and log start of each replica of its process, when it was last read."""
         self.applied = -1

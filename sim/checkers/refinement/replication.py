@@ -22,7 +22,7 @@ from odradek.core.replica.follower import Follower
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.changes import Changes
 from odradek.sim.checkers.invariants import Marks
-from odradek.sim.checkers.model import Kept, Place
+from odradek.sim.checkers.model import Kept, NamedPartition
 from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.logs import asked
 from odradek.sim.checkers.refinement.partitions import Committed, PartitionWalk, Terms, control
@@ -42,7 +42,9 @@ class Replication:
     """This class checks all partitions that the clients of one run use, while the cluster is within its fault
     budget."""
 
-    def __init__(self, world: World, places: Mapping[Place, Kept], nodes: int, marks: dict[str, Marks]) -> None:
+    def __init__(
+        self, world: World, places: Mapping[NamedPartition, Kept], nodes: int, marks: dict[str, Marks]
+    ) -> None:
         self.world = world
         self.marks = marks
         self.places = places

@@ -16,7 +16,7 @@ from odradek.core.log.tokens import Appended
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement import groups, logs, producers
 from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.changed_logs import ChangedLogs
@@ -57,7 +57,7 @@ class Tied:
         self.told = told
         self.logs: dict[str, dict[str, LogWalk]] = {}
         self.producers: dict[str, dict[str, ProducerWalk]] = {}
-        self.places: dict[Place, ProducerWalk] = {}
+        self.places: dict[NamedPartition, ProducerWalk] = {}
         self.shards: dict[int, ShardWalk] = {}
         self.compacted: dict[str, None] = {}
         self.serving: dict[str, bool] = {}
@@ -170,7 +170,7 @@ class Tied:
     # What clients did and were told ----------------------------------------------------------------------------------
 
     @clocked
-    def sends(self, place: Place, producer_id: int, epoch: int, sequence: int, count: int) -> None:
+    def sends(self, place: NamedPartition, producer_id: int, epoch: int, sequence: int, count: int) -> None:
         walk = self.places.get(place)
         if walk is not None:
             walk.sends(producer_id, epoch, sequence, count)
@@ -187,13 +187,13 @@ class Tied:
             walk.assigned(member, generation, assignment)
 
     @clocked
-    def committed(self, group: str, member: str, offsets: dict[Place, int]) -> None:
+    def committed(self, group: str, member: str, offsets: dict[NamedPartition, int]) -> None:
         walk = self._group(group)
         if walk is not None:
             walk.committed(member, offsets)
 
     @clocked
-    def answered(self, place: Place, producer_id: int, epoch: int, sequence: int, base: int) -> None:
+    def answered(self, place: NamedPartition, producer_id: int, epoch: int, sequence: int, base: int) -> None:
         walk = self.places.get(place)
         if walk is not None:
             walk.answered(producer_id, epoch, sequence, base)

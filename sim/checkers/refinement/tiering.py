@@ -33,7 +33,7 @@ from odradek.core.types import TopicPartition
 from odradek.sim.checkers.discarded import check_discarded
 from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.invariants import Marks
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
 from odradek.sim.world.bucket import Objects, SimulatedBucket
@@ -213,7 +213,12 @@ class Tiers:
     """The tie of one run.  `deletions`: by partition, the offset below which clients asked to delete records."""
 
     def __init__(
-        self, world: World, nodes: int, bucket: SimulatedBucket, marks: dict[str, Marks], deletions: dict[Place, int]
+        self,
+        world: World,
+        nodes: int,
+        bucket: SimulatedBucket,
+        marks: dict[str, Marks],
+        deletions: dict[NamedPartition, int],
     ) -> None:
         self.deletions = deletions
         self.world = world

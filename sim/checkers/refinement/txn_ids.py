@@ -11,7 +11,7 @@ from typing import Final
 
 from odradek import specs
 from odradek.core.coordinator.txns.schema import PREPARED, STATE_NAMES, TxnEntry, TxnState, read_entry, read_key
-from odradek.sim.checkers.model import Place
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.txn_logs import Link
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
@@ -110,7 +110,7 @@ class IdWalks:
             return "EndTxn", (old[:2], commit, bumps, new.next_id)
         return "Abort", (new.last_epoch < 0,)
 
-    def committed(self, place: Place, link: Link) -> None:
+    def committed(self, place: NamedPartition, link: Link) -> None:
         """A batch of any partition is committed."""
         for name, label, entry in self.steps.pop(link, ()):
             walk = self._walk(name)

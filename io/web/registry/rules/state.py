@@ -36,9 +36,9 @@ INHERITED = (
 
 K = TypeVar("K")
 T = TypeVar("T")
-Place = tuple[str, int]
+SubjectVersion = tuple[str, int]
 """A subject and a version number."""
-Index = dict[K, dict[Place, None]]
+Index = dict[K, dict[SubjectVersion, None]]
 
 
 class State:
@@ -61,7 +61,7 @@ class State:
         self.size_bytes = 0
         self._by_id: Index[tuple[str, int]] = {}
         self._by_digest: Index[bytes] = {}
-        self._by_target: Index[Place] = {}
+        self._by_target: Index[SubjectVersion] = {}
         self._spellings: dict[bytes, dict[bytes, None]] = {}
         """For each key as this registry writes it, the other spellings of that key that the topic has."""
 
