@@ -1,6 +1,7 @@
 """What every test shares: how Hypothesis draws, and what the report says of a leg that was left out.
 
-An ERROR line of a real node fails the test that did not declare it: see `support/node_errors.py`.
+Three plugins in `support/` do the rest.  `selection.py` decides which tests a command runs, `scheduling.py` spreads
+them over the cores, and `node_errors.py` fails a test in which a real node logs an ERROR line that it did not declare.
 
 In CI (CI=true) Hypothesis draws the same examples in every run, so that a commit is judged for itself; elsewhere it
 draws new ones.
@@ -9,6 +10,7 @@ draws new ones.
 import gc
 import os
 import signal
+import sys
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from filecmp import dircmp
@@ -34,6 +36,11 @@ if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
     signal.signal(signal.SIGHUP, lambda number, frame: None)
 
 
+# Many container images forbid Python to keep bytecode.  Each of the thousands of processes that the tests start would
+# then compile the checkout again, which takes several times as long as the start of a node.
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+sys.dont_write_bytecode = False
+
 os.environ["ODRADEK_PROFILE"] = ""  # No test reaches the cluster of a developer's current profile.
 
 if os.environ.get("ODRADEK_COMPILED"):  # The nodes in this process use the build too.
@@ -43,16 +50,10 @@ ROOT = Path(__file__).parents[1]
 PACKAGES = ("core", "io", "sim", "specs")
 
 
-QUICK = ROOT / "tests" / "core"
-NOT_QUICK = (
-    *("test_*known_bugs.py", "test_*walks.py", "test_*_stateful.py", "test_*_world.py", "test_swap.py", "test_raft.py"),
-    *("test_*_parity.py", "test_*_interop.py", "test_hostile.py", "test_interpret.py", "test_*at_size.py"),
-)
-"""Searches through many states or messages, and tests with large inputs."""
-
-
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--quick", action="store_true", help="only the tests of core/ that search nothing: under a minute")
+def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
+    """These plugins take part in reading the command line, so they are loaded before `pytest_configure`."""
+    pluginmanager.import_plugin("tests.support.selection")
+    pluginmanager.import_plugin("tests.support.scheduling")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -60,13 +61,6 @@ def pytest_configure(config: pytest.Config) -> None:
     if config.getoption("--quick"):
         settings.register_profile("quick", settings(), max_examples=10)
         settings.load_profile("quick")
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """With `--quick`, other files are not even imported."""
-    if not config.getoption("--quick") or QUICK.is_relative_to(collection_path):
-        return None
-    return not collection_path.is_relative_to(QUICK) or any(map(collection_path.match, NOT_QUICK)) or None
 
 
 def pytest_report_header() -> str:

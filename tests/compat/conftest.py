@@ -13,6 +13,8 @@ from odradek.io.testing import Broker
 from tests.compat.harness import ALL_CLIENTS, REFERENCE, Client, Worker, Workers, why_absent
 from tests.support.peers import unavailable
 
+PYTHON_LIBRARIES = ("confluent_kafka", "kafka", "aiokafka")
+
 
 def pytest_generate_tests(metafunc):
     wanted = metafunc.fixturenames
@@ -20,10 +22,16 @@ def pytest_generate_tests(metafunc):
     able = [client for client in ALL_CLIENTS if not client.cannot_do & set(needed)]
     able = [client for client in able if client.name not in getattr(metafunc.function, "not_with", ())]
     if "client" in wanted and "codec" in wanted:
-        pairs = [(client, codec) for client in able for codec in client.codecs]
-        metafunc.parametrize(("client", "codec"), pairs, ids=[f"{client.name}-{codec}" for client, codec in pairs])
+        cases = [case_of(client, codec) for client in able for codec in client.codecs]
+        metafunc.parametrize(("client", "codec"), cases)
     elif "client" in wanted:
-        metafunc.parametrize("client", able, ids=[client.name for client in able])
+        metafunc.parametrize("client", [case_of(client) for client in able])
+
+
+def case_of(client: Client, *more: str):
+    """The parameters of a test with this client.  It is an extended test unless the client is a Python library."""
+    marks = () if client.needs in PYTHON_LIBRARIES else pytest.mark.extended
+    return pytest.param(client, *more, id="-".join((client.name, *more)), marks=marks)
 
 
 def present(client: Client) -> None:

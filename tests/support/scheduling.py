@@ -1,0 +1,106 @@
+"""A pytest plugin that runs the tests in parallel by default, and keeps every core busy until the run ends.
+
+A test with real processes waits for about half of its time, and it can fail if it gets too little of a core.  A test
+that only computes does neither.  So there are two kinds of workers:
+
+* Each core has a foreground worker.  It takes the files with real processes, and computes when none is left.
+* `BACKGROUND_WORKERS` more run at a low priority, and take only files that compute.  They use the time in which the
+  foreground workers wait.
+
+The tests of a file run in one worker and in order, so they can share a server.  A run stays in one process if it names
+a file, or has `-x`, `-s`, `--pdb` or `-n 0`.  With `-n N` there are N foreground workers and no others.
+"""
+
+import os
+from pathlib import Path
+
+import pytest
+from xdist.scheduler import LoadFileScheduling
+from xdist.workermanage import WorkerController
+
+from tests.support.selection import Suite, names_paths, suite_of
+
+FOREGROUND_WORKERS_MAX = 8
+BACKGROUND_WORKERS = 2
+BACKGROUND_NICENESS = 10
+BACKGROUND_TIMEOUT_S = 1800
+
+COMPUTING = ("tests/core/", "tests/specs/", "tests/sim/")
+"""The tests in these folders do not depend on real time, except those in `NOT_COMPUTING`."""
+NOT_COMPUTING = ("tests/sim/testing/",)
+
+LONG_FILES = ("tests/docs/test_examples.py", "tests/sim/test_seeds.py")
+"""Files whose paths begin like this start first and in this order, so that the run does not end with one of them."""
+
+_background_to_start = pytest.StashKey[int]()
+
+
+def only_computes(file: str) -> bool:
+    return file.startswith(COMPUTING) and not file.startswith(NOT_COMPUTING)
+
+
+def next_file(waiting: list[str], *, background: bool) -> str | None:
+    """The file that a worker takes next, or None if none of the waiting files is for this kind of worker."""
+
+    def rank(file: str) -> tuple[bool, int]:
+        matches = (index for index, prefix in enumerate(LONG_FILES) if file.startswith(prefix))
+        return only_computes(file), next(matches, len(LONG_FILES))
+
+    return min((file for file in waiting if only_computes(file) or not background), key=rank, default=None)
+
+
+class Scheduler(LoadFileScheduling):
+    """Hands out whole files, as `--dist loadfile` does, in the order of `next_file`."""
+
+    def _assign_work_unit(self, node: WorkerController) -> None:
+        file = next_file(list(self.workqueue), background=node.workerinput.get("background", False))
+        if file is None:
+            node.shutdown()  # The worker first finishes the tests that it has.
+            return
+        self.workqueue.move_to_end(file, last=False)
+        super()._assign_work_unit(node)
+
+
+def wants_one_process(config: pytest.Config) -> bool:
+    """Whether somebody is looking at single tests, so that workers would only delay or hide the output."""
+    option = config.option
+    if option.maxfail or option.usepdb or option.trace or option.capture == "no" or option.collectonly:
+        return True
+    if config.getoption("lf", False) or config.getoption("stepwise", False):
+        return True
+    return names_paths(config) and not all(Path(config.invocation_params.dir, arg).is_dir() for arg in config.args)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_cmdline_main(config: pytest.Config) -> None:
+    """Choose the number of workers, before pytest-xdist reads it."""
+    if hasattr(config, "workerinput") or not config.pluginmanager.has_plugin("xdist"):
+        return
+    if config.option.numprocesses is None and not wants_one_process(config):
+        cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+        whole_suite = suite_of(config) in (Suite.STANDARD, Suite.EXTENDED) and not names_paths(config)
+        config.stash[_background_to_start] = BACKGROUND_WORKERS if whole_suite else 0
+        config.option.numprocesses = min(cores, FOREGROUND_WORKERS_MAX) + config.stash[_background_to_start]
+    if config.option.numprocesses and config.option.dist == "no":
+        config.option.dist = "loadfile"
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> Scheduler | None:
+    return Scheduler(config, log) if config.option.dist == "loadfile" else None
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_configure_node(node: WorkerController) -> None:
+    """The first workers become the background workers.  One that replaces a crashed worker never does."""
+    if node.config.stash.get(_background_to_start, 0):
+        node.config.stash[_background_to_start] -= 1
+        node.workerinput["background"] = True
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """A background worker lowers its priority only now, because no test starts until all workers have collected."""
+    if getattr(session.config, "workerinput", {}).get("background"):
+        os.nice(BACKGROUND_NICENESS)
+        for item in session.items:
+            item.add_marker(pytest.mark.timeout(BACKGROUND_TIMEOUT_S), append=False)
