@@ -77,7 +77,10 @@ _LOGIN: Final = Exempt("it is part of a login")
 _BEFORE_LOGIN: Final = NoRights("a client sends it before it has logged in")
 _OWN_TOKENS: Final = NoRights("the handler lets only the owner, the requester and the renewers change a token")
 _REPLICATION: Final = Exempt(
-    "replication has throttles of its own", "by a replica", lambda request, version: is_from_replica(request)
+    "replication has throttles of its own",
+    "by a replica",
+    lambda request, version: is_from_replica(request),
+    only_brokers=True,
 )
 
 _LEVEL_BY_SETTING: Final = AnyLevel("the controller checks the level of each setting")

@@ -46,7 +46,7 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
     call = Call(session, key, version, correlation_id, client_id, body, size, now.mono)
     session.begin(call, out)
     if broker.access.quotas and served.quota is not None:
-        broker.throttler.charge(call, served.quota, len(frame), out)
+        broker.throttler.charge(call, served.quota, len(frame), broker.authorizer, out)
     served.left -= 1
     if not served.left:
         session.time(served, call, replication.BY_CLIENTS if key == FETCH else APIS[key].name)

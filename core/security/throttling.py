@@ -21,6 +21,8 @@ from odradek.core.limits import Limits
 from odradek.core.machine import Out
 from odradek.core.security import quota
 from odradek.core.security.access import AccessRules
+from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
+from odradek.core.security.authorizer import Authorizer
 from odradek.core.timers import Timers
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.keys import ApiKey
@@ -60,6 +62,17 @@ class Exempt(NamedTuple):
     """Which requests of the API are exempt, in the words of the manual.  It is empty if all are."""
     applies: Callable[[Any, int], bool] | None = None
     """Whether a request, with its version, is such a case.  None if all requests are exempt."""
+    only_brokers: bool = False
+    """Whether only a sender with CLUSTER_ACTION on the cluster is exempt.  Quotas are charged before rights are
+    checked, so any client could otherwise send such requests, and have them denied, without a limit."""
+
+    def covers(self, call: Call, authorizer: Authorizer) -> bool:
+        """Whether this request is exempt."""
+        if self.applies is not None and not self.applies(call.body, call.version):
+            return False
+        return not self.only_brokers or authorizer.allows(
+            call.session, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME
+        )
 
 
 class Quota(NamedTuple):
@@ -157,11 +170,11 @@ class Throttler:
         self.delayed_ms = 0
         """The sum of all delays."""
 
-    def charge(self, call: Call, declared: Quota, size: int, out: Out) -> None:
+    def charge(self, call: Call, declared: Quota, size: int, authorizer: Authorizer, out: Out) -> None:
         """Charge a request of `size` bytes, which arrived on a listener for clients, as its API declares."""
         session, now = call.session, call.received
         meter, exempt = declared
-        if exempt is not None and (exempt.applies is None or exempt.applies(call.body, call.version)):
+        if exempt is not None and exempt.covers(call, authorizer):
             session.account = None
             return
         account = session.account

@@ -32,7 +32,7 @@ from odradek.core.security.rights import (
 from odradek.core.security.throttling import Exempt
 from odradek.core.wire.keys import ApiKey
 
-_BETWEEN_BROKERS: Final = Exempt("brokers send it to one another")
+_BETWEEN_BROKERS: Final = Exempt("brokers send it to one another", only_brokers=True)
 
 _LEVEL: Final = Level(level.CONSUMER_GROUPS, "A share group")
 _STATE_LEVEL: Final = _LEVEL._replace(code=ErrorCode.COORDINATOR_NOT_AVAILABLE)

@@ -40,8 +40,12 @@ _BROKER_VERSION: Final = 4
 """From this version on, AddPartitionsToTxn is sent by brokers and not by producers (KIP-890)."""
 
 _BY_BROKERS: Final = Exempt(
-    "brokers send it to one another", "from version 4", lambda request, version: version >= _BROKER_VERSION
+    "brokers send it to one another",
+    "from version 4",
+    lambda request, version: version >= _BROKER_VERSION,
+    only_brokers=True,
 )
+_MARKERS: Final = Exempt("brokers send it to one another", only_brokers=True)
 
 _LEVEL: Final = Level(level.TRANSACTIONS, "A transactional producer", ErrorCode.COORDINATOR_NOT_AVAILABLE)
 """The sender may have learned of the level before this node, so it gets an error that it retries.  A producer of a
@@ -112,7 +116,7 @@ APIS: Final = (
         quota=REQUEST_TIME, level=_LEVEL, work=BoundedBy("the partitions of the transaction"), order=IN_ORDER),
     Api(ApiKey.WRITE_TXN_MARKERS, Lazy(_write_txn_markers), Listeners.CLIENTS, THIS_NODE,
         rights=(Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, instead=Operation.ALTER),),
-        quota=Exempt("brokers send it to one another"), level=Level(level.TRANSACTIONS, "A transaction marker"),
+        quota=_MARKERS, level=Level(level.TRANSACTIONS, "A transaction marker"),
         work=REQUEST_SIZE, order=Order(overtakes=(ApiKey.WRITE_TXN_MARKERS,))),
     Api(ApiKey.DESCRIBE_TRANSACTIONS, Lazy(_describe_transactions), Listeners.CLIENTS, THIS_NODE,
         rights=(

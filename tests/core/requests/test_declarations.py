@@ -17,7 +17,7 @@ from odradek.core.wire.fetch import ReplicaState
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import shape
 from odradek.sim.clients.contents import filled
-from tests.support.secured import CODELESS, SETTINGS, acl, as_user, codes, grant, limit, limiting, revoking
+from tests.support.secured import CODELESS, SETTINGS, acl, as_user, codes, grant, limit, limiting, revoking, secured
 from tests.support.talk import booted, create, creation, find
 from tests.support.town import Town
 
@@ -122,6 +122,29 @@ def test_a_client_over_its_request_time_is_delayed_unless_the_request_is_exempt(
             user = as_user(lab.connect())
             user.send(request, version)
             assert (user.conn in lab.paused) != is_exempt(CLIENT_APIS[key], request, version), version
+
+
+@pytest.mark.parametrize("is_broker", [False, True])
+def test_the_requests_of_brokers_are_exempt_only_for_a_sender_with_their_right(is_broker):
+    lab, root, _ = secured()
+    limit(root, {"user": "app"}, request_percentage=1)
+    if is_broker:
+        grant(root, "CLUSTER_ACTION CLUSTER")
+    first = as_user(lab.connect())
+    find(first, "x")
+    lab.feed(Spent(first.conn, 500 * MS))
+
+    delayed = {}
+    for key, api in CLIENT_APIS.items():
+        version = versions(key)[-1]
+        request = filled(APIS[key].request, version, **CASES["by a replica"])
+        if api.needs and is_exempt(api, request, version):
+            user = as_user(lab.connect())
+            user.send(request, version)
+            delayed[api.key.name] = user.conn in lab.paused
+
+    assert {"FETCH", "WRITE_TXN_MARKERS", "WRITE_SHARE_GROUP_STATE"} <= delayed.keys()
+    assert delayed == dict.fromkeys(delayed, not is_broker)
 
 
 @pytest.mark.parametrize("key", CLIENT_APIS)
