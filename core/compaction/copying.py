@@ -144,7 +144,7 @@ class CleaningPass:
             fates[-1] = VALUE
         horizon = header.delete_horizon
         if TOMBSTONE not in fates:
-            if horizon is not None and not thin.is_purged(batch, header):
+            if horizon is not None and not thin.is_purged(batch, header, self.job.unpacked_bytes_max):
                 horizon = None  # Newer records have replaced its tombstones.
         elif self._is_expired(header):
             fates = fates.replace(bytes((TOMBSTONE,)), bytes((GONE,)))

@@ -30,7 +30,7 @@ from odradek.core.records.batch import (
     seal,
 )
 from odradek.core.records.build import build, packed_again
-from odradek.core.records.read import DECOMPRESSED_BYTES_DEFAULT, body_of, malformed
+from odradek.core.records.read import body_of, malformed
 from odradek.core.records.varint import get_varint, put_varint
 from odradek.core.types import NO_TIMESTAMP, Buffer, Offset, WallMs
 
@@ -180,7 +180,7 @@ def any_thinned(batches: Buffer) -> bool:
     return False
 
 
-def is_purged(batch: Buffer, header: Header, unpacked_bytes_max: int = DECOMPRESSED_BYTES_DEFAULT) -> bool:
+def is_purged(batch: Buffer, header: Header, unpacked_bytes_max: int) -> bool:
     """Whether a tombstone or a marker has expired here.  True also if the records cannot be read."""
     if not header.has_delete_horizon or not is_thinned(header):
         return False

@@ -58,7 +58,7 @@ def test_a_tombstone_stays_until_the_horizon_of_its_first_pass() -> None:
     assert log.run(now=LATER).horizon == -1
     log.run()
     assert spelled(log.records) == "2:b=1"
-    assert [thin.is_purged(log.data[at:], one) for at, one in scan(log.data)] == [False, True]
+    assert [thin.is_purged(log.data[at:], one, 1 << 20) for at, one in scan(log.data)] == [False, True]
 
 
 def test_a_tombstone_that_expired_at_the_leader_outlives_the_value_by_a_pass() -> None:

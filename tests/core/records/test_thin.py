@@ -75,4 +75,4 @@ def test_a_batch_is_purged_if_it_has_a_horizon_and_no_tombstone() -> None:
         build([Record(1, 0, b"k", None)], delete_horizon=5),
         build([Record(1, 0, b"k", b"v")], delete_horizon=5),
     ]
-    assert [thin.is_purged(one, parse(one)) for one in shapes] == [False, True, False, True]
+    assert [thin.is_purged(one, parse(one), 1 << 20) for one in shapes] == [False, True, False, True]
