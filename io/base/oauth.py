@@ -29,7 +29,8 @@ LIFETIME_S = 60.0
 
 JWT_GRANT = "urn:ietf:params:oauth:grant-type:jwt-bearer"
 JWT_CLIENT = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
-BAD_CLIENT = ("HTTP status 400", "HTTP status 401", "HTTP status 403")
+BAD_CLIENT = (400, 401, 403)
+"""The HTTP statuses with which providers reject the id and the secret of a client."""
 
 _TOKEN = re.compile(r"[\w=-]+\.[\w=-]+\.[\w=-]*", re.ASCII)
 
@@ -37,6 +38,14 @@ _TOKEN = re.compile(r"[\w=-]+\.[\w=-]+\.[\w=-]*", re.ASCII)
 def is_file(url: str) -> bool:
     """Whether an address names a file of this machine."""
     return url.lower().startswith("file:")
+
+
+class UnexpectedStatus(ValueError):
+    """A server has responded with another HTTP status than 200.  It is the cause of a `ConfigError`."""
+
+    def __init__(self, status: int) -> None:
+        super().__init__(f"HTTP status {status}")
+        self.status = status
 
 
 def download(settings: ListenerSettings, name: str, form: bytes | None = None, login: str = "") -> str:
@@ -58,7 +67,8 @@ def download(settings: ListenerSettings, name: str, form: bytes | None = None, l
         return text_of(data)
     except (OSError, ValueError, HTTPException) as error:
         why = "the answer is not HTTP" if isinstance(error, HTTPException) else getattr(error, "strerror", None)
-        raise settings.error(name, f"cannot read {url}: {why or error}") from None
+        cause = error if isinstance(error, UnexpectedStatus) else None
+        raise settings.error(name, f"cannot read {url}: {why or error}") from cause
 
 
 def _answer(settings: ListenerSettings, request: urllib.request.Request) -> bytes:
@@ -70,7 +80,7 @@ def _answer(settings: ListenerSettings, request: urllib.request.Request) -> byte
     data, deadline = b"", monotonic() + TIMEOUT_S
     with opener.open(request, timeout=TIMEOUT_S) as response:
         if response.status != 200:
-            raise ValueError(f"HTTP status {response.status}")
+            raise UnexpectedStatus(response.status)
         while len(data) <= BYTES_MAX and (more := response.read1(1 << 16)):
             if monotonic() > deadline:
                 raise TimeoutError("timed out")
@@ -145,7 +155,8 @@ class TokenSource:
         try:
             return download(settings, TOKEN_URL, form, first)
         except ConfigError as error:
-            if not other or not error.message.endswith(BAD_CLIENT):
+            cause = error.__cause__
+            if not other or not isinstance(cause, UnexpectedStatus) or cause.status not in BAD_CLIENT:
                 raise
         text = download(settings, TOKEN_URL, form, other[0])
         self._encodes.reverse()

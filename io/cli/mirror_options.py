@@ -17,7 +17,7 @@ from odradek.io.cli.registry_options import REGISTRY_VARIABLE, naming_registry, 
 from odradek.io.cli.terminal import SECURITY, Parser, client
 from odradek.io.client import Client
 from odradek.io.client.admin.mirrors import has_mirrors
-from odradek.io.client.errors import ClientError
+from odradek.io.client.errors import ClientError, NoBroker
 
 if TYPE_CHECKING:
     from odradek.io.web.registry.importing import SchemaCopier
@@ -94,8 +94,10 @@ def source_client(chosen: argparse.Namespace) -> Client:
             source.metadata(())
     except ValueError as error:
         raise Usage(f"--from: {error}") from None
+    except NoBroker as error:
+        raise Failed(f"the source: {error.with_advice(error.reason, '--from')}") from None
     except ClientError as error:
-        raise Failed(f"the source: {str(error).replace('Use -b', 'Use --from')}") from None
+        raise Failed(f"the source: {error}") from None
     return source
 
 

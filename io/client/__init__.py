@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from odradek.core.errors import ErrorCode
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponseTopic
-from odradek.io.client.errors import ClientError, ServerError, TimedOut, Unreachable, check, error_of
+from odradek.io.client.errors import ClientError, NoBroker, ServerError, TimedOut, Unreachable, check, error_of
 from odradek.io.client.link import Address, Link, addresses
 from odradek.io.client.methods import AdminMethods
 from odradek.io.client.retries import Backoff, Deadline, Results
@@ -174,7 +174,7 @@ class Client(AdminMethods):
         text = "; ".join(dict.fromkeys(reasons))
         if self._met:
             raise Unreachable(text)
-        raise Unreachable(text, retriable=False, advice="is a broker running there? Use -b to name another")
+        raise NoBroker(text)
 
     def node(self, number: int) -> Link:
         """A connection to the broker with this id."""

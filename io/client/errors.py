@@ -56,12 +56,26 @@ class ClientError(Exception):
 class Unreachable(ClientError):
     """There is no connection, it closed, or no response arrived in time."""
 
-    def __init__(self, text: str, *, retriable: bool = True, uncertain: bool = False, advice: str = "") -> None:
-        super().__init__(f"{text}: {advice}" if advice else text)
+    def __init__(self, text: str, *, retriable: bool = True, uncertain: bool = False) -> None:
+        super().__init__(text)
         self.reason = text
         """What failed, without the advice for a user of the command line."""
         self.retriable = retriable
         self.uncertain = uncertain
+
+
+class NoBroker(Unreachable):
+    """No bootstrap server of a new client accepts a connection, so the address is probably wrong."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(self.with_advice(text, "-b"), retriable=False)
+        self.reason = text
+
+    @staticmethod
+    def with_advice(reason: str, option: str | None) -> str:
+        """The message for a command that names the address with this option; None if it has no such option."""
+        question = f"{reason}: is a broker running there?"
+        return question if option is None else f"{question} Use {option} to name another"
 
 
 class TimedOut(Unreachable):

@@ -22,7 +22,7 @@ from odradek.io.broker.environment import client_login
 from odradek.io.cli import terminal
 from odradek.io.cli.terminal import counted
 from odradek.io.client import Client, Topic
-from odradek.io.client.errors import ServerError, Unreachable
+from odradek.io.client.errors import NoBroker, ServerError, Unreachable
 
 INT = counted(0, 2**31 - 1)
 LONG = counted(-(2**63), 2**63 - 1)
@@ -213,8 +213,10 @@ def connect(chosen: argparse.Namespace, client_id: str = "adminclient-1") -> Cli
         try:
             client.any()
             return client
+        except NoBroker as error:
+            why = error.with_advice(error.reason, None)
         except Unreachable as error:
-            why = str(error).removesuffix(" Use -b to name another")
+            why = str(error)
         if monotonic() >= deadline:
             raise Failed(f"Timed out waiting for a node assignment: {why}")
         if not warned:
