@@ -1,6 +1,8 @@
 """This module defines the basic types and constants that all parts of the core share."""
 
-from typing import NamedTuple, NewType
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import NamedTuple, NewType, TypeVar
 
 import attrs
 
@@ -65,3 +67,13 @@ class TopicPartition(NamedTuple):
 
     topic_id: TopicId
     partition: int
+
+
+T = TypeVar("T")
+
+
+def batched(items: Iterable[T], size: int) -> Iterator[tuple[T, ...]]:
+    """Split `items`, in their order, into tuples of at most `size`.  Python has this in `itertools` from 3.12 on."""
+    remaining = iter(items)
+    while batch := tuple(islice(remaining, size)):
+        yield batch

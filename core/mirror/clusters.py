@@ -3,7 +3,7 @@
 Invariant: after a broker has failed to respond, the next request that any broker can serve goes to another broker.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable
 from typing import Any, NamedTuple, TypeVar
 
 from odradek.core.config.address import Address
@@ -115,8 +115,3 @@ def per_topic(rows: Iterable[tuple[str, T]]) -> list[tuple[str, tuple[T, ...]]]:
     for name, item in rows:
         grouped.setdefault(name, []).append(item)
     return [(name, tuple(some)) for name, some in grouped.items()]
-
-
-def in_portions(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
-    """Split `items` into slices of at most `size`, so that no request grows with the cluster."""
-    return (items[at : at + size] for at in range(0, len(items), size))

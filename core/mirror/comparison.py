@@ -12,14 +12,14 @@ from typing import NamedTuple
 
 from odradek.core.mirror import settings
 from odradek.core.mirror.asks import AskingMachine, MirrorSetback, Script, Side
-from odradek.core.mirror.clusters import NamedPartition, SeenCluster, in_portions
+from odradek.core.mirror.clusters import NamedPartition, SeenCluster
 from odradek.core.mirror.flow import DIFFERS
 from odradek.core.mirror.groups import SeenGroup, due, next_offset, read_groups
 from odradek.core.mirror.last_batches import differing_ends
 from odradek.core.mirror.positions import SourceLog, read_logs
 from odradek.core.mirror.state import NameChoice
 from odradek.core.mirror.topics import describe_at, is_internal, mismatch
-from odradek.core.types import MS, Offset
+from odradek.core.types import MS, Offset, batched
 from odradek.core.wire import mirrors as wire
 
 LANE = "promotion"
@@ -108,7 +108,7 @@ class ComparingMachine(AskingMachine):
         end offset of each copy, and the source's leader epoch of its last batch."""
         found = {}
         for node, partitions in self.source.by_leader(ends).items():
-            for portion in in_portions(partitions, wire.PARTITIONS_MAX):
+            for portion in batched(partitions, wire.PARTITIONS_MAX):
                 logs = yield from read_logs(self.source, node, LANE, {key: ends[key] for key in portion})
                 for partition, log in logs.items():
                     if isinstance(log, str):

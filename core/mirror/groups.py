@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.mirror.asks import Ask, MirrorSetback, NoResponse, Script, each, error_text, one, trouble
-from odradek.core.mirror.clusters import NamedPartition, SeenCluster, in_portions, per_topic
-from odradek.core.types import NO_EPOCH, Offset
+from odradek.core.mirror.clusters import NamedPartition, SeenCluster, per_topic
+from odradek.core.types import NO_EPOCH, Offset, batched
 from odradek.core.wire import commits, share_offsets
 from odradek.core.wire.groups import ListedGroup, ListGroupsRequest
 from odradek.core.wire.membership import FindCoordinatorRequest
@@ -83,7 +83,7 @@ def read_groups(cluster: SeenCluster, chosen: Callable[[str], bool]) -> Script[G
         here = {row.group_id: _listed(node, row) for row in response.groups if chosen(row.group_id)}
         failures: dict[str, str] = {}
         for share, read in ((False, _read_commits), (True, _read_starts)):
-            for names in in_portions([name for name in here if here[name].share == share], GROUPS_AT_ONCE):
+            for names in batched([name for name in here if here[name].share == share], GROUPS_AT_ONCE):
                 failures |= yield from read(cluster, node, {name: here[name] for name in names})
         survey.groups.update({name: group for name, group in here.items() if name not in failures})
         survey.failures.extend(f"group {name} of the {cluster.side.value}: {why}" for name, why in failures.items())
@@ -180,7 +180,7 @@ def write_groups(
     result = GroupsCopied([], [], [])
     marks = {name: some for name, group in there.items() if (some := due(group, here.get(name), copied, renew=renew))}
     result.busy.extend(name for name in marks if name in here and here[name].active)
-    for names in in_portions([name for name in marks if name not in result.busy], GROUPS_AT_ONCE):
+    for names in batched([name for name in marks if name not in result.busy], GROUPS_AT_ONCE):
         nodes = yield from _coordinators(target, names, here)
         asks = [_writing(target, nodes[name], name, there[name].share, marks[name]) for name in names]
         for name, response in zip(names, (yield asks), strict=True):

@@ -10,14 +10,14 @@ necessary. A range that the source no longer has is never bridged.
 from collections.abc import Sequence
 
 from odradek.core.mirror.asks import MirrorSetback, Script, each, error_text, trouble
-from odradek.core.mirror.clusters import NO_LEADER, in_portions, per_topic
+from odradek.core.mirror.clusters import NO_LEADER, per_topic
 from odradek.core.mirror.copies import PartitionCopy
 from odradek.core.mirror.flow import DIFFERS, append_request, positions, refusal, report
 from odradek.core.mirror.last_batches import differing_ends
 from odradek.core.mirror.positions import SourceLog, read_logs
 from odradek.core.mirror.state import RETRY_MS_FIRST, MirrorNews, MirrorState
 from odradek.core.mirror.topics import TOPICS_AT_ONCE
-from odradek.core.types import NO_OFFSET, NO_TOPIC_ID
+from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, batched
 from odradek.core.wire.mirrors import PARTITIONS_MAX, RESET, AlterMirrorsRequest, MirrorChange, MirrorStart
 
 LANE = "join"
@@ -129,7 +129,7 @@ def _reset(state: MirrorState, laps: Laps) -> Script[None]:
         MirrorChange(name=name, operation=RESET, generation=state.topics[name].generation, partitions=some)
         for name, some in starts
     ]
-    requests = [AlterMirrorsRequest(topics=tuple(some)) for some in in_portions(changes, TOPICS_AT_ONCE)]
+    requests = [AlterMirrorsRequest(topics=tuple(some)) for some in batched(changes, TOPICS_AT_ONCE)]
     responses = yield from each([state.target.anywhere(LANE, request) for request in requests])
     whys: dict[str, str] = {}
     for request, response in zip(requests, responses, strict=True):

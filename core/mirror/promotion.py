@@ -20,14 +20,14 @@ from typing import NamedTuple
 
 from odradek.core.mirror import settings
 from odradek.core.mirror.asks import MirrorSetback, Script, error_text, one
-from odradek.core.mirror.clusters import NamedPartition, in_portions, is_restore
+from odradek.core.mirror.clusters import NamedPartition, is_restore
 from odradek.core.mirror.comparison import CATCH_UP_MS, LANE, RETRY_MS, ComparingMachine, Difference, DifferenceKind
 from odradek.core.mirror.comparison import named as named  # noqa: PLC0414 - programs import it from here
 from odradek.core.mirror.groups import GroupMark, SeenGroup, read_groups, write_groups
 from odradek.core.mirror.machine import report_interval_ms
 from odradek.core.mirror.state import NameChoice
 from odradek.core.mirror.topics import TOPICS_AT_ONCE, describe_at
-from odradek.core.types import MS, NO_EPOCH, Instant, Offset
+from odradek.core.types import MS, NO_EPOCH, Instant, Offset, batched
 from odradek.core.wire import mirrors as wire
 
 QUIET = "the source must stay as it is for a moment"
@@ -124,7 +124,7 @@ class Promotion(ComparingMachine):
             yield from self.read_target(names)
         else:
             yield from self._settle(names)
-        for some in in_portions([] if self.failure else names, TOPICS_AT_ONCE):
+        for some in batched([] if self.failure else names, TOPICS_AT_ONCE):
             self.begun = True
             request = wire.AlterMirrorsRequest(topics=tuple(map(self._change, some)))
             for row in (yield from one(self.target.anywhere(LANE, request))).topics:

@@ -10,7 +10,8 @@ from typing import NamedTuple
 from odradek.core.config.tiering import SAME_AS_TOTAL
 from odradek.core.config.topic import SMALL_SEGMENTS, TOPIC
 from odradek.core.mirror.asks import Script, each, error_text, trouble
-from odradek.core.mirror.clusters import SeenCluster, in_portions
+from odradek.core.mirror.clusters import SeenCluster
+from odradek.core.types import batched
 from odradek.core.wire import configs as wire
 
 TOPIC_RESOURCE, OF_THE_TOPIC, SET = 2, 1, 0
@@ -90,7 +91,7 @@ def left_out(source: TopicValues) -> list[str]:
 def read_values(cluster: SeenCluster, lane: str, names: Sequence[str]) -> Script[dict[str, TopicValues | str]]:
     """The settings of each topic, or why they cannot be read."""
     by_topic: dict[str, TopicValues | str] = dict.fromkeys(names, "the response does not name it")
-    for some in in_portions(names, TOPICS_AT_ONCE):
+    for some in batched(names, TOPICS_AT_ONCE):
         resources = [
             wire.DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=name, configuration_keys=None)
             for name in some
@@ -120,7 +121,7 @@ def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping
         )
         for topic, values in changes.items()
     ]
-    portions = list(in_portions(resources, TOPICS_AT_ONCE))
+    portions = list(batched(resources, TOPICS_AT_ONCE))
     asks = [cluster.anywhere(lane, wire.IncrementalAlterConfigsRequest(resources=tuple(some))) for some in portions]
     failures: dict[str, str] = {}
     for some, response in zip(portions, (yield from each(asks)), strict=True):

@@ -11,12 +11,12 @@ from collections.abc import Mapping, Sequence
 from odradek.core.errors import ErrorCode
 from odradek.core.mirror import settings
 from odradek.core.mirror.asks import MirrorSetback, Script, error_text, one
-from odradek.core.mirror.clusters import SeenCluster, SeenTopic, in_portions
+from odradek.core.mirror.clusters import SeenCluster, SeenTopic
 from odradek.core.mirror.copies import PartitionCopy, TopicCopy
 from odradek.core.mirror.flow import DIFFERS
 from odradek.core.mirror.state import JOINS, RETRY_MS_FIRST, SETTINGS_EVERY, MirrorNews, MirrorState, NameChoice
 from odradek.core.quorum.names import INTERNAL_TOPICS
-from odradek.core.types import MS, NO_TOPIC_ID, TopicId
+from odradek.core.types import MS, NO_TOPIC_ID, TopicId, batched
 from odradek.core.wire import mirrors as wire
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
@@ -192,7 +192,7 @@ class TopicFollower:
         state, attached = self._state, False
         for name in [name for name in state.topics if name not in described]:
             self._drop(state.topics[name])  # It was deleted at the target, which may have another of this name.
-        for names in in_portions(self._unattached(described), TOPICS_AT_ONCE):
+        for names in batched(self._unattached(described), TOPICS_AT_ONCE):
             changes = yield from self._creations([name for name in names if name not in described])
             for row in [described[name] for name in names if name in described]:
                 changes[row.name] = wire.MirrorChange(generation=row.generation, source_topic_id=row.source_topic_id)
@@ -264,7 +264,7 @@ class TopicFollower:
             elif has > needs:
                 self._remarks.append(f"topic {name} has {has} partitions at the target, and {needs} at the source")
         grown = False
-        for some in in_portions(short, TOPICS_AT_ONCE):
+        for some in batched(short, TOPICS_AT_ONCE):
             request = CreatePartitionsRequest(topics=tuple(some), timeout_ms=10_000)
             for row in (yield from one(state.target.anywhere(LANE, request))).results:
                 if not row.error_code:

@@ -69,24 +69,10 @@ def searching(batch: Buffer, wanted: Callable[[Offset, WallMs], bool]) -> Sliced
     Keys, values and headers are skipped.  Raises `Refused` as `records` does.
     """
     header = whole(batch)
-    body: Buffer = memoryview(batch)[HEADER_BYTES : header.size]
-    if header.compression:
-        body = yield from compress.unpacking(body, header.compression, DECOMPRESSED_BYTES_DEFAULT)
-    log_append_time = header.max_timestamp if header.attributes & LOG_APPEND_BIT else None
-    stop = 0
-    for index in range(header.count):
+    body = yield from _unpacking_body(batch, header)
+    for index, (offset, timestamp, _, _) in enumerate(_record_heads(body, header)):
         if not index % SLICE_ITEMS:
             yield 2 * min(SLICE_ITEMS, header.count - index)
-        length, at = get_varint(body, stop)
-        stop = at + length
-        delta, at = get_varint(body, at + 1, 64)
-        offset_delta, at = get_varint(body, at)
-        if not at < stop <= len(body):
-            raise malformed(index, f"{length} bytes announced")
-        offset, timestamp = (
-            header.base_offset + offset_delta,
-            header.base_timestamp + delta if log_append_time is None else log_append_time,
-        )
         if wanted(offset, timestamp):
             if timestamp >= 1 << 63:
                 raise malformed(index, "its timestamp has more than 64 bits")
@@ -101,25 +87,17 @@ def keys_and_values(batch: Buffer, offsets: Collection[Offset], bytes_max: int) 
     brings the total above `bytes_max`.  Raises `Refused` as `records` does.
     """
     header = whole(batch)
-    body: Buffer = memoryview(batch)[HEADER_BYTES : header.size]
-    if header.compression:
-        body = yield from compress.unpacking(body, header.compression, DECOMPRESSED_BYTES_DEFAULT)
-    body, missing = memoryview(body), set(offsets)
+    body = memoryview((yield from _unpacking_body(batch, header)))
+    missing = set(offsets)
     matches: list[Record] = []
-    log_append_time = header.max_timestamp if header.attributes & LOG_APPEND_BIT else None
-    stop = total = 0
+    total = 0
+    heads = _record_heads(body, header)
     for index in range(header.count):
         if not missing or total > bytes_max:
             break
         if not index % SLICE_ITEMS:
             yield 2 * min(SLICE_ITEMS, header.count - index)
-        length, at = get_varint(body, stop)
-        stop = at + length
-        delta, at = get_varint(body, at + 1, 64)
-        offset_delta, at = get_varint(body, at)
-        if not at < stop <= len(body):
-            raise malformed(index, f"{length} bytes announced")
-        offset = header.base_offset + offset_delta
+        offset, timestamp, at, stop = next(heads)
         if offset in missing:
             missing.remove(offset)
             key, at = _blob(body, at, stop, index)
@@ -127,16 +105,32 @@ def keys_and_values(batch: Buffer, offsets: Collection[Offset], bytes_max: int) 
             size = len(key or b"") + len(value or b"")
             yield 5 + size // COPIED_BYTES_PER_WORK
             if size <= bytes_max:
-                matches.append(
-                    Record(
-                        offset,
-                        header.base_timestamp + delta if log_append_time is None else log_append_time,
-                        key,
-                        value,
-                    )
-                )
+                matches.append(Record(offset, timestamp, key, value))
                 total += size
     return matches, total <= bytes_max
+
+
+def _unpacking_body(batch: Buffer, header: Header) -> Sliced[Buffer]:
+    """Like `body_of`, but in slices."""
+    packed = memoryview(batch)[HEADER_BYTES : header.size]
+    if not header.compression:
+        return packed
+    return (yield from compress.unpacking(packed, header.compression, DECOMPRESSED_BYTES_DEFAULT))
+
+
+def _record_heads(body: Buffer, header: Header) -> Iterator[tuple[Offset, WallMs, int, int]]:
+    """For each record: its offset, its timestamp, the position of its key in `body`, and the position of its end."""
+    log_append_time = header.max_timestamp if header.attributes & LOG_APPEND_BIT else None
+    stop = 0
+    for index in range(header.count):
+        length, at = get_varint(body, stop)
+        stop = at + length
+        timestamp_delta, at = get_varint(body, at + 1, 64)
+        offset_delta, at = get_varint(body, at)
+        if not at < stop <= len(body):
+            raise malformed(index, f"{length} bytes announced")
+        timestamp = header.base_timestamp + timestamp_delta if log_append_time is None else log_append_time
+        yield header.base_offset + offset_delta, timestamp, at, stop
 
 
 def records(

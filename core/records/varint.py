@@ -28,12 +28,6 @@ def put_varint(out: bytearray, value: int) -> None:
     out.append(rest)
 
 
-def varint_size(value: int) -> int:
-    """Bytes that `put_varint` appends for `value`."""
-    rest = value << 1 if value >= 0 else (-value << 1) - 1
-    return max(1, (rest.bit_length() + 6) // 7)
-
-
 def get_varint(buffer: Buffer, at: int, bits: int = 32) -> tuple[int, int]:
     """The number at `at`, and the position after it.  `bits` is 32 or 64.  Refuses with INVALID_RECORD."""
     if at < len(buffer) and (raw := buffer[at]) < 0x80:

@@ -66,9 +66,3 @@ def outcome(error: str | None, *, tried_once: bool = False) -> str:
     if error in ALWAYS_REFUSED or error in NEVER_SENT:
         return FAIL
     return FAIL if tried_once and error in REFUSED_THIS_TIME else INFO
-
-
-def abort_outcome(error: str | None, *, commit_attempted: bool) -> str:
-    """The completion of a transaction that the client gave up: definite only if no commit was ever tried, or the
-    broker says that the transaction is not in a state to commit."""
-    return FAIL if not commit_attempted or error == "INVALID_TXN_STATE" else INFO

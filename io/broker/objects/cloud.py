@@ -225,7 +225,11 @@ def _certificates(path: str) -> str:
 @contextmanager
 def _without_variables() -> Iterator[None]:
     """The library reads the environment when a store is made, and would mix a token or an endpoint from there with the
-    configured keys."""
+    configured keys.  So the variables are removed for that moment.
+
+    The environment belongs to the whole process, so no other thread may read these variables or start a process
+    meanwhile.  A node opens its store before it serves, and `odradek restore` before it starts any work.
+    """
     hidden = {name: os.environ.pop(name) for name in list(os.environ) if name.upper().startswith(VARIABLES)}
     try:
         yield

@@ -7,6 +7,7 @@ Invariant: a request about one broker goes to that broker, as Apache Kafka requi
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from odradek.core.types import batched
 from odradek.core.wire.configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -65,7 +66,7 @@ def read_configs(
 
     def attempt(pending: list[str]) -> Results[str, list[ConfigEntry]]:
         results: Results[str, list[ConfigEntry]] = Results()
-        for batch in (pending[at : at + step] for at in range(0, len(pending), step)):
+        for batch in batched(pending, step):
             try:
                 results |= _described(client, kind, batch, synonyms, keys)
             except ClientError as error:

@@ -5,10 +5,11 @@ Invariant: a group that cannot be described has its own error, and does not affe
 of a newer API are imported only if a group needs them.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import NamedTuple, Protocol
 
 from odradek.core.errors import ErrorCode
+from odradek.core.types import batched
 from odradek.core.wire.embedded import ConsumerProtocolAssignment
 from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.core.wire.primitives import WireError
@@ -73,7 +74,7 @@ def describe_at(link: Link, types: Mapping[str, str]) -> Results[str, Group]:
         by_type.setdefault(kind.lower() or CLASSIC, []).append(name)
     groups: Results[str, Group] = Results()
     for kind, all_names in by_type.items():
-        for names in portions(all_names):
+        for names in batched(all_names, GROUPS_AT_ONCE):
             try:
                 if kind not in _DESCRIBERS:
                     raise Unsupported("this client does not know the type")
@@ -85,11 +86,6 @@ def describe_at(link: Link, types: Mapping[str, str]) -> Results[str, Group]:
             except Unsupported as error:
                 groups |= {name: _undescribed(name, kind, error) for name in names}
     return groups
-
-
-def portions(names: Sequence[str]) -> list[tuple[str, ...]]:
-    """Split group names into one tuple for each request."""
-    return [tuple(names[at : at + GROUPS_AT_ONCE]) for at in range(0, len(names), GROUPS_AT_ONCE)]
 
 
 def _error(group: _Row, kind: str) -> ClientError | None:

@@ -9,6 +9,7 @@ from functools import partial
 from typing import NamedTuple, TypeVar
 
 from odradek.core.errors import ErrorCode
+from odradek.core.types import batched
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -25,7 +26,7 @@ from odradek.core.wire.commits import (
 )
 from odradek.core.wire.groups import DeleteGroupsRequest, ListGroupsRequest
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.group_kinds import CLASSIC, CONSUMER, SHARE, describe_at, portions
+from odradek.io.client.admin.group_kinds import CLASSIC, CONSUMER, GROUPS_AT_ONCE, SHARE, describe_at
 from odradek.io.client.admin.group_kinds import DEAD as DEAD  # noqa: PLC0414 - these three are part of this module's interface
 from odradek.io.client.admin.group_kinds import Group as Group  # noqa: PLC0414
 from odradek.io.client.admin.group_kinds import Member as Member  # noqa: PLC0414
@@ -178,7 +179,7 @@ def _visible(results: Results[str, T]) -> dict[str, T]:
 def committed_at(link: Link, groups: Sequence[str]) -> Results[str, dict[TopicPartition, Committed]]:
     """The committed offsets of groups that one broker coordinates.  Nothing is retried."""
     results: Results[str, dict[TopicPartition, Committed]] = Results()
-    for names in portions(groups):
+    for names in batched(groups, GROUPS_AT_ONCE):
         responses: Mapping[str, OffsetFetchResponse | OffsetFetchResponseGroup]
         if link.version(OffsetFetchRequest, BY_NAME) >= 8:
             wanted = tuple(OffsetFetchRequestGroup(group_id=name, topics=None) for name in names)

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
+from odradek.core.types import batched
 from odradek.core.wire.mirrors import (
     ANY,
     PARTITIONS_MAX,
@@ -67,8 +68,8 @@ def alter_mirrors(client: Client, changes: Iterable[MirrorChange]) -> Results[st
 
     def attempt(names: list[str]) -> dict[str, MirrorChangeResult | ClientError]:
         results: dict[str, MirrorChangeResult | ClientError] = {}
-        for at in range(0, len(names), CHANGES_PER_REQUEST):
-            request = AlterMirrorsRequest(topics=tuple(wanted[name] for name in names[at : at + CHANGES_PER_REQUEST]))
+        for batch in batched(names, CHANGES_PER_REQUEST):
+            request = AlterMirrorsRequest(topics=tuple(wanted[name] for name in batch))
             for result in client.controller().ask(request, timeout_s=WAIT_S).topics:
                 results[result.name] = (
                     error_of(result.error_code, f"topic {result.name}", result.error_message) or result
@@ -101,8 +102,8 @@ def append_mirrors(
 
     def attempt(link: Link, places: list[TopicPartition]) -> dict[TopicPartition, MirrorPosition | ClientError]:
         found: dict[TopicPartition, MirrorPosition | ClientError] = {}
-        for at in range(0, len(places), PARTITIONS_MAX):
-            request = append_request(generations, {place: appends[place] for place in places[at : at + PARTITIONS_MAX]})
+        for batch in batched(places, PARTITIONS_MAX):
+            request = append_request(generations, {place: appends[place] for place in batch})
             for topic in link.ask(request, timeout_s=WAIT_S).topics:
                 for row in topic.partitions:
                     place = TopicPartition(topic.name, row.partition_index)

@@ -6,9 +6,10 @@ Invariant: a number that the broker does not know is None, never -1.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from odradek.core.types import batched
 from odradek.core.wire import share_offsets as wire
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.group_kinds import portions
+from odradek.io.client.admin.group_kinds import GROUPS_AT_ONCE
 from odradek.io.client.errors import Unsupported, check, error_of
 from odradek.io.client.link import Link
 from odradek.io.client.retries import Results
@@ -27,7 +28,7 @@ class ShareOffset(NamedTuple):
 def share_offsets_at(link: Link, groups: Sequence[str]) -> Results[str, dict[TopicPartition, ShareOffset]]:
     """The offsets of share groups that one broker coordinates.  Nothing is retried."""
     results: Results[str, dict[TopicPartition, ShareOffset]] = Results()
-    for names in portions(groups):
+    for names in batched(groups, GROUPS_AT_ONCE):
         wanted = tuple(wire.DescribeShareGroupOffsetsRequestGroup(group_id=name) for name in names)
         try:
             described = link.ask(wire.DescribeShareGroupOffsetsRequest(groups=wanted)).groups

@@ -6,10 +6,10 @@ process saw it disappear at the source.
 
 from contextlib import suppress
 
-from odradek.core.mirror.clusters import in_portions
 from odradek.core.mirror.promotion import named
 from odradek.core.security.acl import Acl, AclFilter
 from odradek.core.security.quota import Entity
+from odradek.core.types import batched
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import GROUP, config_resources
 from odradek.io.client.errors import ClientError
@@ -33,7 +33,7 @@ class AccessCopier:
         """Copy the ACLs. New entries are created before old ones are deleted, so that a resource is never without an
         entry. Entries that deny are created before those that allow."""
         there, here = set(self._source.list_acls()), set(self._target.list_acls())
-        for some in in_portions(sorted(there - here, key=lambda acl: (acl.permission, acl)), ACLS_AT_ONCE):
+        for some in batched(sorted(there - here, key=lambda acl: (acl.permission, acl)), ACLS_AT_ONCE):
             self._target.create_acls(some)
         if gone := (self._acls - there) & here:
             self._target.delete_acls(AclFilter(*acl) for acl in sorted(gone))

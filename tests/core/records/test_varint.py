@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.records.varint import get_varint, put_varint, varint_size
+from odradek.core.records.varint import get_varint, put_varint
 
 INT32 = st.integers(-(1 << 31), (1 << 31) - 1)
 INT64 = st.integers(-(1 << 63), (1 << 63) - 1)
@@ -21,14 +21,14 @@ def spelt(value: int) -> bytes:
 def test_a_number_of_32_bits_reads_back_from_at_most_5_bytes(value: int) -> None:
     data = spelt(value)
     assert get_varint(data, 0) == (value, len(data))
-    assert len(data) == varint_size(value) <= 5
+    assert len(data) <= 5
 
 
 @given(INT64)
 def test_a_number_of_64_bits_reads_back_from_at_most_10_bytes(value: int) -> None:
     data = spelt(value)
     assert get_varint(b"\x55" + data, 1, 64) == (value, 1 + len(data))
-    assert len(data) == varint_size(value) <= 10
+    assert len(data) <= 10
 
 
 @pytest.mark.parametrize(

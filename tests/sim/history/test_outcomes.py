@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.sim.history.outcomes import ALWAYS_REFUSED, NEVER_SENT, REFUSED_THIS_TIME, abort_outcome, outcome
+from odradek.sim.history.outcomes import ALWAYS_REFUSED, NEVER_SENT, REFUSED_THIS_TIME, outcome
 
 
 @pytest.mark.parametrize(
@@ -49,9 +49,3 @@ def test_an_error_stands_in_one_list_only() -> None:
 
 def test_the_table_is_as_it_was_reviewed() -> None:
     assert (len(ALWAYS_REFUSED), len(REFUSED_THIS_TIME), len(NEVER_SENT)) == (13, 18, 5)
-
-
-def test_an_abort_is_definite_only_if_no_commit_was_tried_or_the_broker_rules_it_out() -> None:
-    assert abort_outcome(None, commit_attempted=False) == "fail"
-    assert abort_outcome("INVALID_TXN_STATE", commit_attempted=True) == "fail"
-    assert abort_outcome("REQUEST_TIMED_OUT", commit_attempted=True) == "info"
