@@ -14,6 +14,7 @@ from odradek.core.security.rights import Without
 from odradek.core.security.throttling import Exempt, Meter, Quota
 from odradek.core.types import MS
 from odradek.core.wire.fetch import ReplicaState
+from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import shape
 from odradek.sim.clients.contents import filled
@@ -131,7 +132,7 @@ def test_the_requests_of_brokers_are_exempt_only_for_a_sender_with_their_right(i
     if is_broker:
         grant(root, "CLUSTER_ACTION CLUSTER")
     first = as_user(lab.connect())
-    find(first, "x")
+    first.ask(MetadataRequest(topics=()))
     lab.feed(Spent(first.conn, 500 * MS))
 
     delayed = {}
