@@ -8,6 +8,7 @@ A command that names its tests, with paths, `-k`, `-m` or `--lf`, runs them whic
 """
 
 import enum
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -50,6 +51,7 @@ def names_paths(config: pytest.Config) -> bool:
     return config.args_source is pytest.Config.ArgsSource.ARGS
 
 
+@cache
 def in_extended_folder(path: Path) -> bool:
     return any(path.is_relative_to(TESTS / folder) for folder in EXTENDED_FOLDERS)
 
