@@ -127,6 +127,15 @@ class RealStage:
         for child in self._children:
             child.kill()
 
+    def expose_cluster(self, address: str) -> None:
+        raise ValueError(f"in real time the cluster cannot be at {address}: give the service world.bootstrap_servers")
+
+    def refuse_connections(self, address: str) -> None:
+        raise ValueError(f"in real time connections to {address} cannot be refused")
+
+    def add_host(self, host: str, service: str) -> None:
+        """Real services have no host names: they all listen on this machine."""
+
     def can(self, fault: str) -> bool:
         return fault in FAULTS
 

@@ -38,6 +38,15 @@ class Stage(Protocol):
     def start(self, service: str, life: str, program: Program) -> Process:
         """Start a process of a service."""
 
+    def expose_cluster(self, address: str) -> None:
+        """Lead connections to `host:port` to the cluster."""
+
+    def refuse_connections(self, address: str) -> None:
+        """Let connections to `host:port` be refused."""
+
+    def add_host(self, host: str, service: str) -> None:
+        """Lead connections to a host name to a service."""
+
     def can(self, fault: str) -> bool:
         """Whether this kind of fault can be made here."""
 

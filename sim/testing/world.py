@@ -100,7 +100,19 @@ class World:
         stem = name or getattr(code, "__name__", "service")
         number = 1 + sum(service.name.rpartition("-")[0] == stem for service in self.services)
         self.services.append(Service(self._stage, f"{stem}-{number}", program_of(code, arguments)))
+        self._stage.add_host(stem, self.services[-1].name)
         return self.services[-1]
+
+    def expose_cluster(self, *addresses: str) -> None:
+        """Let these addresses (`host:port`) lead to the cluster, as `localhost:9092` does."""
+        for address in addresses:
+            self._stage.expose_cluster(address)
+
+    def refuse_connections(self, *addresses: str) -> None:
+        """Let nothing listen at these addresses (`host:port`), such as that of a collector of traces.  A connection to
+        an address that the scenario does not know fails the run."""
+        for address in addresses:
+            self._stage.refuse_connections(address)
 
     def ledger(self) -> Ledger:
         """A new list that stands for a database."""

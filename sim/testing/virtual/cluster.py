@@ -24,7 +24,8 @@ from odradek.sim.plans.plan import PORT, Plan, configured
 from odradek.sim.testing.observed import Observed
 from odradek.sim.testing.stage import Program
 from odradek.sim.testing.virtual.escapes import Escapes
-from odradek.sim.testing.virtual.sockets import Network
+from odradek.sim.testing.virtual.network import LOCALHOST, Endpoint, Network, parse_endpoint
+from odradek.sim.testing.virtual.sockets import close_sockets_of
 from odradek.sim.testing.virtual.threads import SECOND, Scheduler, SimulatedProcess, SimulatedThread, current
 from odradek.sim.testing.virtual.wire import ConnectionTap, Conversation
 from odradek.sim.world import World
@@ -73,6 +74,7 @@ class VirtualProcess:
         self.error: BaseException | None = None
         self._stage = stage
         self._process = SimulatedProcess(name, machine)
+        self._process.at_exit(partial(close_sockets_of, self._process))
         self._main = SimulatedThread(self._process, threading.Thread(None, _call, name, (function,)), self._ended)
         self._process.on_terminate = partial(self._main.interrupt, _exit)
 
@@ -82,9 +84,7 @@ class VirtualProcess:
         return "" if self.error is None else "".join(traceback.format_exception_only(self.error)).strip()
 
     def kill(self) -> None:
-        if not self._process.dead:
-            self._process.dead = True
-            self._stage.net.died(self._process.machine)
+        self._process.end()
 
     def terminate(self) -> None:
         if self._process.on_terminate is not None:
@@ -150,7 +150,10 @@ class VirtualStage:
         self.nodes = list(self._hosts)
         self.bootstrap_servers = ",".join(f"{name}:{PORT}" for name in self.nodes)
         Scheduler.active = Scheduler(self.world, escapes.watch)
-        Network.active = Network(self.net, self._tap, escapes.escaped)
+        self.network = Network.active = Network(self.net, self._tap, escapes)
+        for node in self.nodes:
+            self.network.add_host(node, node)
+        self.expose_cluster(f"{LOCALHOST}:{PORT}")
         self._start_nodes()
         began = self.world.now
         self.observed = Observed(lambda: (self.world.now - began) // MS)
@@ -180,6 +183,7 @@ class VirtualStage:
                 return False
             world.run_before(world.next + 100 * MS, HAPPENINGS_MAX)
         self._escapes.check_threads()
+        self.network.check_all_served()
         return True
 
     def start(self, service: str, life: str, program: Program) -> VirtualProcess:
@@ -187,7 +191,17 @@ class VirtualStage:
             raise self._escapes.escaped(f"spawned the command {program[0]}: commands run only in real time")
         if service != SCENARIO:
             self._conversations[life] = Conversation(life, self.observed, self._topics)
+        self.network.add_host(service, service)
         return VirtualProcess(self, service, life, program)
+
+    def expose_cluster(self, address: str) -> None:
+        self.network.add_alias(parse_endpoint(address), [Endpoint(node, PORT) for node in self.nodes])
+
+    def refuse_connections(self, address: str) -> None:
+        self.network.add_alias(parse_endpoint(address), [])
+
+    def add_host(self, host: str, service: str) -> None:
+        self.network.add_host(host, service)
 
     def can(self, fault: str) -> bool:
         return len(self.nodes) > 1 or fault not in ("node-alone", "node-power")
@@ -201,8 +215,9 @@ class VirtualStage:
         options = {**options, "ms": int(seconds * 1000), "down_ms": int(seconds * 1000)}
         self.world.soon(partial(KINDS[kind].apply, self._faults, self._hosts[node], options))
 
-    def _tap(self, process: SimulatedProcess, node: str) -> ConnectionTap:
+    def _tap(self, process: SimulatedProcess, peer: str) -> ConnectionTap:
         def digest(data: bytes) -> None:
-            self._hash.update(f"{self.world.now} {process.name} {node}".encode() + data)
+            if peer not in self.network.undigested:
+                self._hash.update(f"{self.world.now} {process.name} {peer}".encode() + data)
 
-        return ConnectionTap(self._conversations.get(process.name), digest)
+        return ConnectionTap(self._conversations.get(process.name) if peer in self._hosts else None, digest)

@@ -7,10 +7,12 @@ of the real clock is only a warning, because it is mostly for a log line.
 import os
 import sys
 import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
 from types import FrameType
 from typing import Any, Final
 
-from odradek.sim.testing.virtual.threads import Scheduler, SimulatedThread
+from odradek.sim.testing.virtual.threads import Scheduler, SimulatedThread, scheduler
 
 HELD_S_MAX: Final = 30.0
 AUDITED: Final = {
@@ -44,12 +46,20 @@ class Escapes:
 
     def escaped(self, what: str, frame: FrameType | None = None) -> Escaped:
         """Record that the running thread did this; returns the exception to raise."""
+        self.record(self.describe(what, frame))
+        return Escaped(self.found)
+
+    def describe(self, what: str, frame: FrameType | None = None) -> str:
+        """Return a sentence that says which process did this, and at which line."""
         active = Scheduler.active
         who = active.current.process.name if active and active.current else "the application"
-        self.found = self.found or f"{who} {what}, at {_place(frame or sys._getframe())}"
-        if active is not None:
-            active.world.interrupt()
-        return Escaped(self.found)
+        return f"{who} {what}, at {_location(frame or sys._getframe())}"
+
+    def record(self, description: str) -> None:
+        """End the run with this escape, unless it has an earlier one."""
+        self.found = self.found or description
+        if Scheduler.active is not None:
+            Scheduler.active.world.interrupt()
 
     def watch(self, thread: SimulatedThread, held_s: float) -> None:
         """Look at a thread that has not blocked for so many real seconds."""
@@ -69,15 +79,31 @@ class Escapes:
     def profile(self, frame: FrameType, event: str, function: Any) -> None:
         """For `sys.setprofile`: finds the clocks that cannot be replaced."""
         if event == "c_call" and getattr(function, "__qualname__", "") in REAL_CLOCKS:
-            place = f"{frame.f_code.co_filename}:{frame.f_lineno}"
-            self.warnings[f"{function.__qualname__}() gives the real time, at {place}: use time.time()"] = None
+            location = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+            self.warnings[f"{function.__qualname__}() gives the real time, at {location}: use time.time()"] = None
 
     def _audit(self, event: str, arguments: tuple[Any, ...]) -> None:
-        if event in AUDITED and Scheduler.active is not None and Scheduler.active.current is not None:
-            raise self.escaped(AUDITED[event])
+        if event in AUDITED and Scheduler.active is not None:
+            thread = Scheduler.active.current
+            if thread is not None and not thread.trusted:
+                raise self.escaped(AUDITED[event])
 
 
-def _place(frame: FrameType) -> str:
+@contextmanager
+def trusted() -> Iterator[None]:
+    """Let the running thread use real sockets and processes in this block. The world itself always may."""
+    thread = scheduler().current
+    if thread is None or thread.trusted:
+        yield
+        return
+    thread.trusted = True
+    try:
+        yield
+    finally:
+        thread.trusted = False
+
+
+def _location(frame: FrameType) -> str:
     """The innermost line that belongs neither to the simulator nor to Python's library."""
     stack = [entry for entry in traceback.extract_stack(frame) if not entry.filename.startswith(OWN_CODE)]
     own = [

@@ -11,7 +11,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from odradek.sim.testing.virtual.sockets import SimulatedSelector, getaddrinfo
+from odradek.sim.testing.virtual.network import getaddrinfo
+from odradek.sim.testing.virtual.polling import SimulatedSelector
 from odradek.sim.testing.virtual.threads import current, scheduler
 
 
@@ -44,7 +45,7 @@ class SimulatedLoop(asyncio.selector_events.BaseSelectorEventLoop):
         return NumberedFuture(loop=self)
 
     async def getaddrinfo(self, host: Any, port: Any, **options: Any) -> Any:
-        return getaddrinfo(host, port)
+        return getaddrinfo(host, port, **options)
 
     def add_signal_handler(self, sig: int, callback: Callable[..., object], *args: Any) -> None:  # type: ignore[override]
         if sig == signal.SIGTERM:

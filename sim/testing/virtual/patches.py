@@ -7,9 +7,11 @@ import asyncio
 import os
 import queue
 import random
+import select
 import selectors
 import signal
 import socket
+import socketserver
 import ssl  # noqa: F401 - it derives a class from the real socket, so it is imported before that is replaced
 import sys
 import threading
@@ -21,7 +23,9 @@ from typing import Any, Final
 
 from odradek.core.types import MS
 from odradek.sim.testing.virtual.loops import SimulatedLoop
-from odradek.sim.testing.virtual.sockets import SimulatedSelector, SimulatedSocket, getaddrinfo
+from odradek.sim.testing.virtual.network import Network, getaddrinfo
+from odradek.sim.testing.virtual.polling import SimulatedPoll, SimulatedSelector, simulated_select
+from odradek.sim.testing.virtual.sockets import SimulatedSocket
 from odradek.sim.testing.virtual.threads import (
     SECOND,
     Scheduler,
@@ -47,24 +51,30 @@ def before_imports() -> None:
     _replace(threading.Thread, start=_start, join=_join, is_alive=_is_alive)
     _replace(queue, SimpleQueue=queue._PySimpleQueue, time=time.monotonic)  # type: ignore[attr-defined]
     _replace(selectors, DefaultSelector=SimulatedSelector)
+    _replace(socketserver, _ServerSelector=SimulatedSelector, time=time.monotonic)
     for module in (asyncio, asyncio.events):
         _replace(module, new_event_loop=SimulatedLoop)
 
 
 def before_run(seed: str) -> None:
     """Replace the rest, once the application is imported."""
-    chance = random.Random(f"entropy {seed}")
+    entropy = random.Random(f"entropy {seed}")
     random.seed(f"application {seed}")
-    _replace(os, urandom=chance.randbytes, getpid=lambda: 1)
-    _replace(random, _urandom=chance.randbytes)
+    _replace(os, urandom=entropy.randbytes, getpid=lambda: 1)
+    _replace(random, _urandom=entropy.randbytes)
     _replace(socket, socket=SimulatedSocket, socketpair=SimulatedSocket.pair, getaddrinfo=getaddrinfo)
-    _replace(socket, gethostname=lambda: current().process.machine)
+    _replace(socket, gethostname=lambda: current().process.machine, gethostbyname=Network.active.ip_address)
+    _replace(socket, getfqdn=lambda name="": name or current().process.machine)
+    _replace(select, select=simulated_select, poll=SimulatedPoll)
+    for name in ("SelectSelector", "PollSelector", "EpollSelector", "KqueueSelector"):
+        if hasattr(selectors, name):
+            setattr(selectors, name, SimulatedSelector)
     _replace(signal, signal=_signal)
     _replace(threading.Thread, __hash__=_number)
     if "aiokafka" in sys.modules:
-        _mend_aiokafka()
+        _patch_aiokafka()
     if (selector := sys.modules.get("kafka.net.selector")) is not None:
-        _replace(selector.Task, __hash__=_number, __lt__=lambda one, other: _number(one) < _number(other))
+        _replace(selector.Task, __hash__=_number, __lt__=lambda task, other: _number(task) < _number(other))
 
 
 def _replace(owner: object, **names: object) -> None:
@@ -122,7 +132,7 @@ def _signal(number: int, handler: Callable[..., object] | int) -> int:
     return signal.SIG_DFL
 
 
-def _mend_aiokafka() -> None:
+def _patch_aiokafka() -> None:
     """Its compiled batch builder reads the real clock, and it has sets of objects that are hashed by an address."""
     batches, structs = sys.modules["aiokafka.producer.message_accumulator"], sys.modules["aiokafka.structs"]
     append = batches.BatchBuilder.append

@@ -1,130 +1,196 @@
-"""This module gives an application sockets and a selector on the simulated network.
+"""This module gives an application sockets on the simulated network.
 
-They behave as asyncio and blocking code expect of a TCP socket.
+They behave as asyncio and blocking code expect of a TCP socket: they connect, listen and accept. Sending never blocks.
 
-Invariant: no socket of the operating system is created. An address outside of the cluster is an escape (see `escapes`).
+Invariant: a socket belongs to the process that made it, and is closed when that process ends.
 """
 
 import errno
 import os
 import selectors
 import socket
-from collections.abc import Callable, Iterable
-from typing import Any, ClassVar, Final, Protocol
+from collections import deque
+from collections.abc import Iterable
+from enum import Enum, auto
+from functools import partial
+from typing import Any, Final
 
+from odradek.sim.testing.virtual.network import Endpoint, Network, Tap
 from odradek.sim.testing.virtual.threads import SimulatedProcess, SimulatedThread, current, scheduler
-from odradek.sim.world.net import Conn, Net
+from odradek.sim.world.net import Conn
 
 FIRST_DESCRIPTOR: Final = 100_000
-POLLS_MAX: Final = 200
-"""A thread that polls this often without waiting gives up the baton, so that time passes."""
-READ, WRITE = selectors.EVENT_READ, selectors.EVENT_WRITE
-NEW, CONNECTING, OPEN, REFUSED, CLOSED = "new", "connecting", "open", "refused", "closed"
+"""Simulated sockets have file descriptors from this number on. Lower ones belong to the operating system."""
+READ: Final = selectors.EVENT_READ
+WRITE: Final = selectors.EVENT_WRITE
+EPHEMERAL_PORTS: Final = range(32_768, 61_000)
+BUFFER_BYTES: Final = 1 << 20
+"""The size that a socket reports for its buffers."""
 
 
-class Tap(Protocol):
-    """A tap observes the bytes of one connection at the application's end."""
-
-    def sent(self, data: bytes) -> None: ...
-
-    def received(self, data: bytes) -> None: ...
-
-
-class Network:
-    """This class holds what all simulated sockets share. Calling `escaped` with a description ends the run."""
-
-    active: ClassVar["Network"]
-
-    def __init__(
-        self, net: Net, tap: Callable[[SimulatedProcess, str], Tap], escaped: Callable[[str], BaseException]
-    ) -> None:
-        self.net = net
-        self.tap = tap
-        self.escaped = escaped
-        self.sockets: dict[int, SimulatedSocket] = {}
-
-    def check(self, host: object, port: object) -> None:
-        """Raises unless a node has this name."""
-        if not any(name == host for name, _ in self.net.listeners):
-            raise self.escaped(f"connected to {host}:{port}, which is no node of the simulated cluster")
+class State(Enum):
+    NEW = auto()
+    LISTENING = auto()
+    CONNECTING = auto()
+    OPEN = auto()
+    REFUSED = auto()
+    CLOSED = auto()
 
 
 class SimulatedSocket:
-    """This class replaces `socket.socket`."""
+    """This class replaces `socket.socket`. To the simulator's `Net` it is an `End`, or a `Listener`."""
 
-    def __init__(self, family: int = socket.AF_INET, type: int = socket.SOCK_STREAM, proto: int = 0) -> None:
-        self.family, self.type, self.proto = family, type, proto
-        self.state = NEW
+    def __init__(
+        self,
+        family: int = socket.AF_INET,
+        type: int = socket.SOCK_STREAM,
+        proto: int = 0,
+        fileno: int | None = None,
+        *,
+        process: SimulatedProcess | None = None,
+    ) -> None:
+        self._network = Network.active
+        if fileno is not None:
+            raise self._network.escapes.escaped(f"made a socket from the file descriptor {fileno}")
+        self.family = family
+        self.type = type
+        self.proto = proto
+        self.process = process or current().process
+        self.state = State.NEW
         self.events = WRITE
         """What a selector would report now."""
-        self.waiting: SimulatedThread | None = None
-        self._network = Network.active
-        self._process = current().process
+        self.waiters: list[SimulatedThread] = []
+        """The threads to wake when `events` may have changed."""
         self._descriptor = FIRST_DESCRIPTOR + scheduler().number()
         self._network.sockets[self._descriptor] = self
-        self._timeout_s: float | None = None
+        self._timeout_s = socket.getdefaulttimeout()
         self._buffer = bytearray()
-        self._ended = False
-        self._address: tuple[str, int] = ("", 0)
+        self._bytes_sent = 0
+        self._bytes_received = 0
+        self._end_of_stream: int | None = None
+        """After how many received bytes the stream ends, once the peer has shut down its sending."""
+        self._broken = False
+        """Whether the connection has ended in both directions."""
+        self._local = Endpoint(self.process.machine, EPHEMERAL_PORTS[self._descriptor % len(EPHEMERAL_PORTS)])
+        self._remote: Endpoint | None = None
         self._conn: Conn | None = None
+        self._is_server = False
+        """Whether it is the server's end of `_conn`."""
         self._tap: Tap | None = None
         self._twin: SimulatedSocket | None = None
+        """The other socket of a `socketpair`."""
+        self._backlog: deque[SimulatedSocket] = deque()
+        self._io_refs = 0
+        """The number of open files from `makefile`, which has this name in the standard library."""
+        self._close_pending = False
+        """Whether it closes with the last of these files."""
 
     @classmethod
     def pair(cls, *kind: int) -> tuple["SimulatedSocket", "SimulatedSocket"]:
         """Stands for `socket.socketpair`."""
         first, second = cls(), cls()
         first._twin, second._twin = second, first
-        first.state = second.state = OPEN
+        first.state = second.state = State.OPEN
         return first, second
 
-    def _update_events(self) -> None:
-        """Selectors read `events` twenty times as often as it changes."""
-        readable = self._buffer or self._ended or self.state == REFUSED
-        self.events = (READ if readable else 0) | (0 if self.state == CONNECTING else WRITE)
+    # The network's side ------------------------------------------------------------------------------------------
 
-    # The network's side (`net.End`) ------------------------------------------------------------------------------
+    def accepts(self, port: int) -> bool:
+        return self.state is State.LISTENING
+
+    def opened(self, conn: Conn) -> "SimulatedSocket":
+        accepted = SimulatedSocket(self.family, self.type, self.proto, process=self.process)
+        accepted.state = State.OPEN
+        accepted._conn = conn
+        accepted._is_server = True
+        accepted._local = self._local
+        accepted._remote = Endpoint(conn.client, EPHEMERAL_PORTS[conn.number % len(EPHEMERAL_PORTS)])
+        accepted._tap = self._network.tap(self.process, conn.client)
+        self._backlog.append(accepted)
+        self._notify()
+        return accepted
 
     def arrived(self, conn: Conn | None, data: bytes) -> None:
         self._buffer += data
-        self._changed()
+        self._bytes_received += len(data)
+        self._notify()
 
-    def broke(self, conn: Conn) -> None:
-        self._ended = True
-        self._changed()
+    def broke(self, conn: Conn | None) -> None:
+        self._broken = True
+        self._notify()
 
-    def _dialled(self, conn: Conn | None) -> None:
-        if self._process.dead or self.state == CLOSED:
+    def _connected(self, conn: Conn | None) -> None:
+        if self.state is State.CLOSED:
             if conn is not None:
                 conn.close(by_server=False)
             return
-        self._conn, self.state = conn, REFUSED if conn is None else OPEN
-        self._changed()
+        self._conn = conn
+        self.state = State.REFUSED if conn is None else State.OPEN
+        self._notify()
 
-    def _changed(self) -> None:
+    def _peer_shut_down(self, bytes_sent: int) -> None:
+        self._end_of_stream = bytes_sent
+        self._notify()
+
+    def _notify(self) -> None:
         self._update_events()
-        if self.waiting is not None:
-            self.waiting.wake()
+        for thread in self.waiters:
+            thread.wake()
 
-    # The application's side --------------------------------------------------------------------------------------
+    def _update_events(self) -> None:
+        """Selectors read `events` twenty times as often as it changes."""
+        ended = self._broken or self._bytes_received == self._end_of_stream or self.state is State.REFUSED
+        readable = self._buffer or self._backlog or ended
+        self.events = (READ if readable else 0) | (0 if self.state is State.CONNECTING else WRITE)
 
-    def connect_ex(self, address: tuple[str, int]) -> int:
-        if self.state == NEW:
-            self._network.check(*(address[:2] if isinstance(address, tuple) else (address, "")))
-            self.state, self._address = CONNECTING, address[:2]
+    # Connecting and listening ------------------------------------------------------------------------------------
+
+    def connect_ex(self, address: tuple[Any, ...] | str) -> int:
+        if self.type == socket.SOCK_DGRAM:  # This sends nothing. Programs do it to learn their own address.
+            self._remote = _endpoint(address)
+            return 0
+        if self.state is State.NEW:
+            self._remote = _endpoint(address)
+            target = self._network.route(self.process, self._remote)
+            self.state = State.CONNECTING
             self._update_events()
-            self._tap = self._network.tap(self._process, address[0])
-            self._network.net.dial(self._process.machine, *self._address, self, self._dialled)
+            if target is None:
+                self._network.net.world.soon(partial(self._connected, None))
+            else:
+                self._tap = self._network.tap(self.process, target.host)
+                self._network.net.dial(self.process.machine, target.host, target.port, self, self._connected)
         if self._timeout_s != 0:
             self._wait_for(WRITE)
-        return {CONNECTING: errno.EINPROGRESS, OPEN: 0}.get(self.state, errno.ECONNREFUSED)
+        return {State.CONNECTING: errno.EINPROGRESS, State.OPEN: 0}.get(self.state, errno.ECONNREFUSED)
 
-    def connect(self, address: tuple[str, int]) -> None:
+    def connect(self, address: tuple[Any, ...] | str) -> None:
         if code := self.connect_ex(address):
-            raise OSError(code, os.strerror(code))
+            raise _os_error(code)
+
+    def bind(self, address: tuple[Any, ...] | str) -> None:
+        if not isinstance(address, tuple):
+            raise self._network.escapes.escaped(f"bound the Unix socket {address}: let it listen on a TCP port")
+        if (self.process.machine, address[1]) in self._network.net.listeners:
+            raise _os_error(errno.EADDRINUSE)
+        self._local = Endpoint(address[0] or "0.0.0.0", address[1] or self._local.port)
+
+    def listen(self, backlog: int = 0) -> None:
+        if self.state is State.NEW:
+            self.state = State.LISTENING
+            self._network.listen(self.process.machine, self._local.port, self)
+
+    def accept(self) -> tuple["SimulatedSocket", tuple[str, int]]:
+        if self.state is not State.LISTENING:
+            raise _os_error(errno.EINVAL)
+        self._wait_for(READ)
+        accepted = self._backlog.popleft()
+        self._update_events()
+        return accepted, accepted.getpeername()
+
+    # Receiving and sending ---------------------------------------------------------------------------------------
 
     def recv(self, size: int, flags: int = 0) -> bytes:
-        self._wait_for(READ)
+        self._wait_for(READ, blocking=not flags & socket.MSG_DONTWAIT)
         data = bytes(self._buffer[:size])
         if not flags & socket.MSG_PEEK:
             del self._buffer[:size]
@@ -133,58 +199,122 @@ class SimulatedSocket:
                 self._tap.received(data)
         return data
 
-    def recv_into(self, buffer: Any, size: int = 0) -> int:
-        data = self.recv(size or len(buffer))
-        buffer[: len(data)] = data
+    def recv_into(self, buffer: Any, size: int = 0, flags: int = 0) -> int:
+        view = memoryview(buffer).cast("B")
+        data = self.recv(size or len(view), flags)
+        view[: len(data)] = data
         return len(data)
 
     def send(self, data: Any, flags: int = 0) -> int:
         data = bytes(data)
-        if self.state != OPEN or self._ended:
-            raise OSError(errno.EPIPE, os.strerror(errno.EPIPE))
+        if self.type == socket.SOCK_DGRAM and self._remote is not None:
+            return self.sendto(data, self._remote)
+        if self.state is not State.OPEN or self._broken:
+            raise _os_error(errno.EPIPE)
+        self._bytes_sent += len(data)
         if self._twin is not None:
             self._twin.arrived(None, data)
         elif self._conn is not None and self._tap is not None:
             self._tap.sent(data)
-            self._conn.send(True, data)
+            self._conn.send(not self._is_server, data)
         return len(data)
 
     def sendall(self, data: Any, flags: int = 0) -> None:
         self.send(data)
 
-    def sendmsg(self, buffers: Iterable[Any]) -> int:
+    def sendmsg(self, buffers: Iterable[Any], *ancillary: object) -> int:
         return self.send(b"".join(buffers))
 
-    def close(self) -> None:
-        self.state = CLOSED
-        self._update_events()
-        self._network.sockets.pop(self._descriptor, None)
-        if self._conn is not None and not self._process.dead:
-            self._conn.close(by_server=False)
+    def sendto(self, data: Any, address: tuple[Any, ...] | str) -> int:
+        """A datagram is lost, as UDP allows. Its address must be known all the same."""
+        self._network.route(self.process, _endpoint(address))
+        return len(data)
+
+    makefile = socket.socket.makefile
+
+    def _wait_for(self, event: int, blocking: bool = True) -> None:
+        if not self.events & event and self.state is not State.CLOSED:
+            thread = current()
+            if self._timeout_s == 0 or not blocking:
+                thread.polled()
+                raise _os_error(errno.EAGAIN)
+            self.waiters.append(thread)
+            try:
+                if not thread.block_until(lambda: self.events & event or self.state is State.CLOSED, self._timeout_s):
+                    raise TimeoutError("timed out")
+            finally:
+                self.waiters.remove(thread)
+        if self.state is State.CLOSED:
+            raise _os_error(errno.EBADF)
+
+    # Closing -----------------------------------------------------------------------------------------------------
 
     def shutdown(self, how: int) -> None:
-        """The connection ends with `close`."""
+        """Only a peer that is a socket learns of a shutdown. A node or a stand-in learns of the `close`."""
+        if how != socket.SHUT_WR:
+            self._peer_shut_down(self._bytes_received)
+        peer = self._twin if self._conn is None else self._conn.pipes[not self._is_server].to
+        if how != socket.SHUT_RD and isinstance(peer, SimulatedSocket):
+            peer._peer_shut_down(self._bytes_sent)
 
-    def bind(self, address: object) -> None:
-        raise self._network.escaped(f"bound a socket to {address}: a service cannot listen in the simulation")
+    def close(self) -> None:
+        self._close_pending = True
+        if self._io_refs == 0:
+            self.release()
+
+    def _decref_socketios(self) -> None:
+        """A file from `makefile` calls this when it is closed."""
+        self._io_refs -= 1
+        if self._close_pending:
+            self.close()
+
+    def release(self) -> None:
+        """Close the socket now, even if files from `makefile` are open."""
+        if self.state is State.CLOSED:
+            return
+        if self.state is State.LISTENING:
+            del self._network.net.listeners[self.process.machine, self._local.port]
+        self.state = State.CLOSED
+        self._network.sockets.pop(self._descriptor)
+        while self._backlog:
+            self._backlog.popleft().release()
+        if self._twin is not None:
+            self._twin.broke(None)
+        if self._conn is not None and not self.process.dead:  # `Net.died` ends the connections of a dead process.
+            self._conn.close(by_server=self._is_server)
+        self._notify()
+
+    # Properties --------------------------------------------------------------------------------------------------
 
     def fileno(self) -> int:
-        return -1 if self.state == CLOSED else self._descriptor
+        return -1 if self.state is State.CLOSED else self._descriptor
 
     def getpeername(self) -> tuple[str, int]:
-        return self._address
+        if self._remote is None:
+            raise _os_error(errno.ENOTCONN)
+        return self._remote.host, self._remote.port
 
     def getsockname(self) -> tuple[str, int]:
-        return self._process.machine, self._descriptor % 65_536
+        return self._local.host, self._local.port
 
-    def getsockopt(self, level: int, option: int) -> int:
-        return errno.ECONNREFUSED if option == socket.SO_ERROR and self.state == REFUSED else 0
+    def getsockopt(self, level: int, option: int, size: int = 0) -> int:
+        if level != socket.SOL_SOCKET:
+            return 0
+        error = errno.ECONNREFUSED if self.state is State.REFUSED else 0
+        values = {socket.SO_ERROR: error, socket.SO_TYPE: self.type}
+        return BUFFER_BYTES if option in (socket.SO_RCVBUF, socket.SO_SNDBUF) else values.get(option, 0)
 
     def setsockopt(self, *option: object) -> None:
         """Options have no effect on the simulated network."""
 
+    def set_inheritable(self, inheritable: bool) -> None:
+        """A simulated process has no children."""
+
     def setblocking(self, blocking: bool) -> None:
         self._timeout_s = None if blocking else 0
+
+    def getblocking(self) -> bool:
+        return self._timeout_s != 0
 
     def settimeout(self, seconds: float | None) -> None:
         self._timeout_s = seconds
@@ -192,20 +322,11 @@ class SimulatedSocket:
     def gettimeout(self) -> float | None:
         return self._timeout_s
 
-    def _wait_for(self, event: int) -> None:
-        if self.events & event:
-            return
-        if self._timeout_s == 0:
-            raise BlockingIOError(errno.EAGAIN, os.strerror(errno.EAGAIN))
-        self.waiting = current()
-        try:
-            if not self.waiting.block_until(lambda: self.events & event, self._timeout_s):
-                raise TimeoutError("timed out")
-        finally:
-            self.waiting = None
-
     def __hash__(self) -> int:
         return self._descriptor
+
+    def __repr__(self) -> str:
+        return f"<simulated socket {self._local} to {self._remote}, {self.state.name.lower()}>"
 
     def __enter__(self) -> "SimulatedSocket":
         return self
@@ -214,41 +335,18 @@ class SimulatedSocket:
         self.close()
 
 
-class SimulatedSelector(selectors._BaseSelectorImpl):
-    """This class replaces `selectors.DefaultSelector`."""
-
-    _polls = 0
-    _fd_to_key: dict[int, selectors.SelectorKey]
-
-    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        ready = self._ready()
-        self._polls += 1
-        if self._polls < POLLS_MAX and (ready or (timeout is not None and timeout <= 0)):
-            return ready
-        self._polls = 0
-        sockets = Network.active.sockets
-        watched, thread = [sockets[fd] for fd in self._fd_to_key if fd in sockets], current()
-        for watched_socket in watched:
-            watched_socket.waiting = thread
-        try:
-            thread.block(0 if ready else timeout)
-        finally:
-            for watched_socket in watched:
-                watched_socket.waiting = None
-        return self._ready()
-
-    def _ready(self) -> list[tuple[selectors.SelectorKey, int]]:
-        sockets, ready = Network.active.sockets, []
-        for fd, key in self._fd_to_key.items():
-            if fd in sockets:
-                if events := sockets[fd].events & key.events:
-                    ready.append((key, events))
-            elif fd < FIRST_DESCRIPTOR:
-                raise Network.active.escaped(f"waited for the file descriptor {fd} of the operating system")
-        return ready
+def close_sockets_of(process: SimulatedProcess) -> None:
+    """End the connections of a dead process, and free its ports."""
+    Network.active.net.died(process.machine)
+    for owned in [candidate for candidate in Network.active.sockets.values() if candidate.process is process]:
+        owned.release()
 
 
-def getaddrinfo(host: str, port: int | str, *kind: object, **named: object) -> list[tuple[Any, ...]]:
-    """Stands for `socket.getaddrinfo`: the address of a node is its name."""
-    Network.active.check(host, port)
-    return [(socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", (host, int(port)))]
+def _endpoint(address: tuple[Any, ...] | str | bytes) -> Endpoint:
+    if isinstance(address, tuple):
+        return Endpoint(os.fsdecode(address[0]), address[1])
+    return Endpoint(os.fsdecode(address), 0)
+
+
+def _os_error(code: int) -> OSError:
+    return OSError(code, os.strerror(code))

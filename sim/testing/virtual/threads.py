@@ -24,6 +24,15 @@ TURN_NS: Final = 20_000
 FOREVER_S: Final = 1e6
 WATCH_S: Final = 0.25
 """The real time between two looks at a thread that keeps the baton."""
+POLLS_PER_TURN: Final = 200
+"""A thread that polls this often without waiting gives up the baton, so that time passes."""
+SHORT_WAIT_S: Final = 0.0001
+"""A wait that is shorter than this counts as a poll."""
+SPIN_POLLS: Final = 2000
+"""A thread spins if it has polled this often since its last real wait."""
+SPIN_POLLS_PER_TURN: Final = 20
+SPIN_DELAY_S_MAX: Final = 0.02
+"""The pause between the turns of a spinning thread doubles up to this time. Its sockets still wake it at once."""
 
 real_lock: Final = _thread.allocate_lock
 start_real_thread: Final = _thread.start_new_thread
@@ -78,6 +87,21 @@ class SimulatedProcess:
         self.paused_until: Instant = 0
         self.on_terminate: Callable[[], object] | None = None
         """What the process does when it gets SIGTERM."""
+        self._releases: list[Callable[[], object]] = []
+
+    def at_exit(self, release: Callable[[], object]) -> None:
+        """Call `release` when the process is killed or ends, to free what the operating system would free.
+
+        The latest is called first. It runs in whichever thread ends the process, so it must not block on simulated
+        time, and must not run code of the application.
+        """
+        self._releases.append(release)
+
+    def end(self) -> None:
+        """Let no thread of the process run again, and release what it holds."""
+        self.dead = True
+        while self._releases:
+            self._releases.pop()()
 
 
 class SimulatedThread:
@@ -93,10 +117,15 @@ class SimulatedThread:
         self.over = False
         self.joiners: list[SimulatedThread] = []
         self.ident = 0
+        self.trusted = False
+        """Whether it runs code of the simulator that may use the operating system (`escapes.trusted`)."""
         self._thread = thread
         self._ended = ended
         self._scheduler = scheduler()
         self._ticket = 0
+        """The number of its turns so far. A wake-up from before its last turn is void."""
+        self._polls = 0
+        """How often it has polled since its last real wait."""
         self._interrupts: list[Callable[[], object]] = []
         self._baton = real_lock()
         self._baton.acquire()
@@ -111,8 +140,26 @@ class SimulatedThread:
         self._interrupts.append(handler)
         self.wake()
 
+    def must_yield(self) -> bool:
+        """Count a poll that does not wait. If the result is True, the caller calls `block(0)`."""
+        self._polls += 1
+        return self._polls % (POLLS_PER_TURN if self._polls < SPIN_POLLS else SPIN_POLLS_PER_TURN) == 0
+
+    def polled(self) -> None:
+        """Count a poll that does not wait, and let time pass after many of them."""
+        if self.must_yield():
+            self.block(0)
+
     def block(self, timeout_s: float | None) -> None:
         """Give up the baton until a wake-up or the time-out.  The caller checks again for what it waits."""
+        if timeout_s is None or timeout_s >= SHORT_WAIT_S:
+            self._polls = 0
+        elif self._polls < SPIN_POLLS:
+            self._polls += 1
+        else:
+            self._polls += 1
+            doublings = min((self._polls - SPIN_POLLS) // SPIN_POLLS_PER_TURN, 20)
+            timeout_s = min(SHORT_WAIT_S * 2**doublings, SPIN_DELAY_S_MAX)
         if timeout_s is not None and timeout_s < FOREVER_S:
             self.wake(math.ceil(max(timeout_s, 0) * SECOND))
         self._scheduler.baton.release()

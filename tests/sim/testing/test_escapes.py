@@ -46,8 +46,8 @@ def uses_librdkafka():
 @pytest.mark.parametrize(
     ("service", "text"),
     [
-        (connects, "connected to 127.0.0.1:1, which is no node"),
-        (connects_with_asyncio, "connected to 127.0.0.1:1, which is no node"),
+        (connects, "connected to localhost:1, which is no node"),
+        (connects_with_asyncio, "connected to localhost:1, which is no node"),
         (binds_a_real_socket, "bound a real socket"),
         (starts_a_process, "started a process"),
         (uses_librdkafka, "uses a library with threads in C"),
