@@ -47,10 +47,10 @@ if TYPE_CHECKING:
     from odradek.core.cluster.producer_ids import ProducerIds
     from odradek.core.connections.authenticator import Authenticator
     from odradek.core.connections.telemetry import Telemetry
-    from odradek.core.coordinator.groups.hosting import GroupCoordinator
     from odradek.core.coordinator.host import ShardHost
     from odradek.core.coordinator.hosts import ShardHosts
     from odradek.core.coordinator.txns.hosting import Transactions
+    from odradek.core.features.groups.service import GroupCoordinator
     from odradek.core.metadata.metadata_log import MetadataLog
     from odradek.core.mirrored.replicas import MirroredReplicas
     from odradek.core.quorum.identity import Identity

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.broker import Broker, Topic
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.configs import TopicConfig, topic_config, with_dynamic
-from odradek.core.coordinator.groups.hosting import GroupCoordinator, topic_deleted
 from odradek.core.errors import ErrorCode
 from odradek.core.facts import ReplicaDamaged
+from odradek.core.features.groups.service import GroupCoordinator, topic_deleted
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.log.log import Log
 from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER

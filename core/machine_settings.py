@@ -4,7 +4,7 @@ from typing import Final
 
 from odradek.core.config.tiering import local_retention
 from odradek.core.configs import BrokerConfig, TopicConfig
-from odradek.core.coordinator.groups.config import GroupConfig
+from odradek.core.features.groups.config import GroupConfig
 from odradek.core.limits import Limits
 from odradek.core.log.config import CompactionConfig, Durability, LogConfig
 from odradek.core.quorum.names import INTERNAL_TOPICS

@@ -23,10 +23,10 @@ from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.accept import Acceptor
 from odradek.core.connections.session import Call, ItsTurn
-from odradek.core.coordinator.groups.hosting import group_coordinator
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.facts import HighMoved, IsrWanted, ReplicaDamaged, Returned
+from odradek.core.features.groups.service import group_coordinator
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.life import Life, Stage
 from odradek.core.limits import Limits, bounded_by

@@ -67,18 +67,20 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/tiering/proposals.py": "tests/core/tiering/test_upload.py",
     **dict.fromkeys(
         [
-            f"core/coordinator/shares/{name}.py"
-            for name in ("group", "heartbeats", "provision", "rules", "targets", "viewing")
+            f"core/features/groups/share/{name}.py"
+            for name in ("group", "heartbeats", "provision", "rules", "targets", "describe")
         ],
-        "tests/core/requests/test_share_groups.py",
+        "tests/core/features/groups/share/test_handlers.py",
     ),
     **dict.fromkeys(
         [f"core/shares/{name}.py" for name in ("hosting", "partition", "peers", "persister", "settings", "starts")],
         "tests/core/requests/test_share_fetch.py",
     ),
     "core/cluster/new_topics.py": "tests/core/requests/test_metadata.py",
-    "core/config/shares.py": "tests/core/requests/test_share_groups.py",
-    "core/coordinator/shares/shard.py": "tests/core/requests/test_share_state.py",
+    "core/config/shares.py": "tests/core/features/groups/share/test_handlers.py",
+    "core/features/share_partitions/coordinator_shard.py": (
+        "tests/core/features/share_partitions/test_state_handlers.py"
+    ),
     "core/figures/shares.py": "tests/core/figures/test_survey.py",
     "core/config/broker.py": "tests/core/test_configs.py",
     "core/config/client_metrics.py": "tests/core/quorum/test_subscriptions.py",
@@ -87,8 +89,8 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/requests/telemetry.py": "tests/core/connections/test_telemetry.py",
     "core/config/setting.py": "tests/core/test_configs.py",
     "core/config/topic.py": "tests/core/test_configs.py",
-    "core/coordinator/groups/hosting.py": "tests/core/coordinator/test_host.py",
-    "core/coordinator/groups/out.py": "tests/core/coordinator/groups/test_shard.py",
+    "core/features/groups/service.py": "tests/core/coordinator/test_host.py",
+    "core/features/groups/output.py": "tests/core/features/groups/test_shard.py",
     "core/coordinator/hosts.py": "tests/core/coordinator/test_host.py",
     "core/coordinator/txns/batching.py": "tests/core/coordinator/txns/test_sending.py",
     "core/coordinator/txns/hosting.py": "tests/core/requests/test_txns.py",

@@ -10,9 +10,9 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING, Generic
 
-from odradek.core.coordinator.groups.room import Room
 from odradek.core.coordinator.host import S, ShardHost, ShardKind
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.memory_budget import Room
 from odradek.core.machine import Out
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now

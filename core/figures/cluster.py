@@ -6,8 +6,8 @@ from operator import attrgetter
 from typing import Final
 
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
-from odradek.core.coordinator.groups.kinds import CLASSIC, AnyGroup
-from odradek.core.coordinator.groups.states import GroupState
+from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.kinds import CLASSIC, AnyGroup
 from odradek.core.figures.figure import Figure, Kind, Labels, Source, Table
 from odradek.core.life import Stage
 from odradek.core.metadata.metadata_log import MetadataLog

@@ -14,7 +14,7 @@ from odradek.core.broker import Broker, Handler
 from odradek.core.cluster.links import Unanswered
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Call, ItsTurn
-from odradek.core.coordinator.groups.routing import txn_shard_of
+from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.coordinator.txns.schema import PREPARED, STATE_NAMES
 from odradek.core.errors import ErrorCode
 from odradek.core.machine import Out
@@ -24,7 +24,7 @@ from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.transactions import DescribeTransactionsRequest, DescribeTransactionsResponse
 
 if TYPE_CHECKING:
-    from odradek.core.coordinator.groups.shard import Shard
+    from odradek.core.features.groups.shard import Shard
 
 LANE: Final = "transaction states"
 PAUSE_MS_MAX: Final = 100

@@ -15,7 +15,7 @@ from typing import Any
 
 from odradek.core.broker import Broker, Topic
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.groups.routing import shard_of, txn_shard_of
+from odradek.core.coordinator.routing import shard_of, txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.machine import Out
 from odradek.core.quorum import level

@@ -22,14 +22,14 @@ from typing import Any, Final
 
 from odradek.core.broker import Broker
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.consumers.schema import Place
-from odradek.core.coordinator.groups.epochs import STRING_BYTES_MAX
-from odradek.core.coordinator.shares.heartbeats import MEMBER_ID_CHARS_MAX
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.consumer.schema import Place
+from odradek.core.features.groups.epochs import STRING_BYTES_MAX
+from odradek.core.features.groups.share.handlers import check_shares
+from odradek.core.features.groups.share.heartbeats import MEMBER_ID_CHARS_MAX
 from odradek.core.log.log import Slice
 from odradek.core.machine import Out
 from odradek.core.requests.new_leaders import name_leaders
-from odradek.core.requests.share_groups import check_shares
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.shares.flight import GAP, REJECT, RENEW
 from odradek.core.shares.partition import SharePartition, ShareWish

@@ -1,6 +1,6 @@
 """This module serves DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 
-The changes themselves are made by `coordinator/shares/provision.py`.
+The changes themselves are made by `features/groups/share/provision.py`.
 Invariant: only the coordinator of a group serves these requests. A client sees no topic that it may not describe.
 """
 
@@ -9,13 +9,13 @@ from typing import Any, Final
 
 from odradek.core.broker import Broker
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.consumers.schema import Place, by_topic
-from odradek.core.coordinator.shares.group import ShareGroup
-from odradek.core.coordinator.shares.provision import Provision
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.consumer.schema import Place, by_topic
+from odradek.core.features.groups.handlers import GatheredCall, GatheredPart, ShardQuestions
+from odradek.core.features.groups.share.group import ShareGroup
+from odradek.core.features.groups.share.handlers import check_shares
+from odradek.core.features.groups.share.provision import Provision
 from odradek.core.machine import Out
-from odradek.core.requests.groups import GatheredCall, GatheredPart, ShardQuestions
-from odradek.core.requests.share_groups import check_shares
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.shares.starts import LATEST
 from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, NodeId, Now, TopicId

@@ -2,7 +2,7 @@
 
 They are InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
 ReadShareGroupStateSummary. Each partition of a request is routed to its shard, which applies the rules in
-`coordinator/shares/shard.py`.
+`features/share_partitions/coordinator_shard.py`.
 
 Invariant: every partition of a request has a result, in the order of the request.
 """
@@ -14,15 +14,15 @@ from typing import Any, Final, NamedTuple
 from odradek.core.broker import Broker
 from odradek.core.cluster.controllers import INSIDE
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.groups.epochs import STRING_BYTES_MAX
 from odradek.core.coordinator.out import ShardOut
-from odradek.core.coordinator.shares import shard, states
-from odradek.core.coordinator.shares.shard import StateResult, StateRule
-from odradek.core.coordinator.shares.states import ShareKey, StoredShare
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.epochs import STRING_BYTES_MAX
+from odradek.core.features.groups.handlers import GatheredCall
+from odradek.core.features.groups.share.handlers import check_shares
+from odradek.core.features.share_partitions import coordinator_shard, states
+from odradek.core.features.share_partitions.coordinator_shard import StateResult, StateRule
+from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.machine import Out
-from odradek.core.requests.groups import GatheredCall
-from odradek.core.requests.share_groups import check_shares
 from odradek.core.shares.hosting import StateWritten
 from odradek.core.types import Now
 from odradek.core.wire import share_state as wire
@@ -41,13 +41,13 @@ class StateApi(NamedTuple):
 
 _APIS: Final = {
     INITIALIZE: StateApi(
-        shard.initialize, wire.InitializeStateResult, wire.InitializeShareGroupStateResponsePartitionResult
+        coordinator_shard.initialize, wire.InitializeStateResult, wire.InitializeShareGroupStateResponsePartitionResult
     ),
-    READ: StateApi(shard.read, wire.ReadStateResult, wire.ReadShareGroupStateResponsePartitionResult),
-    85: StateApi(shard.write, wire.WriteStateResult, wire.WriteShareGroupStateResponsePartitionResult),
-    86: StateApi(shard.delete, wire.DeleteStateResult, wire.DeleteShareGroupStateResponsePartitionResult),
+    READ: StateApi(coordinator_shard.read, wire.ReadStateResult, wire.ReadShareGroupStateResponsePartitionResult),
+    85: StateApi(coordinator_shard.write, wire.WriteStateResult, wire.WriteShareGroupStateResponsePartitionResult),
+    86: StateApi(coordinator_shard.delete, wire.DeleteStateResult, wire.DeleteShareGroupStateResponsePartitionResult),
     SUMMARY: StateApi(
-        shard.summarize, wire.ReadStateSummaryResult, wire.ReadShareGroupStateSummaryResponsePartitionResult
+        coordinator_shard.summarize, wire.ReadStateSummaryResult, wire.ReadShareGroupStateSummaryResponsePartitionResult
     ),
 }
 

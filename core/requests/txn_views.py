@@ -16,8 +16,8 @@ from odradek.core.coordinator.txns.rules import TxnAnswer
 from odradek.core.coordinator.txns.schema import STATE_NAMES, TxnEntry, by_topic
 from odradek.core.coordinator.txns.shard import TxnShard
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.handlers import GatheredCall
 from odradek.core.machine import Out
-from odradek.core.requests.groups import GatheredCall
 from odradek.core.requests.marker_waits import MarkerWait
 from odradek.core.types import Now
 from odradek.core.wire import transactions as wire

@@ -12,16 +12,16 @@ from typing import Any, Final
 
 from odradek.core.broker import Broker
 from odradek.core.connections.session import Call, ItsTurn
-from odradek.core.coordinator.groups.routing import shard_of
+from odradek.core.coordinator.routing import shard_of
 from odradek.core.coordinator.txns.hosting import PATIENCE_MS
 from odradek.core.coordinator.txns.newest import drop_delayed, sender_of
 from odradek.core.coordinator.txns.rules import AddAsk, EndAsk, InitAsk, TxnAnswer, TxnAsk
 from odradek.core.coordinator.txns.schema import TxnPartition, by_topic
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.handlers import GatheredCall, GatheredPart
 from odradek.core.machine import Out
 from odradek.core.quorum import level
 from odradek.core.quorum.names import OFFSETS_TOPIC
-from odradek.core.requests.groups import GatheredCall, GatheredPart
 from odradek.core.requests.topics import create_missing
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, Now
 from odradek.core.wire.producers import InitProducerIdRequest, InitProducerIdResponse

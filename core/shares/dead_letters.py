@@ -14,8 +14,8 @@ from bisect import bisect_left
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from odradek.core.coordinator.shares.states import ARCHIVING, StateRange
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.share_partitions.states import ARCHIVING, StateRange
 from odradek.core.log.log import Unchecked
 from odradek.core.machine import Out
 from odradek.core.quorum.image import TOPIC_RESOURCE

@@ -14,7 +14,8 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from odradek.core.coordinator.shares.states import (
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.share_partitions.states import (
     ACKNOWLEDGED,
     ACQUIRED,
     ARCHIVED,
@@ -23,7 +24,6 @@ from odradek.core.coordinator.shares.states import (
     FINISHED,
     StateRange,
 )
-from odradek.core.errors import ErrorCode, Refused
 from odradek.core.shares.settings import ShareSettings
 from odradek.core.types import Instant, Offset
 

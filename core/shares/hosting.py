@@ -10,15 +10,15 @@ from collections import Counter
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from odradek.core.coordinator.consumers.schema import Place
-from odradek.core.coordinator.groups.cluster import ClusterView
-from odradek.core.coordinator.groups.room import Room
-from odradek.core.coordinator.groups.routing import txn_shard_of
 from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
-from odradek.core.coordinator.shares.shard import CHECKPOINT_KEY, ShareShard
-from odradek.core.coordinator.shares.states import ShareKey, StoredShare
+from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.cluster_view import ClusterView
+from odradek.core.features.groups.consumer.schema import Place
+from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.share_partitions.coordinator_shard import CHECKPOINT_KEY, ShareShard
+from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.quorum.features import SHARE_VERSION
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.quorum.names import SHARE_STATE_TOPIC

@@ -17,10 +17,10 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.config.shares import duration_ms
-from odradek.core.coordinator.shares import states
-from odradek.core.coordinator.shares.states import ACQUIRED, ARCHIVING, AVAILABLE, ShareKey, StateRange
 from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.share_partitions import states
+from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE, ShareKey, StateRange
 from odradek.core.log.log import Unchecked
 from odradek.core.machine import Out
 from odradek.core.quorum import level

@@ -13,12 +13,12 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.core.coordinator.consumers.schema import Place
-from odradek.core.coordinator.groups.routing import txn_shard_of
-from odradek.core.coordinator.shares.shard import StateResult
-from odradek.core.coordinator.shares.states import ShareKey
+from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.facts import Returned
+from odradek.core.features.groups.consumer.schema import Place
+from odradek.core.features.share_partitions.coordinator_shard import StateResult
+from odradek.core.features.share_partitions.states import ShareKey
 from odradek.core.machine import Out
 from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.names import SHARE_STATE_TOPIC

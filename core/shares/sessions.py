@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
-from odradek.core.coordinator.consumers.schema import Place
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.machine import Out
 from odradek.core.shares.partition import SharePartition
 from odradek.core.types import ConnId, Now

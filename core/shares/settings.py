@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from odradek.core.config import shares as names
-from odradek.core.coordinator.groups.cluster import ClusterView
+from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.quorum.features import SHARE_VERSION
 from odradek.core.quorum.image import GROUP_RESOURCE
 

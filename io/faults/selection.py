@@ -69,7 +69,7 @@ def _refusal(call: Call, code: ErrorCode) -> Any:
     with a real coordinator."""
     body, version = call.body, call.version
     if call.api_key == OFFSET_FETCH:
-        from odradek.core.coordinator.groups.commits import asked_groups, fetch_response  # noqa: PLC0415 - start-up
+        from odradek.core.features.groups.commits import asked_groups, fetch_response  # noqa: PLC0415 - start-up
 
         return fetch_response(
             body, version, tuple(_group_refused(group, code) for group in asked_groups(body, version))

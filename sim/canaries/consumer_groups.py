@@ -5,10 +5,10 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.coordinator.consumers.group import ConsumerGroup, ConsumerMember
-from odradek.core.coordinator.groups import epochs
-from odradek.core.coordinator.groups.drafts import Draft
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import epochs
+from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
+from odradek.core.features.groups.drafts import Draft
 from odradek.sim.canaries.planted import Canary, Patch
 from odradek.sim.plans.plan import Plan
 from odradek.sim.workloads.mixed import KIND

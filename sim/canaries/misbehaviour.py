@@ -52,7 +52,7 @@ _subscriber = _bugs("access subscribers", partial(_only, "subscriber matcher", 1
 RIGHTS, FORGED, UNSERVED, TOKENS = "RightsAsGranted", "ForgedLoginIsRefused", "NoServiceWithoutLogin", "TokensAsIssued"
 GUARD, SCRAM, LOGIN = "requests.guard", "security.sasl.scram", "connections.login"
 WEB, THROTTLING, THROTTLED = "security.sasl.web_tokens", "security.throttling", "ThrottledByQuota"
-COMMITS, LEDGER = "coordinator.groups.commits", "coordinator.groups.ledger"
+COMMITS, LEDGER = "features.groups.commits", "features.groups.ledger"
 NONCE: Final = "final[3] not in (client_nonce + self._nonce, client_nonce + client_nonce + self._nonce)"
 SAME_USER: Final = "(proven.principal, proven.by_token) != (session.principal, session.by_token)"
 OWN_GENERATION: Final = "    if generation != group.generation:\n        raise Refused(ErrorCode.ILLEGAL_GENERATION)\n"
@@ -95,22 +95,23 @@ MISBEHAVIOUR_CANARIES: Final = (
     _payer("A7", "a delay outlasts its quota", THROTTLED, THROTTLING, "session.muted_until = now", "pass"),
     _zombie("G6-known", "a member commits with an earlier generation", "CommitFencedByGen", COMMITS,
             f"{OWN_GENERATION}    if group.state is", "    if group.state is"),
-    _zombie("G6-beat", "a heartbeat of an earlier generation counts", "CommitFencedByGen", "coordinator.groups.syncing",
+    _zombie("G6-beat", "a heartbeat of an earlier generation counts", "CommitFencedByGen",
+            "features.groups.classic.syncing",
             BEAT, "False:\n        pass\n\n"),
     _zombie("T10-known", "a transaction commits for an earlier generation", "FencedByGeneration", COMMITS,
             f"{OWN_GENERATION}\n\ndef commit(", "\n\ndef commit("),
-    _zombie("G1-epoch", "a heartbeat with any earlier epoch counts", "MemberEpochFence", "coordinator.groups.epochs",
+    _zombie("G1-epoch", "a heartbeat with any earlier epoch counts", "MemberEpochFence", "features.groups.epochs",
             "sent == member.previous_epoch < member.epoch", "sent < member.epoch"),
     _zombie("T7-known", "a coordinator takes an earlier epoch", "EpochFence", "coordinator.txns.rules",
             "request.epoch != entry.epoch or request.epoch >", "request.epoch > entry.epoch or request.epoch >"),
     _zombie("T10-none", "a transaction commits for a member without a generation", "FencedByGeneration", COMMITS,
             "named = request.member_id or ", "named = "),
     _subscriber("G1-owned", "the previous epoch counts, whatever the member owns", "MemberEpochFence",
-                "coordinator.groups.epochs", " and owns_only_assigned:", ":"),
-    _subscriber("G-topics", "a group overlooks a new topic", "GroupAnswers", "coordinator.consumers.targets",
+                "features.groups.epochs", " and owns_only_assigned:", ":"),
+    _subscriber("G-topics", "a group overlooks a new topic", "GroupAnswers", "features.groups.consumer.targets",
                 'begin_epoch(draft, group, "topics changed")', "pass"),
     _subscriber("G-pattern", "an expression matches topics without a right", "EveryoneFinishes",
-                "coordinator.consumers.regexes", "if cluster.may_describe(viewer, name):", "if True:"),
+                "features.groups.consumer.regexes", "if cluster.may_describe(viewer, name):", "if True:"),
     _interleaver("T21", "a transaction overwrites a later plain commit", "LastCommitCounts", LEDGER,
                  "if name.group in self.pending:", "if False:"),
     _interleaver("T22", "a commit drops the later offset of another transaction",

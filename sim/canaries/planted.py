@@ -13,11 +13,12 @@ from typing import Any, NamedTuple
 
 import attrs
 
-from odradek.core.coordinator.groups import commits, expiry, joining, rebalance, syncing
-from odradek.core.coordinator.groups.shard import Shard
-from odradek.core.coordinator.groups.turn import SESSION, Timer
 from odradek.core.effects import Replace
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import commits, expiry
+from odradek.core.features.groups.classic import joining, rebalance, syncing
+from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.shard_context import SESSION, Timer
 from odradek.core.log import marker, producers, reader, recovery, retention, store
 from odradek.core.log.commit import Committer
 from odradek.core.log.epochs import Epochs

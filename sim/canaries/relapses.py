@@ -69,7 +69,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.recovery", "if self.directory.damaged:", "if False:", "CommitFencedByGen", "EvictedForAReason"
     ),
     "delayed-heartbeat": _without(
-        "core.requests.consumer_groups", "if drops_delayed(broker, call, out):", "if False:", "NoDoubleOwnership"
+        "core.features.groups.consumer.handlers",
+        "if drops_delayed(broker, call, out):",
+        "if False:",
+        "NoDoubleOwnership",
     ),
     "deleted-into-a-batch": _without(
         "core.replica.follower", "self._begin_at(log.end, now, out)", "log.reset(first, now, out)", "HighWithinLog"
@@ -106,7 +109,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "found-in-the-wrong-place": _without("core.log.reader", " <= max(offset, log.start)", "", "NeverWrongData"),
     "gone-before-committed": _without(
-        "core.coordinator.groups.out", "code is ErrorCode.GROUP_ID_NOT_FOUND", "False", "CommittedOffsetKept"
+        "core.features.groups.output", "code is ErrorCode.GROUP_ID_NOT_FOUND", "False", "CommittedOffsetKept"
     ),
     "guessed-instead-of-known": _without(
         "core.log.recovery",
@@ -157,7 +160,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.life", "if self.stage is Stage.STOPPING and not broker.ready:", "if False:", "StepAllowed"
     ),
     "regex-never-resolved": _without(
-        "core.coordinator.consumers.regexes", "max(budget.left, 1)", "budget.left", "EveryoneFinishes"
+        "core.features.groups.consumer.regexes", "max(budget.left, 1)", "budget.left", "EveryoneFinishes"
     ),
     "registered-after-its-end": _without("core.requests.brokers", "if restarts and ", "if False and ", "StepAllowed"),
     "removed-on-one-disk": _without(

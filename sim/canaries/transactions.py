@@ -10,8 +10,6 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.coordinator.groups import commits
-from odradek.core.coordinator.groups.shard import Shard
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.txns import markers, rules, sending
 from odradek.core.coordinator.txns.admission import Admissions
@@ -19,6 +17,8 @@ from odradek.core.coordinator.txns.newest import NewestConnections
 from odradek.core.coordinator.txns.schema import PREPARED, TxnState
 from odradek.core.coordinator.txns.shard import TxnShard
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import commits
+from odradek.core.features.groups.shard import Shard
 from odradek.core.log import checked, producers
 from odradek.core.log.log import Log
 from odradek.core.log.producer_txns import PartitionTxns

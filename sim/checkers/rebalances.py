@@ -3,8 +3,8 @@
 It only reads, and measures time by the coordinator's own clock.
 """
 
-from odradek.core.coordinator.groups.group import Group
-from odradek.core.coordinator.groups.states import GroupState
+from odradek.core.features.groups.classic.group import Group
+from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.node import Node
 from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation

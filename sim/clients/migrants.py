@@ -11,8 +11,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator
 from typing import Any, Final
 
-from odradek.core.coordinator.groups.epochs import LEAVING, PAUSED
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.epochs import LEAVING, PAUSED
 from odradek.core.types import MS, Instant
 from odradek.core.wire.consumer_groups import (
     ConsumerGroupHeartbeatRequest,

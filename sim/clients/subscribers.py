@@ -9,8 +9,8 @@ import json
 from collections.abc import Callable, Generator, Sequence
 from typing import Any, Final
 
-from odradek.core.coordinator.groups import events
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups import events
 from odradek.core.types import HISTORY_QUERY, MS
 from odradek.core.wire import membership
 from odradek.core.wire.consumer_groups import ConsumerGroupHeartbeatRequestTopicPartitions

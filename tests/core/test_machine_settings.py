@@ -1,7 +1,7 @@
 """The machines get their settings from the configuration, and the defaults are Kafka's."""
 
 from odradek.core.configs import parse_broker, topic_config
-from odradek.core.coordinator.groups.config import GroupConfig
+from odradek.core.features.groups.config import GroupConfig
 from odradek.core.limits import Limits
 from odradek.core.log.config import NEVER, Durability
 from odradek.core.machine_settings import (

@@ -1,10 +1,10 @@
 """The state of a group shard as records, to compare two of them."""
 
-from odradek.core.coordinator.groups.ledger import GroupLedger
-from odradek.core.coordinator.groups.restating import LedgerRestatement
-from odradek.core.coordinator.groups.room import Room
-from odradek.core.coordinator.groups.schema import OffsetCommitValue, OffsetKey
 from odradek.core.coordinator.out import Budget, Record
+from odradek.core.features.groups.ledger import GroupLedger
+from odradek.core.features.groups.live_records import LedgerRestatement
+from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.schema import OffsetCommitValue, OffsetKey
 
 
 def restated(ledger: GroupLedger) -> list[Record]:

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from odradek.core.coordinator.streams.schema import ACTIVE, STANDBY, duties_in, lists_of, task_lists
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, duties_in, lists_of, task_lists
 from odradek.core.wire import streams as wire
 from tests.support.consumers import Scene
 

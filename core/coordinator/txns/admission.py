@@ -15,7 +15,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.groups.routing import txn_shard_of
+from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.coordinator.txns.batching import Batcher
 from odradek.core.coordinator.txns.newest import sender_of
 from odradek.core.coordinator.txns.rules import AddAsk, TxnAnswer

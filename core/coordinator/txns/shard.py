@@ -12,8 +12,6 @@ its record is committed.
 from collections import Counter
 from typing import Any, Final, NamedTuple
 
-from odradek.core.coordinator.groups.answers import coordinator_error
-from odradek.core.coordinator.groups.room import Room, family_of
 from odradek.core.coordinator.out import Budget, Record, Reply, ShardAppend, ShardOut, Ticket
 from odradek.core.coordinator.txns import rules
 from odradek.core.coordinator.txns.ids import IdFamily, TxnIds, is_idle, open_weight
@@ -29,6 +27,8 @@ from odradek.core.coordinator.txns.schema import (
 )
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.facts import Returned
+from odradek.core.features.groups.memory_budget import Room, family_of
+from odradek.core.features.groups.responses import coordinator_error
 from odradek.core.limits import Limits
 from odradek.core.log.producer_txns import TxnMarker
 from odradek.core.records.batch import Header

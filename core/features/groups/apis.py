@@ -51,97 +51,97 @@ _SHARE_LEVEL: Final = Level(level.CONSUMER_GROUPS, "A share group")
 
 
 def _offset_commit() -> Handler:
-    from odradek.core.requests.commits import commit
+    from odradek.core.features.groups.offset_handlers import commit
 
     return commit
 
 
 def _offset_fetch() -> Handler:
-    from odradek.core.requests.commits import fetch
+    from odradek.core.features.groups.offset_handlers import fetch
 
     return fetch
 
 
 def _offset_delete() -> Handler:
-    from odradek.core.requests.commits import delete
+    from odradek.core.features.groups.offset_handlers import delete
 
     return delete
 
 
 def _list_groups() -> Handler:
-    from odradek.core.requests.groups import list_groups
+    from odradek.core.features.groups.handlers import list_groups
 
     return list_groups
 
 
 def _delete_groups() -> Handler:
-    from odradek.core.requests.groups import delete
+    from odradek.core.features.groups.handlers import delete
 
     return delete
 
 
 def _join_group() -> Handler:
-    from odradek.core.requests.groups import join
+    from odradek.core.features.groups.handlers import join
 
     return join
 
 
 def _sync_group() -> Handler:
-    from odradek.core.requests.groups import sync
+    from odradek.core.features.groups.handlers import sync
 
     return sync
 
 
 def _heartbeat() -> Handler:
-    from odradek.core.requests.groups import heartbeat
+    from odradek.core.features.groups.handlers import heartbeat
 
     return heartbeat
 
 
 def _leave_group() -> Handler:
-    from odradek.core.requests.groups import leave
+    from odradek.core.features.groups.handlers import leave
 
     return leave
 
 
 def _describe_groups() -> Handler:
-    from odradek.core.requests.groups import describe
+    from odradek.core.features.groups.handlers import describe
 
     return describe
 
 
 def _consumer_group_heartbeat() -> Handler:
-    from odradek.core.requests.consumer_groups import heartbeat
+    from odradek.core.features.groups.consumer.handlers import heartbeat
 
     return heartbeat
 
 
 def _consumer_group_describe() -> Handler:
-    from odradek.core.requests.consumer_groups import describe
+    from odradek.core.features.groups.consumer.handlers import describe
 
     return describe
 
 
 def _share_group_heartbeat() -> Handler:
-    from odradek.core.requests.share_groups import heartbeat
+    from odradek.core.features.groups.share.handlers import heartbeat
 
     return heartbeat
 
 
 def _share_group_describe() -> Handler:
-    from odradek.core.requests.share_groups import describe
+    from odradek.core.features.groups.share.handlers import describe
 
     return describe
 
 
 def _streams_group_heartbeat() -> Handler:
-    from odradek.core.requests.streams_groups import heartbeat
+    from odradek.core.features.groups.streams.handlers import heartbeat
 
     return heartbeat
 
 
 def _streams_group_describe() -> Handler:
-    from odradek.core.requests.streams_groups import describe
+    from odradek.core.features.groups.streams.handlers import describe
 
     return describe
 

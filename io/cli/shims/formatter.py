@@ -98,7 +98,7 @@ def _layout(name: str) -> str:
 
 def _committed_offset(place: TopicPartition, record: Record) -> bytes:
     """A record of `__consumer_offsets` as Kafka's JSON; nothing for one that is no committed offset."""
-    from odradek.core.coordinator.groups import schema  # noqa: PLC0415 - start-up time
+    from odradek.core.features.groups import schema  # noqa: PLC0415 - start-up time
 
     try:
         key = None if record.key is None else schema.read_key(record.key)

@@ -12,9 +12,9 @@ from typing import NamedTuple
 from odradek.core.config.setting import as_text
 from odradek.core.config.tiering import ENABLE
 from odradek.core.configs import ConfigError, parse_broker, topic_config, with_dynamic
-from odradek.core.coordinator.groups import schema
-from odradek.core.coordinator.shares.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.errors import Refused
+from odradek.core.features.groups import schema
+from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.log.producer_txns import read_marker
 from odradek.core.mirror.settings import VITAL
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, TopicImage, is_true

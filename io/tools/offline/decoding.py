@@ -12,11 +12,11 @@ from typing import Any
 
 from odradek.core.config.broker import BROKER
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.coordinator.groups import rows
-from odradek.core.coordinator.groups import schema as groups
-from odradek.core.coordinator.shares import states as shares
 from odradek.core.coordinator.txns import schema as txns
 from odradek.core.errors import Refused
+from odradek.core.features.groups import schema as groups
+from odradek.core.features.groups import state_records
+from odradek.core.features.share_partitions import states as shares
 from odradek.core.log.producer_txns import read_marker
 from odradek.core.quorum import records as metadata
 from odradek.core.quorum.identity import id_text
@@ -89,10 +89,10 @@ def _offsets(record: Record) -> Row:
         return {"type": "OffsetCommit", "key": key._asdict(), "value": commit}
     if isinstance(key, groups.GroupKey):
         return {"type": "GroupMetadata", "key": key._asdict(), "value": None if value is None else _group(value)}
-    if isinstance(key, rows.RowKey):
-        row = None if value is None else rows.read_row(key.kind, bytes(value))
+    if isinstance(key, state_records.RowKey):
+        row = None if value is None else state_records.read_row(key.kind, bytes(value))
         if value is None or row is not None:
-            kind = rows.ROW_KINDS[key.kind]
+            kind = state_records.ROW_KINDS[key.kind]
             named = {"group": key.group} | ({"name": key.name} if kind.named else {})
             name = kind.value.rpartition(".")[2].removesuffix("Value")
             return {"type": name, "key": named, "value": None if row is None else _fields(row)}

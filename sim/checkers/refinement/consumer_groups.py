@@ -19,11 +19,11 @@ from typing import Any, Final
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.coordinator.consumers.group import ConsumerGroup
-from odradek.core.coordinator.consumers.schema import Place
-from odradek.core.coordinator.groups.out import GroupAction
-from odradek.core.coordinator.streams.group import StreamsGroup
-from odradek.core.coordinator.streams.schema import ACTIVE, Task
+from odradek.core.features.groups.consumer.group import ConsumerGroup
+from odradek.core.features.groups.consumer.schema import Place
+from odradek.core.features.groups.output import GroupAction
+from odradek.core.features.groups.streams.group import StreamsGroup
+from odradek.core.features.groups.streams.schema import ACTIVE, Task
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.sim.world import World

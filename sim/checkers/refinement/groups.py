@@ -18,11 +18,11 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from odradek import specs
-from odradek.core.coordinator.groups.group import Group
-from odradek.core.coordinator.groups.out import GroupAction as GroupLabel
-from odradek.core.coordinator.groups.shard import Shard
-from odradek.core.coordinator.groups.states import GroupState
 from odradek.core.coordinator.host import ShardHost
+from odradek.core.features.groups.classic.group import Group
+from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.output import GroupAction as GroupLabel
+from odradek.core.features.groups.shard import Shard
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.refinement.walk_trace import Label

@@ -18,8 +18,8 @@ from typing import Any, Final
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.coordinator.shares.states import ACQUIRED, AVAILABLE, StateRange, ranges_in
 from odradek.core.errors import ErrorCode
+from odradek.core.features.share_partitions.states import ACQUIRED, AVAILABLE, StateRange, ranges_in
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.shares.flight import Flight

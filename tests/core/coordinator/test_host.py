@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.coordinator.groups.routing import shard_of
 from odradek.core.coordinator.host import READ_WAIT_MS, ShardHost
+from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.machine import Out

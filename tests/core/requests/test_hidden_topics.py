@@ -2,9 +2,9 @@
 
 import json
 
-from odradek.core.coordinator.groups import events
-from odradek.core.coordinator.groups.events import GroupEvent
-from odradek.core.coordinator.shares.provision import STATE_LOST
+from odradek.core.features.groups import events
+from odradek.core.features.groups.events import GroupEvent
+from odradek.core.features.groups.share.provision import STATE_LOST
 from odradek.core.log.losses import Loss
 from odradek.core.replica.set_aside import SetAside
 from odradek.core.types import HIDDEN_NAME, HISTORY_QUERY, NODE_STATE

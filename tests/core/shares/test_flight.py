@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.core.coordinator.shares.states import ACKNOWLEDGED, ACQUIRED, ARCHIVED, AVAILABLE, FINISHED, merged
+from odradek.core.features.share_partitions.states import ACKNOWLEDGED, ACQUIRED, ARCHIVED, AVAILABLE, FINISHED, merged
 from odradek.core.shares.flight import ACCEPT, RELEASE, RENEW, Flight
 from odradek.core.shares.settings import ShareSettings
 

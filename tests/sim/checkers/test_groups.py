@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.core.coordinator.groups.group import Group
-from odradek.core.coordinator.groups.room import Room
+from odradek.core.features.groups.classic.group import Group
+from odradek.core.features.groups.memory_budget import Room
 from odradek.sim.checkers.refinement.groups import GroupWalk
 from odradek.sim.world import Violation
 

@@ -4,8 +4,8 @@ does not allow is reported with the conjunct that says so."""
 import attrs
 import pytest
 
-from odradek.core.coordinator.groups.group import Group
 from odradek.core.coordinator.host import ShardHost
+from odradek.core.features.groups.classic.group import Group
 from odradek.core.log.epochs import Epochs
 from odradek.core.log.log import Log
 from odradek.core.log.producers import Duplicate, Producers

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.coordinator.groups.routing import txn_shard_of
+from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.coordinator.txns.schema import TxnEntry, TxnState, entry_record, read_entry, read_key
 from odradek.core.errors import ErrorCode, Refused
 

@@ -1,0 +1,303 @@
+"""This module holds one classic group in memory: its members, their parked requests, and the current generation.
+
+Nothing here is durable: what must survive a fail-over is in the ledger, where only a record puts it.  Timers, records
+and responses are the job of `joining`, `syncing` and `rebalance`.
+
+Invariant: a generation has at most one protocol and one leader.  An instance id (KIP-345) belongs to at most one
+member.  `supporters`, `joining` and `weight` always agree with the members.
+"""
+
+from odradek.core.features.groups.classic.member import (
+    Client,
+    GroupMember,
+    PendingAnswer,
+    Protocols,
+    restored,
+    weight_of,
+)
+from odradek.core.features.groups.classic.states import MAY_BECOME, GroupState
+from odradek.core.features.groups.events import GroupHistory
+from odradek.core.features.groups.kinds import CLASSIC
+from odradek.core.features.groups.memory_budget import GROUP_OVERHEAD, MEMBER_OVERHEAD, Room
+from odradek.core.features.groups.schema import GroupMetadataValue
+from odradek.core.features.groups.subscription import CONSUMER, subscribed_topics
+from odradek.core.types import Instant, WallMs
+
+
+class Group:
+    """A group that uses the classic protocol of JoinGroup and SyncGroup."""
+
+    __slots__ = (
+        "arrived",
+        "delay_left",
+        "generation",
+        "history",
+        "id",
+        "joining",
+        "kind",
+        "leader",
+        "members",
+        "pending",
+        "protocol",
+        "protocol_type",
+        "room",
+        "since",
+        "state",
+        "static",
+        "supporters",
+        "unsynced",
+        "weight",
+    )
+
+    def __init__(self, group_id: str, since: WallMs, history: int, room: Room) -> None:
+        self.id = group_id
+        self.kind = CLASSIC
+        self.state = GroupState.EMPTY
+        self.since = since
+        """When the current state began, as in the group's record (Kafka's `currentStateTimestamp`)."""
+        self.generation = 0
+        self.protocol_type: str | None = None
+        self.protocol: str | None = None
+        self.leader: str | None = None
+        self.members: dict[str, GroupMember] = {}
+        self.static: dict[str, str] = {}
+        """The member id of each static member, by instance id."""
+        self.pending: dict[str, None] = {}
+        """The member ids that were handed out and have not joined yet (KIP-394)."""
+        self.unsynced: dict[str, None] = {}
+        """The members of this generation that have not sent SyncGroup (KAFKA-9752, KAFKA-12890)."""
+        self.supporters: dict[str, int] = {}
+        """For each protocol name, the number of members that support it."""
+        self.joining = 0
+        """The number of members that have a parked JoinGroup."""
+        self.arrived = False
+        """Whether a new member has joined during the current period of the initial delay."""
+        self.delay_left: Instant | None = None
+        """By how many nanoseconds the first rebalance may still be delayed; None outside such a delay (KIP-134)."""
+        self.history = GroupHistory(history)
+        self.room = room
+        """The node's memory budget for groups, to which `weight` is charged."""
+        self.weight = 0
+        """The bytes of all members and pending member ids, and of the group itself once it is in a table."""
+
+    def restore(self, value: GroupMetadataValue, now: WallMs) -> None:
+        """Take over the last stored generation.  Only for a group that was just created."""
+        assert not self.members and self.state is GroupState.EMPTY
+        self.generation = value.generation
+        self.protocol_type = value.protocol_type or None
+        self.protocol = value.protocol
+        self.since = value.current_state_timestamp if value.current_state_timestamp >= 0 else now
+        for stored in value.members:
+            member = restored(stored, value.protocol)
+            self.members[member.id] = member
+            if member.instance_id is not None:
+                self.static[member.instance_id] = member.id
+            self._count(member.protocols, 1)
+            self._weigh(member.weight)
+        self.leader = value.leader if value.leader in self.members else next(iter(self.members), None)
+        self.state = GroupState.STABLE if self.members else GroupState.EMPTY
+
+    def move(self, state: GroupState, now: WallMs) -> None:
+        """Enter another state; the transition table must allow it."""
+        assert state in MAY_BECOME[self.state], (self.id, self.state, state)
+        self.state = state
+        self.since = now
+
+    # Members -----------------------------------------------------------------------------------------------------
+    def add(self, member: GroupMember, protocol_type: str) -> None:
+        """Add a member.  The first member determines the protocol type and becomes the leader."""
+        assert member.id not in self.members
+        if not self.members:
+            self.protocol_type = protocol_type
+        assert member.instance_id is None or member.instance_id not in self.static
+        if member.id in self.pending:
+            self.drop_pending(member.id)
+        self.members[member.id] = member
+        if member.instance_id is not None:
+            self.static[member.instance_id] = member.id
+        if self.leader is None:
+            self.leader = member.id
+        self._count(member.protocols, 1)
+        self._weigh(member.weight)
+
+    def remove(self, member: GroupMember) -> None:
+        """Remove a member.  Its parked requests must have been answered."""
+        assert member.join is None and member.sync is None
+        del self.members[member.id]
+        self.unsynced.pop(member.id, None)
+        if member.instance_id is not None:
+            del self.static[member.instance_id]
+        self._count(member.protocols, -1)
+        self._weigh(-member.weight)
+        if self.leader == member.id:
+            self.leader = next(iter(self.members), None)
+
+    def rename(self, member: GroupMember, member_id: str) -> None:
+        """Give a static member that joined again its new id.  It keeps its place, and the leadership (KIP-345)."""
+        assert member.instance_id is not None and member.join is None and member.sync is None
+        old = member.id
+        del self.members[old]
+        self.unsynced.pop(old, None)
+        member.id = member_id
+        self.members[member_id] = member
+        self.static[member.instance_id] = member_id
+        if self.leader == old:
+            self.leader = member_id
+
+    def revise(self, member: GroupMember, client: Client, protocols: Protocols) -> None:
+        """Update a member that joined again, perhaps with other protocols."""
+        self._count(member.protocols, -1)
+        member.protocols = protocols
+        member.client = client
+        self._count(protocols, 1)
+        weight = weight_of(client, member.instance_id, protocols)
+        self._weigh(weight - member.weight)
+        member.weight = weight
+
+    def add_pending(self, member_id: str) -> None:
+        """A member id was handed out; its client is expected to join with it."""
+        self.pending[member_id] = None
+        self._weigh(MEMBER_OVERHEAD)
+
+    def drop_pending(self, member_id: str) -> None:
+        """A member id that was handed out was used, or is no longer valid."""
+        del self.pending[member_id]
+        self._weigh(-MEMBER_OVERHEAD)
+
+    def _weigh(self, extra_bytes: int) -> None:
+        self.weight += extra_bytes
+        self.room.take(extra_bytes)
+
+    def _count(self, protocols: Protocols, change: int) -> None:
+        for name in protocols:
+            count = self.supporters.get(name, 0) + change
+            assert count >= 0
+            if count:
+                self.supporters[name] = count
+            else:
+                del self.supporters[name]
+
+    # Parked joins ------------------------------------------------------------------------------------------------
+    def park_join(self, member: GroupMember, waiting: PendingAnswer) -> None:
+        """Keep a JoinGroup until the generation begins."""
+        assert member.join is None
+        member.join = waiting
+        self.joining += 1
+
+    def take_join(self, member: GroupMember) -> PendingAnswer | None:
+        """Remove and return the parked JoinGroup."""
+        waiting, member.join = member.join, None
+        if waiting is not None:
+            self.joining -= 1
+        return waiting
+
+    @property
+    def all_joined(self) -> bool:
+        """Whether every member has joined and no member id is pending."""
+        return self.joining == len(self.members) and not self.pending
+
+    # Protocols ---------------------------------------------------------------------------------------------------
+    def supports(self, protocol_type: str, protocols: Protocols) -> bool:
+        """Whether a client with these protocols can be a member: all members must support at least one of them."""
+        if self.state is GroupState.EMPTY:
+            return bool(protocol_type) and bool(protocols)
+        member_count = len(self.members)
+        return self.protocol_type == protocol_type and any(
+            self.supporters.get(name, 0) == member_count for name in protocols
+        )
+
+    def elected_protocol(self) -> str:
+        """The protocol with the most votes.  Each member votes for the first of its protocols that all members support.
+
+        On a tie, the protocol that was voted for first wins, in the order in which the members joined.
+        """
+        assert self.members
+        member_count = len(self.members)
+        votes: dict[str, int] = {}
+        for member in self.members.values():
+            choice = next(name for name in member.protocols if self.supporters[name] == member_count)
+            votes[choice] = votes.get(choice, 0) + 1
+        return max(votes, key=lambda name: votes[name])
+
+    def elect_joined_leader(self) -> bool:
+        """Make sure that the leader is a member that has joined again; False if no member has."""
+        leader = None if self.leader is None else self.members[self.leader]
+        if leader is not None and leader.join is not None:
+            return True
+        joined = next((member.id for member in self.members.values() if member.join is not None), None)
+        if joined is not None:
+            self.leader = joined
+        return joined is not None
+
+    def next_generation(self, now: WallMs) -> None:
+        """Begin the next generation: COMPLETING if there are members, otherwise EMPTY."""
+        self.generation = self.generation + 1 if self.generation < 0x7FFFFFFF else 1
+        self.unsynced.clear()
+        if self.members:
+            self.protocol = self.elected_protocol()
+            self.move(GroupState.COMPLETING, now)
+        else:
+            self.protocol = None
+            self.leader = None
+            self.move(GroupState.EMPTY, now)
+
+    @property
+    def rebalance_timeout_ms(self) -> int:
+        """The longest rebalance timeout of the members, 0 without members."""
+        return max((member.rebalance_timeout_ms for member in self.members.values()), default=0)
+
+    # What other modules read --------------------------------------------------------------------------------------
+    @property
+    def is_empty(self) -> bool:
+        """Whether the group has no members."""
+        return self.state is GroupState.EMPTY
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether the group has neither members nor pending member ids."""
+        return self.state is GroupState.EMPTY and not self.pending
+
+    def retained(self) -> tuple[str, ...] | None:
+        """The topics whose offsets must not expire now; None for all topics (KIP-211)."""
+        if self.protocol_type is None or self.state is GroupState.EMPTY:
+            return ()
+        return self.topics() if self.state is GroupState.STABLE else None
+
+    def age_from(self, committed: WallMs) -> WallMs:
+        """Retention counts from the commit, and not before the time at which the group became empty.  Kafka does not
+        look at the commit in an empty group, so an offset that an operator has just reset can expire at once."""
+        was_abandoned = self.protocol_type is not None and self.state is GroupState.EMPTY
+        return max(committed, self.since) if was_abandoned else committed
+
+    def topics(self) -> tuple[str, ...] | None:
+        """The topics that the members subscribe to, sorted.  None if they cannot be read: another protocol type, or
+        other bytes."""
+        if self.protocol_type != CONSUMER:
+            return None
+        if not self.members:
+            return ()
+        if self.protocol is None:
+            return None
+        all_topics: dict[str, None] = {}
+        for member in self.members.values():
+            topics = subscribed_topics(member.metadata(self.protocol))
+            if topics is None:
+                return None
+            all_topics.update(dict.fromkeys(topics))
+        return tuple(sorted(all_topics))
+
+    def stored(self) -> GroupMetadataValue:
+        """The group as the value of its record."""
+        return GroupMetadataValue(
+            protocol_type=self.protocol_type or "",
+            generation=self.generation,
+            protocol=self.protocol,
+            leader=self.leader,
+            current_state_timestamp=self.since,
+            members=tuple([member.stored(self.protocol) for member in self.members.values()]),
+        )
+
+
+def empty_weight(group_id: str) -> int:
+    """About how many bytes a group without members takes."""
+    return GROUP_OVERHEAD + 2 * len(group_id)

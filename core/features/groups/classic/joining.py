@@ -1,0 +1,281 @@
+"""This module holds the rules of JoinGroup: which clients may join, with which member id, and when a join begins a
+rebalance.  `rebalance` completes it.
+
+Invariant: a rejected JoinGroup leaves the group unchanged, except that a full group removes the member or the pending
+id that it rejects.  An accepted JoinGroup gets its response at once, or is parked with its member.
+"""
+
+from typing import NamedTuple
+from uuid import UUID
+
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import events
+from odradek.core.features.groups.classic.group import Group, empty_weight
+from odradek.core.features.groups.classic.member import Client, GroupMember, PendingAnswer, Protocols, weight_of
+from odradek.core.features.groups.classic.rebalance import (
+    NEW_MEMBER_JOIN_MS,
+    answer_join,
+    answer_sync,
+    expel,
+    forget_pending,
+    maybe_prepare,
+    prepare,
+    tell_given_up,
+    try_complete,
+)
+from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.responses import join_error, joined
+from odradek.core.features.groups.schema import GroupKey, group_change
+from odradek.core.features.groups.shard_context import PENDING, SESSION, Timer, Turn
+from odradek.core.features.groups.subscription import CONSUMER, subscribed_topics
+from odradek.core.wire.membership import JoinGroupRequest
+
+KNOWN_ID_SINCE = 4
+"""From this version of JoinGroup on, a dynamic member first requests a member id (KIP-394)."""
+
+SKIP_SINCE = 9
+"""From this version on, the response can tell the leader that no assignment is needed (KIP-814)."""
+
+MEMBER_ID_PREFIX_CHARS_MAX = 255
+"""How many characters of the client id a member id contains.  A client id may have 32,767 bytes, the maximum of a
+string: nothing could follow it."""
+
+
+class Join(NamedTuple):
+    """A JoinGroup, decoded, with everything checked that does not depend on the group."""
+
+    request: JoinGroupRequest
+    version: int
+    client: Client
+    waiting: PendingAnswer
+    protocols: Protocols
+    rebalance_timeout_ms: int
+
+
+def check_join(t: Turn, request: JoinGroupRequest, protocols: Protocols) -> None:
+    """Reject what no group accepts: an empty group id, a session timeout out of bounds, too much metadata."""
+    if not request.group_id:
+        raise Refused(ErrorCode.INVALID_GROUP_ID)
+    config = t.config
+    if not config.group_min_session_timeout_ms <= request.session_timeout_ms <= config.group_max_session_timeout_ms:
+        raise Refused(ErrorCode.INVALID_SESSION_TIMEOUT)
+    size = sum([len(name) + len(metadata) for name, metadata in protocols.items()])
+    if size > t.limits.group_metadata_bytes_max:
+        raise Refused(ErrorCode.MESSAGE_TOO_LARGE)
+
+
+def check_member(group: Group, member_id: str, instance_id: str | None) -> GroupMember:
+    """The member that a request names.
+
+    Raises `Refused`: UNKNOWN_MEMBER_ID, or FENCED_INSTANCE_ID for a static member that was replaced by another
+    (KIP-345).
+    """
+    if instance_id is not None:
+        current = group.static.get(instance_id)
+        if current is not None and current != member_id:
+            raise Refused(ErrorCode.FENCED_INSTANCE_ID)
+        if current is None:
+            raise Refused(ErrorCode.UNKNOWN_MEMBER_ID)
+    member = group.members.get(member_id)
+    if member is None:
+        raise Refused(ErrorCode.UNKNOWN_MEMBER_ID)
+    return member
+
+
+def join(t: Turn, group: Group, attempt: Join) -> None:
+    """Add a member to the group, or let a member join again.  Raises `Refused`."""
+    member_id = attempt.request.member_id
+    if not _has_room(t, group, member_id):
+        _turn_away(t, group, member_id)
+        t.out.reply(attempt.waiting.ticket, join_error(ErrorCode.GROUP_MAX_SIZE_REACHED, attempt.version))
+        return
+    _check_bytes(t, group, attempt)
+    if not group.supports(attempt.request.protocol_type, attempt.protocols):
+        raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+    if not member_id:
+        _join_unknown(t, group, attempt)
+    elif member_id in group.pending:
+        if attempt.request.group_instance_id is not None:
+            raise Refused(ErrorCode.INVALID_REQUEST)
+        forget_pending(t, group, member_id)
+        _add(t, group, attempt, member_id)
+    else:
+        _join_known(t, group, attempt, check_member(group, member_id, attempt.request.group_instance_id))
+
+
+def _has_room(t: Turn, group: Group, member_id: str) -> bool:
+    """Whether the group's maximum size allows this member (KIP-389).  During a rebalance, members are accepted in the
+    order in which they join.  Members that have not joined again still count towards `group_members_max`, because
+    static members stay; otherwise their number could grow with each rebalance."""
+    size_max = min(t.config.group_max_size, t.limits.group_members_max)
+    member = group.members.get(member_id)
+    if member is None and len(group.members) >= t.limits.group_members_max:
+        return False
+    if group.state is GroupState.EMPTY:
+        return True
+    if group.state is GroupState.PREPARING:
+        return (member is not None and member.join is not None) or group.joining < size_max
+    return member is not None or len(group.members) < size_max
+
+
+def _check_bytes(t: Turn, group: Group, attempt: Join) -> None:
+    """Reject a member that would make the group, or all groups of this node together, exceed their memory bound.
+
+    Kafka has no such bounds.  The error code is Kafka's for a full group: it tells the client not to retry at once.
+    """
+    instance_id = attempt.request.group_instance_id
+    existing_id = attempt.request.member_id or group.static.get(instance_id or "", "")
+    existing = group.members.get(existing_id)
+    extra_bytes = weight_of(attempt.client, instance_id, attempt.protocols) - (
+        0 if existing is None else existing.weight
+    )
+    if not group.weight:
+        extra_bytes += empty_weight(group.id)
+    if extra_bytes > 0 and (group.weight + extra_bytes > t.limits.group_bytes_max or not group.room.has(extra_bytes)):
+        t.tell(group, "member would make groups too large", bytes=extra_bytes, held=group.weight, total=group.room.used)
+        raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED)
+
+
+def _turn_away(t: Turn, group: Group, member_id: str) -> None:
+    if member_id in group.pending:
+        forget_pending(t, group, member_id)
+        try_complete(t, group)
+    elif member_id in group.members:
+        expel(t, group, group.members[member_id], "group is full")
+    t.tell(group, "group is full", members=len(group.members))
+
+
+# A member without an id --------------------------------------------------------------------------------------------
+
+
+def _join_unknown(t: Turn, group: Group, attempt: Join) -> None:
+    instance_id = attempt.request.group_instance_id
+    old = None if instance_id is None else group.static.get(instance_id)
+    if old is not None:
+        _replace(t, group, attempt, group.members[old])
+    elif instance_id is None and attempt.version >= KNOWN_ID_SINCE:
+        _hand_out_id(t, group, attempt)
+    else:
+        _add(t, group, attempt, new_id(t, attempt))
+
+
+def new_id(t: Turn, attempt: Join) -> str:
+    """A member id in Kafka's format: the static id or the client id, a dash, a random UUID."""
+    prefix = attempt.request.group_instance_id
+    if prefix is None:
+        prefix = attempt.client.id
+    prefix = prefix[:MEMBER_ID_PREFIX_CHARS_MAX]
+    return f"{prefix}-{UUID(int=t.rng.getrandbits(128), version=4)}"
+
+
+def _hand_out_id(t: Turn, group: Group, attempt: Join) -> None:
+    if len(group.pending) >= t.limits.group_members_max:
+        raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED)
+
+    member_id = new_id(t, attempt)
+    group.add_pending(member_id)
+    t.arm(Timer(PENDING, group.id, member_id), attempt.request.session_timeout_ms)
+    t.out.reply(attempt.waiting.ticket, join_error(ErrorCode.MEMBER_ID_REQUIRED, attempt.version, member_id))
+
+
+def _add(t: Turn, group: Group, attempt: Join, member_id: str) -> None:
+    request = attempt.request
+    member = GroupMember(
+        member_id,
+        request.group_instance_id,
+        attempt.client,
+        request.session_timeout_ms,
+        attempt.rebalance_timeout_ms,
+        attempt.protocols,
+    )
+    member.is_new = True
+    if group.delay_left is not None:
+        group.arrived = True
+    group.add(member, request.protocol_type)
+    group.park_join(member, attempt.waiting)
+    t.label(group.id, "Join", member_id, request.group_instance_id)
+    t.arm(Timer(SESSION, group.id, member_id), NEW_MEMBER_JOIN_MS)
+    t.tell(group, events.JOINED, member=member_id, instance=request.group_instance_id, reason=request.reason)
+    maybe_prepare(t, group, "member joined")
+
+
+def _replace(t: Turn, group: Group, attempt: Join, member: GroupMember) -> None:
+    """A static member was restarted: fence the old instance.  The others rebalance only if the protocol or the topics
+    change."""
+    old_id, old_leader = member.id, group.leader
+    answer_join(t, group, member, ErrorCode.FENCED_INSTANCE_ID, old_id)
+    answer_sync(t, member, ErrorCode.FENCED_INSTANCE_ID)
+    t.disarm(Timer(SESSION, group.id, old_id))
+    group.rename(member, new_id(t, attempt))
+    same_topics = _same_topics(group, member, attempt.protocols)
+    t.tell(group, events.REPLACED, member=member.id, old=old_id, instance=member.instance_id)
+    _refresh(t, group, attempt, member)
+    t.arm(Timer(SESSION, group.id, member.id), NEW_MEMBER_JOIN_MS if member.is_new else member.session_timeout_ms)
+
+    if group.state is not GroupState.STABLE:
+        t.label(group.id, "StaticRejoin", old_id, member.id)
+        maybe_prepare(t, group, "static member replaced")
+        return
+    changes = [group_change(GroupKey(group.id), group.stored())]
+    if group.elected_protocol() != group.protocol or not same_topics or not t.fits(changes):
+        t.label(group.id, "StaticRejoin", old_id, member.id)
+        prepare(t, group, "static member replaced with other subscription")
+        return
+    t.label(group.id, "StaticReplace", old_id, member.id)
+    waiting = group.take_join(member)
+    assert waiting is not None
+    if attempt.version >= SKIP_SINCE:
+        is_leader = group.leader == member.id
+        body = joined(group, member, with_members=is_leader, skip_assignment=is_leader)
+    else:
+        # An older client that reads that it is the leader would compute an assignment in vain: it gets the leader's old
+        # id.
+        body = joined(group, member, with_members=False, leader=old_leader)
+    t.write(changes, [(waiting.ticket, body)])
+
+
+def _same_topics(group: Group, member: GroupMember, protocols: Protocols) -> bool:
+    """Whether a consumer still subscribes to the topics that its assignment was made for.
+
+    Kafka compares only the name of the protocol: a static consumer that restarts with other topics is not assigned
+    them.
+    """
+    if group.protocol_type != CONSUMER or group.protocol is None:
+        return True
+    new = subscribed_topics(protocols.get(group.protocol, b""))
+    old = subscribed_topics(member.metadata(group.protocol))
+    return new is None or old is None or sorted(new) == sorted(old)
+
+
+# A member with an id -------------------------------------------------------------------------------------------------
+
+
+def _join_known(t: Turn, group: Group, attempt: Join, member: GroupMember) -> None:
+    same = member.says_the_same(attempt.protocols)
+    is_leader = group.leader == member.id
+    if group.state is GroupState.PREPARING:
+        _refresh(t, group, attempt, member)
+        t.label(group.id, "Rejoin", member.id)
+        tell_given_up(t, group, member)
+        try_complete(t, group)
+    elif group.state is GroupState.COMPLETING and same:
+        # The response to its first JoinGroup was lost.
+        t.out.reply(attempt.waiting.ticket, joined(group, member, with_members=is_leader))
+    elif group.state is GroupState.STABLE and same and not is_leader:
+        t.out.reply(attempt.waiting.ticket, joined(group, member, with_members=False))
+    else:
+        # A leader that joins again requests a new assignment: the topics may have changed.
+        _refresh(t, group, attempt, member)
+        t.label(group.id, "Rejoin", member.id)
+        why = "leader rejoined" if same else "member changed its subscription"
+        prepare(t, group, why, member=member.id, reason=attempt.request.reason)
+        tell_given_up(t, group, member)
+
+
+def _refresh(t: Turn, group: Group, attempt: Join, member: GroupMember) -> None:
+    """Update the member from the request and park the request, in place of an older one of the same member."""
+    answer_join(t, group, member, ErrorCode.REBALANCE_IN_PROGRESS, member.id)
+    group.revise(member, attempt.client, attempt.protocols)
+    member.session_timeout_ms = attempt.request.session_timeout_ms
+    member.rebalance_timeout_ms = attempt.rebalance_timeout_ms
+    group.park_join(member, attempt.waiting)

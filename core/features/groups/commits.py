@@ -1,0 +1,324 @@
+"""This module holds the rules of OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete.
+
+The caller has already resolved the topics.  A consumer without group management commits to a group without members,
+with generation -1.
+
+Invariant: a commit by a member of a past generation, or by a fenced member, is rejected.
+"""
+
+from odradek.core.coordinator.out import Ticket
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.classic.group import Group, empty_weight
+from odradek.core.features.groups.classic.joining import check_member
+from odradek.core.features.groups.classic.rebalance import rearm
+from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.kinds import CLASSIC, AnyGroup
+from odradek.core.features.groups.ledger import GroupOffsets, TopicAndPartition, weight_of
+from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
+from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.subscription import CONSUMER
+from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP
+from odradek.core.wire.commits import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitResponse,
+    OffsetCommitResponsePartition,
+    OffsetCommitResponseTopic,
+    OffsetDeleteRequest,
+    OffsetDeleteResponse,
+    OffsetDeleteResponsePartition,
+    OffsetDeleteResponseTopic,
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopics,
+    OffsetFetchResponse,
+    OffsetFetchResponseGroup,
+    OffsetFetchResponsePartition,
+    OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic,
+    OffsetFetchResponseTopics,
+)
+from odradek.core.wire.schema import INT64_MAX, maker
+
+GROUPS_SINCE = 8
+"""From this version on, an OffsetFetch request can name several groups (KIP-709)."""
+
+GROUP_ERROR_SINCE = 2
+
+_group_offsets = maker(OffsetFetchResponseGroup)
+_topic_offsets = maker(OffsetFetchResponseTopics)
+_offset = maker(OffsetFetchResponsePartitions)
+
+
+class Growth:
+    """What one commit request adds to a group, counted while its partitions are checked against the limits."""
+
+    __slots__ = ("bytes", "fresh", "replaces")
+
+    def __init__(self, first: int, replaces: bool) -> None:
+        self.replaces = replaces
+        """Whether the new offsets replace the committed ones at once.  The offsets of a transaction do not."""
+        self.bytes = first
+        """The additional memory.  It begins with the size of the group itself (`first`) if this commit creates the
+        group."""
+        self.fresh: dict[TopicAndPartition, None] = {}
+        """The partitions that had no committed offset before."""
+
+
+def check_commit(t: Turn, group: Group, request: OffsetCommitRequest) -> None:
+    """Reject a commit if the member or generation it names is not current; otherwise restart the member's session."""
+    generation = request.generation_id_or_member_epoch
+    if generation < 0 and group.state is GroupState.EMPTY:
+        return
+    if generation < 0 and not request.member_id and request.group_instance_id is None:
+        raise Refused(ErrorCode.UNKNOWN_MEMBER_ID)
+    member = check_member(group, request.member_id, request.group_instance_id)
+    if generation != group.generation:
+        raise Refused(ErrorCode.ILLEGAL_GENERATION)
+    if group.state is GroupState.COMPLETING:
+        raise Refused(ErrorCode.REBALANCE_IN_PROGRESS)
+
+    if not member.is_new:
+        rearm(t, group, member)
+
+
+def check_txn_commit(group: Group, request: OffsetCommitRequest) -> None:
+    """Reject the offsets of a producer whose consumer has lost its partitions (KIP-447).  Old clients name no
+    consumer."""
+    generation = request.generation_id_or_member_epoch
+    named = request.member_id or request.group_instance_id is not None
+    if generation < 0 and (group.state is GroupState.EMPTY or not named):
+        return
+    check_member(group, request.member_id, request.group_instance_id)
+    if generation != group.generation:
+        raise Refused(ErrorCode.ILLEGAL_GENERATION)
+
+
+def commit(
+    t: Turn, group: AnyGroup, request: OffsetCommitRequest, ticket: Ticket, producer: tuple[int, int] | None = None
+) -> None:
+    """Commit offsets, or write them in the transaction of a `producer`.  Each partition gets its own error code; the
+    accepted ones are one batch.  The sender was checked before.  Raises `Refused`."""
+    changes: list[LedgerChange] = []
+    growth = Growth(0 if group.weight else empty_weight(group.id), producer is None)
+    topics = []
+    for topic in request.topics:
+        parts = []
+        for part in topic.partitions:
+            code = _commit_one(t, request, topic.name, part, changes, growth)
+            parts.append(OffsetCommitResponsePartition(partition_index=part.partition_index, error_code=code))
+        topics.append(OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=tuple(parts)))
+    body = OffsetCommitResponse(topics=tuple(topics))
+    if not changes:
+        t.out.reply(ticket, body)
+    elif t.fits(changes):
+        witnesses = (request.member_id, request.generation_id_or_member_epoch, changes)
+        if producer is None:
+            t.label(group.id, "CommitOffset", *witnesses)
+        else:
+            t.label(group.id, "TxnCommit", *witnesses, producer[0])
+        t.write(changes, [(ticket, body)], producer)
+    else:
+        t.tell(group, "offset commit too large", partitions=len(changes))
+        raise Refused(ErrorCode.INVALID_COMMIT_OFFSET_SIZE)
+
+
+def _commit_one(
+    t: Turn,
+    request: OffsetCommitRequest,
+    topic: str,
+    part: OffsetCommitRequestPartition,
+    changes: list[LedgerChange],
+    growth: Growth,
+) -> ErrorCode:
+    """Add the change of one partition to `changes`, or return its error code."""
+    metadata = part.committed_metadata or ""
+    if len(metadata.encode()) > t.config.offset_metadata_max_bytes:
+        return ErrorCode.OFFSET_METADATA_TOO_LARGE
+    committed = t.ledger.offsets_of(request.group_id)
+    topic_partition = (topic, part.partition_index)
+    is_fresh = topic_partition not in committed and topic_partition not in growth.fresh
+    if is_fresh and len(committed) + len(growth.fresh) >= t.limits.offsets_per_group:
+        return ErrorCode.POLICY_VIOLATION
+    expires = NO_TIMESTAMP
+    if request.retention_time_ms >= 0:
+        expires = min(t.now.wall + request.retention_time_ms, INT64_MAX)  # Clients send 2^63 - 1 for "never".
+    value = OffsetCommitValue(
+        offset=part.committed_offset,
+        leader_epoch=NO_EPOCH if expires != NO_TIMESTAMP else part.committed_leader_epoch,
+        metadata=metadata,
+        commit_timestamp=t.now.wall,
+        expire_timestamp=expires,
+    )
+    key = OffsetKey(request.group_id, *topic_partition)
+    extra_bytes = weight_of(key, value) - weight_of(key, committed.get(topic_partition) if growth.replaces else None)
+    if extra_bytes > 0:
+        # A partition that is named twice counts twice here: the sum may be too high, never too low.
+        used = t.ledger.weights.get(request.group_id, 0) - t.ledger.row_weights.get(request.group_id, 0)
+        if used + growth.bytes + extra_bytes > t.limits.group_bytes_max:
+            return ErrorCode.OFFSET_METADATA_TOO_LARGE
+        if not t.ledger.room.has(growth.bytes + extra_bytes):
+            return ErrorCode.INVALID_COMMIT_OFFSET_SIZE
+        growth.bytes += extra_bytes
+    if is_fresh:
+        growth.fresh[topic_partition] = None
+    changes.append(offset_change(key, value))
+    return ErrorCode.NONE
+
+
+def commit_refused(request: OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse:
+    """A response with the same error code for every partition."""
+    return OffsetCommitResponse(
+        topics=tuple(
+            [
+                OffsetCommitResponseTopic(
+                    name=topic.name,
+                    topic_id=topic.topic_id,
+                    partitions=tuple(
+                        [
+                            OffsetCommitResponsePartition(partition_index=part.partition_index, error_code=code)
+                            for part in topic.partitions
+                        ]
+                    ),
+                )
+                for topic in request.topics
+            ]
+        )
+    )
+
+
+# Reading -------------------------------------------------------------------------------------------------------------
+
+
+def fetch(offsets: GroupOffsets, request: OffsetFetchRequestGroup, stable: bool = False) -> OffsetFetchResponseGroup:
+    """The committed offsets of the requested partitions, or of all partitions if the request names none.
+
+    A partition without a committed offset, and every partition of an unknown group, has offset -1 and no error.  With
+    `stable`, a partition for which an open transaction has an offset gets UNSTABLE_OFFSET_COMMIT (KIP-447).
+    """
+    committed = offsets.held
+    unstable = offsets.pending if stable else {}
+    topics = []
+    if request.topics is None:
+        partitions_by_topic: dict[str, list[int]] = {}
+        for topic, partition in sorted({*committed, *unstable}):
+            partitions_by_topic.setdefault(topic, []).append(partition)
+        for topic, partitions in partitions_by_topic.items():
+            parts = tuple([_fetched(committed.get((topic, partition)), partition) for partition in partitions])
+            topics.append(_topic_offsets(name=topic, partitions=parts))
+    else:
+        for requested_topic in request.topics:
+            parts = tuple(
+                [
+                    _fetched(committed.get((requested_topic.name, index)), index)
+                    for index in requested_topic.partition_indexes
+                ]
+            )
+            topics.append(
+                _topic_offsets(name=requested_topic.name, topic_id=requested_topic.topic_id, partitions=parts)
+            )
+    for topic_response in topics if unstable else ():
+        for part in topic_response.partitions:
+            if (topic_response.name, part.partition_index) in unstable:
+                part.committed_offset, part.committed_leader_epoch, part.metadata = NO_OFFSET, NO_EPOCH, ""
+                part.error_code = ErrorCode.UNSTABLE_OFFSET_COMMIT
+    return _group_offsets(group_id=request.group_id, topics=tuple(topics))
+
+
+def _fetched(value: OffsetCommitValue | None, partition: int) -> OffsetFetchResponsePartitions:
+    if value is None:
+        return _offset(
+            partition_index=partition, committed_offset=NO_OFFSET, committed_leader_epoch=NO_EPOCH, metadata=""
+        )
+    return _offset(
+        partition_index=partition,
+        committed_offset=value.offset,
+        committed_leader_epoch=value.leader_epoch,
+        metadata=value.metadata,
+    )
+
+
+def asked_groups(request: OffsetFetchRequest, version: int) -> tuple[OffsetFetchRequestGroup, ...]:
+    """The groups of the request in the form of version 8, for requests of every version."""
+    if version >= GROUPS_SINCE:
+        return request.groups
+    topics = request.topics
+    if topics is None:
+        return (OffsetFetchRequestGroup(group_id=request.group_id, topics=None),)
+    requested_topics = [
+        OffsetFetchRequestTopics(name=topic.name, partition_indexes=topic.partition_indexes) for topic in topics
+    ]
+    return (OffsetFetchRequestGroup(group_id=request.group_id, topics=tuple(requested_topics)),)
+
+
+def fetch_response(
+    request: OffsetFetchRequest, version: int, groups: tuple[OffsetFetchResponseGroup, ...]
+) -> OffsetFetchResponse:
+    """Build the OffsetFetch response in the form of the request's version.  `groups` has one result for each group of
+    `asked_groups`.
+
+    Version 1 has no field for the error of a group: every partition carries the error.
+    """
+    if version >= GROUPS_SINCE:
+        return OffsetFetchResponse(groups=groups)
+    assert len(groups) == 1
+    code = groups[0].error_code
+    topics = [_flat(topic.name, topic.partitions) for topic in groups[0].topics]
+    if code != ErrorCode.NONE and version < GROUP_ERROR_SINCE:
+        for requested_topic in request.topics or ():
+            parts = tuple([_failed_part(index, code) for index in requested_topic.partition_indexes])
+            topics.append(OffsetFetchResponseTopic(name=requested_topic.name, partitions=parts))
+    return OffsetFetchResponse(topics=tuple(topics), error_code=code)
+
+
+def _flat(name: str, parts: tuple[OffsetFetchResponsePartitions, ...]) -> OffsetFetchResponseTopic:
+    return OffsetFetchResponseTopic(
+        name=name,
+        partitions=tuple(
+            [
+                OffsetFetchResponsePartition(
+                    partition_index=part.partition_index,
+                    committed_offset=part.committed_offset,
+                    committed_leader_epoch=part.committed_leader_epoch,
+                    metadata=part.metadata,
+                    error_code=part.error_code,
+                )
+                for part in parts
+            ]
+        ),
+    )
+
+
+def _failed_part(partition: int, code: int) -> OffsetFetchResponsePartition:
+    return OffsetFetchResponsePartition(
+        partition_index=partition, committed_offset=NO_OFFSET, metadata="", error_code=code
+    )
+
+
+# Deleting ------------------------------------------------------------------------------------------------------------
+
+
+def delete(t: Turn, group: AnyGroup, request: OffsetDeleteRequest, ticket: Ticket) -> None:
+    """Delete committed offsets of topics that no member subscribes to (KIP-496).  Raises `Refused(NON_EMPTY_GROUP)`.
+
+    Only subscriptions of the protocol type "consumer" can be read: a group of another type must be empty.
+    """
+    if not group.is_empty and group.kind == CLASSIC and group.protocol_type != CONSUMER:
+        raise Refused(ErrorCode.NON_EMPTY_GROUP)
+
+    topics_read = group.topics()
+    subscribed = None if topics_read is None else frozenset(topics_read)
+    committed, pending = t.ledger.group_offsets(group.id)
+    changes: list[LedgerChange] = []
+    topics = []
+    for topic in request.topics:
+        is_subscribed = topic.name in subscribed if subscribed is not None else not group.is_empty
+        code = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC if is_subscribed else ErrorCode.NONE
+        parts = []
+        for part in topic.partitions:
+            topic_partition = (topic.name, part.partition_index)
+            if not is_subscribed and (topic_partition in committed or topic_partition in pending):
+                changes.append(offset_change(OffsetKey(group.id, *topic_partition), None))
+            parts.append(OffsetDeleteResponsePartition(partition_index=part.partition_index, error_code=code))
+        topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=tuple(parts)))
+    t.write_split(changes, [(ticket, OffsetDeleteResponse(topics=tuple(topics)))])

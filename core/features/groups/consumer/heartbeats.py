@@ -1,0 +1,215 @@
+"""This module handles ConsumerGroupHeartbeat (KIP-848), with which a member joins, stays, acknowledges and leaves.
+
+The caller has authorized the request. Members of the classic protocol are served by `classic_members.py`.
+Invariant: an epoch or an assignment is sent only after its record is committed. A rejected heartbeat changes nothing.
+"""
+
+from typing import Final, NamedTuple
+from uuid import UUID
+
+from odradek.core.config.groups import assignors_named
+from odradek.core.coordinator.out import Ticket
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import epochs
+from odradek.core.features.groups.classic.member import Client
+from odradek.core.features.groups.cluster_view import Viewer
+from odradek.core.features.groups.consumer import members, migration, regexes, schema, targets
+from odradek.core.features.groups.consumer.group import NO_METADATA, ConsumerGroup, ConsumerMember
+from odradek.core.features.groups.consumer.reconciling import reconcile
+from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.epochs import LEAVING, PAUSED
+from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.subscription import CONSUMER
+from odradek.core.wire.consumer_groups import (
+    ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse,
+    ConsumerGroupHeartbeatResponseAssignment,
+    ConsumerGroupHeartbeatResponseTopicPartitions,
+)
+from odradek.core.wire.schema import maker
+
+OWN_ID_SINCE: Final = 1
+"""From this version of the request on, the client generates its member id (KIP-1082)."""
+
+_answer = maker(ConsumerGroupHeartbeatResponse)
+
+
+class MemberBeat(NamedTuple):
+    """A heartbeat request, with its client, the client's identity for ACL checks, and the ticket for its response."""
+
+    request: ConsumerGroupHeartbeatRequest
+    client: Client
+    viewer: Viewer
+    ticket: Ticket
+
+
+def check(t: Turn, request: ConsumerGroupHeartbeatRequest, version: int) -> None:
+    """Raise `Refused` for a request that is invalid whatever the state of its group."""
+    why = _malformed(t, request, version)
+    if why is not None:
+        raise Refused(ErrorCode.INVALID_REQUEST, why)
+    if request.server_assignor is not None:
+        known = assignors_named(t.cluster.config().group_consumer_assignors)
+        if request.server_assignor not in known:
+            why = f"ServerAssignor {request.server_assignor[:200]} is not supported."
+            raise Refused(ErrorCode.UNSUPPORTED_ASSIGNOR, f"{why} Supported assignors: {', '.join(known)}.")
+
+
+def _malformed(t: Turn, request: ConsumerGroupHeartbeatRequest, version: int) -> str | None:
+    epoch, names = request.member_epoch, request.subscribed_topic_names
+    member_id = None if epoch == 0 and version < OWN_ID_SINCE and not request.member_id else request.member_id
+    if why := epochs.bad_ids(member_id, request):
+        return why
+    if names and (len(names) > members.NAMES_MAX or sum(map(len, names)) > t.limits.group_metadata_bytes_max):
+        size = t.limits.group_metadata_bytes_max
+        return f"SubscribedTopicNames has more than {members.NAMES_MAX} names or {size} bytes."
+    owned = request.topic_partitions
+    if owned and sum([len(topic.partitions) for topic in owned]) > t.limits.partitions_max:
+        return f"TopicPartitions has more than {t.limits.partitions_max} partitions."
+    if epoch == 0 and request.rebalance_timeout_ms == -1:
+        return "RebalanceTimeoutMs must be provided in first request."
+    if epoch == 0 and request.topic_partitions != ():
+        return "TopicPartitions must be empty when (re-)joining."
+    if epoch == 0 and names is None and request.subscribed_topic_regex is None:
+        return "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining."
+    if epoch == PAUSED and request.instance_id is None:
+        return "InstanceId can't be null."
+    return "MemberEpoch is invalid." if epoch < PAUSED else None
+
+
+def heartbeat(t: Turn, beat: MemberBeat) -> None:
+    """Handle a heartbeat that `check` has accepted. Raises `Refused`."""
+    request = beat.request
+    group = t.table.groups.get(request.group_id)
+    if request.member_epoch == 0:
+        _join(t, beat)
+    elif not isinstance(group, ConsumerGroup):
+        raise epochs.no_group(CONSUMER, request.group_id, group is not None, request.member_epoch)
+    elif request.member_epoch in (LEAVING, PAUSED):
+        _leave(t, group, epochs.find(group, request.member_id, request.instance_id), beat)
+    else:
+        member = epochs.find(group, request.member_id, request.instance_id)
+        _check_epoch(t, group, member, request)
+        metadata = _said(member.metadata, beat)
+        _check_regex(group, metadata)
+        if metadata is member.metadata and group.is_reconciled(member) and targets.is_current(t, group):
+            _stay(t, group, member, beat)
+            body = _response(t, group, member, beat, changed=False)
+            t.out.reply(beat.ticket, body, after_commit=body.assignment is not None)
+        else:
+            _advance(Draft(t, group), group, member.id, metadata, beat)
+
+
+def _check_epoch(t: Turn, group: ConsumerGroup, member: ConsumerMember, request: ConsumerGroupHeartbeatRequest) -> None:
+    if member.is_classic:
+        raise Refused(ErrorCode.UNKNOWN_MEMBER_ID, "The member with this id uses the classic protocol.")
+    sent, owned = request.member_epoch, request.topic_partitions
+    if sent != member.epoch:
+        harmless = owned is not None and all(partition in member.assigned for partition in schema.places_in(owned))
+        epochs.check_other_epoch(t, group, member, sent, harmless)
+
+
+def _said(old: schema.ConsumerGroupMemberMetadataValue, beat: MemberBeat) -> schema.ConsumerGroupMemberMetadataValue:
+    """The member's metadata after a heartbeat, in which null means "unchanged"; `old` itself if nothing has changed."""
+    request, names = beat.request, beat.request.subscribed_topic_names
+    sent = {
+        "instance_id": request.instance_id,
+        "rack_id": request.rack_id,
+        "client_id": beat.client.id,
+        "client_host": beat.client.host,
+        "subscribed_topic_names": None if names is None else tuple(sorted(set(names))),
+        "subscribed_topic_regex": request.subscribed_topic_regex,
+        "rebalance_timeout_ms": None if request.rebalance_timeout_ms == -1 else request.rebalance_timeout_ms,
+        "server_assignor": request.server_assignor,
+    }
+    return epochs.updated(old, sent)
+
+
+def _check_regex(group: ConsumerGroup | None, metadata: schema.ConsumerGroupMemberMetadataValue) -> None:
+    regex = metadata.subscribed_topic_regex
+    if regex and (group is None or regex not in group.regexes):
+        regexes.check(regex)
+
+
+def _join(t: Turn, beat: MemberBeat) -> None:
+    """Handle a heartbeat with epoch 0, which replaces all metadata of its member.
+
+    A member that the group still has may join again with its id (KAFKA-19233).
+    """
+    request = beat.request
+    member_id = request.member_id or str(UUID(int=t.rng.getrandbits(128), version=4))
+    group, metadata = t.table.groups.get(request.group_id), _said(NO_METADATA, beat)
+    if isinstance(group, ConsumerGroup):
+        _check_regex(group, metadata)
+        draft = Draft(t, group)
+    else:
+        _check_regex(None, metadata)
+        draft, group = migration.upgraded(t, request.group_id, group)
+    epochs.check_join(t, group, member_id, request.instance_id)
+    _advance(draft, group, member_id, metadata, beat)
+
+
+def _advance(
+    draft: Draft,
+    group: ConsumerGroup,
+    member_id: str,
+    metadata: schema.ConsumerGroupMemberMetadataValue,
+    beat: MemberBeat,
+) -> None:
+    """Update the member, the epoch and the target as far as needed; then let the member take its next step."""
+    t, owned = draft.t, beat.request.topic_partitions
+    try:
+        member = members.update(draft, group, member_id, metadata)
+        member.viewer = beat.viewer
+        if beat.request.member_epoch == 0 and targets.hidden_topics(t.cluster, member):
+            targets.begin_epoch(draft, group, "member has other rights than its predecessor", member=member_id)
+        assigned, revoking = member.assigned, member.revoking
+        targets.refresh(draft, group)
+        reconcile(draft, group, member, None if owned is None else schema.places_in(owned))
+        body = _response(t, group, member, beat, member.assigned.keys() != assigned.keys())
+        migration.write(draft, group, [(beat.ticket, body)])
+    except Refused:
+        members.discard(draft, group)
+        raise
+    _stay(t, group, member, beat)
+    if member.revoking.keys() != revoking.keys():
+        epochs.await_revocation(t, group, member)
+
+
+def _stay(t: Turn, group: ConsumerGroup, member: ConsumerMember, beat: MemberBeat) -> None:
+    epochs.rearm(t, group, member)
+    if member.regex:
+        regexes.watch(t, group, member, beat.viewer)
+
+
+def _response(
+    t: Turn, group: ConsumerGroup, member: ConsumerMember, beat: MemberBeat, changed: bool
+) -> ConsumerGroupHeartbeatResponse:
+    """Build the response. It has the assignment if that has changed, or if the member may not know it."""
+    request = beat.request
+    full = request.rebalance_timeout_ms != -1 and request.topic_partitions is not None
+    full = full and (request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None)
+    assignment = None
+    if changed or full or request.member_epoch != member.epoch:
+        topics = [
+            ConsumerGroupHeartbeatResponseTopicPartitions(topic_id=topic_id, partitions=partitions)
+            for topic_id, partitions in schema.by_topic(member.assigned).items()
+        ]
+        assignment = ConsumerGroupHeartbeatResponseAssignment(topic_partitions=tuple(topics))
+    interval_ms = epochs.interval_ms(t, group, _waits(t, group, member))
+    return _answer(
+        member_id=member.id, member_epoch=member.epoch, heartbeat_interval_ms=interval_ms, assignment=assignment
+    )
+
+
+def _waits(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> bool:
+    if member.state == schema.UNRELEASED or group.epoch > group.target_epoch:
+        return True
+    return bool(member.regex) and not regexes.is_resolved(t.cluster, group, member)
+
+
+def _leave(t: Turn, group: ConsumerGroup, member: ConsumerMember, beat: MemberBeat) -> None:
+    epoch = beat.request.member_epoch
+    reply = (beat.ticket, _answer(member_id=member.id, member_epoch=epoch))
+    epochs.leave(Draft(t, group), group, member, epoch == PAUSED, reply, members)
+    migration.downgrade_if_due(t, group)

@@ -1,0 +1,241 @@
+"""This module converts a classic group to a consumer group, and back, while its members go on consuming.
+
+`group.consumer.migration.policy` decides which of the two directions are allowed for a group with members.
+Invariant: a conversion is one batch. Every partition that a member may be reading stays with that member.
+"""
+
+from collections.abc import Iterable
+from typing import Any
+
+from odradek.core.coordinator.out import Ticket
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import epochs
+from odradek.core.features.groups.classic import rebalance
+from odradek.core.features.groups.classic import rules as classic
+from odradek.core.features.groups.classic.group import Group
+from odradek.core.features.groups.classic.member import Client, GroupMember, Protocols
+from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.consumer import members, schema
+from odradek.core.features.groups.consumer.group import ConsumerGroup
+from odradek.core.features.groups.consumer.schema import Place
+from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.epochs import FIRST_EPOCH
+from odradek.core.features.groups.kinds import AnyGroup
+from odradek.core.features.groups.schema import GroupKey, MemberMetadata, group_change
+from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.subscription import CONSUMER
+from odradek.core.wire.embedded import (
+    ConsumerProtocolAssignment,
+    ConsumerProtocolSubscription,
+    ConsumerProtocolTopicPartition,
+)
+from odradek.core.wire.primitives import WireError
+from odradek.core.wire.schema import shape
+from odradek.core.wire.structs import decode_versioned, encode_versioned, peek_version
+
+
+def allows(t: Turn, direction: str) -> bool:
+    """Return whether the policy allows a group with members to migrate in this direction: "upgrade" or "downgrade"."""
+    return t.cluster.config().group_consumer_migration_policy.lower() in (direction, "bidirectional")
+
+
+# The bytes of classic members ----------------------------------------------------------------------------------------
+
+
+def classic_metadata(
+    client: Client, instance_id: str | None, timeouts_ms: tuple[int, int], protocols: Protocols, chosen: str
+) -> tuple[schema.ConsumerGroupMemberMetadataValue, ConsumerProtocolSubscription]:
+    """Return the metadata record of a classic member, and its decoded subscription. Raises `WireError`.
+
+    `timeouts_ms` are its session timeout and its rebalance timeout.
+    """
+    subscription = decode_versioned(ConsumerProtocolSubscription, protocols[chosen])[0]
+    if len(subscription.topics) > members.NAMES_MAX:
+        raise WireError("too many topics")
+    supported = tuple([schema.ClassicProtocol(name=name, metadata=data) for name, data in protocols.items()])
+    own = schema.ClassicMemberMetadata(session_timeout_ms=timeouts_ms[0], supported_protocols=supported)
+    metadata = schema.ConsumerGroupMemberMetadataValue(
+        instance_id=instance_id,
+        rack_id=subscription.rack_id or None,
+        client_id=client.id,
+        client_host=client.host,
+        subscribed_topic_names=tuple(sorted(set(subscription.topics))),
+        rebalance_timeout_ms=timeouts_ms[1],
+        classic_member_metadata=own,
+    )
+    return metadata, subscription
+
+
+def places_of(t: Turn, topics: Iterable[ConsumerProtocolTopicPartition]) -> dict[Place, None]:
+    """Convert partitions from topic names to topic ids, and leave out those that do not exist."""
+    shapes = [(t.cluster.topic(topic.topic), topic.partitions) for topic in topics]
+    return {
+        (shape.id, index): None
+        for shape, indexes in shapes
+        if shape is not None
+        for index in indexes
+        if 0 <= index < shape.partitions
+    }
+
+
+def assignment_bytes(t: Turn, partitions: Iterable[Place], subscription: bytes) -> bytes:
+    """Encode an assignment for a classic member, in the version of its subscription."""
+    named = [(t.cluster.name_of(topic_id), indexes) for topic_id, indexes in schema.by_topic(partitions).items()]
+    topics = [
+        ConsumerProtocolTopicPartition(topic=name, partitions=indexes) for name, indexes in named if name is not None
+    ]
+    version = min(peek_version(subscription), shape(ConsumerProtocolAssignment).versions[1])
+    return encode_versioned(ConsumerProtocolAssignment(assigned_partitions=tuple(topics)), version)
+
+
+# Up ------------------------------------------------------------------------------------------------------------------
+
+
+def upgraded(t: Turn, group_id: str, old: AnyGroup | None) -> tuple[Draft, ConsumerGroup]:
+    """Return the draft of the records of a consumer group that replaces `old`, and that group. Raises `Refused`.
+
+    Nothing changes before `write`. The group has no hash of its topics, so `targets.refresh` begins an epoch unless the
+    new member does.
+    """
+    if old is None:
+        t.table.check_room(group_id)
+    group = ConsumerGroup(group_id, t.limits.group_history)
+    draft = Draft(t, group)
+    draft.first = t.ledger.membership_tombstones(group_id)
+    epoch = FIRST_EPOCH
+    if old is not None:
+        group.history = old.history
+    if old is not None and not old.is_empty:
+        if not isinstance(old, Group) or old.protocol_type != CONSUMER:
+            raise epochs.no_group(CONSUMER, group_id, exists=True)
+        epoch = max(old.generation, FIRST_EPOCH)
+        _take_over(draft, old, epoch)
+    draft.put(schema.GROUP, "", schema.ConsumerGroupMetadataValue(epoch=epoch))
+    if group.members:
+        epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH, 0)
+    return draft, group
+
+
+def _cannot_upgrade(t: Turn, old: AnyGroup, why: str) -> Refused:
+    t.tell(old, "group cannot be upgraded", why=why)
+    what = f"Cannot upgrade classic group {old.id[:255]} to consumer group"
+    return Refused(ErrorCode.GROUP_ID_NOT_FOUND, f"{what} because {why}.")
+
+
+def _take_over(draft: Draft, old: Group, epoch: int) -> None:
+    """Put the members of a classic group into the draft, each with its partitions of the last stored generation.
+
+    A cooperative member may also still own partitions that it reported when it joined. It must revoke those first;
+    Kafka does not wait for that.
+    """
+    t = draft.t
+    if not allows(t, "upgrade"):
+        raise _cannot_upgrade(t, old, "online upgrade is disabled (group.consumer.migration.policy)")
+    if len(old.members) >= epochs.size_max(t, CONSUMER):
+        raise _cannot_upgrade(t, old, "the group size exceeds the consumer group maximum size")
+    stored = t.ledger.metadata.get(old.id)
+    last = (
+        {stored_member.group_instance_id or stored_member.member_id: stored_member for stored_member in stored.members}
+        if stored
+        else {}
+    )
+    converted = [
+        _read(t, old, member, last.get(member.instance_id or member.id) or MemberMetadata())
+        for member in old.members.values()
+    ]
+    owners: dict[Place, str] = {}
+    for member_id, partitions in [(fields[0], fields[3]) for fields in converted] + [
+        (fields[0], fields[2]) for fields in converted
+    ]:
+        for partition in partitions:
+            owners.setdefault(partition, member_id)
+    for member_id, metadata, given, owned in converted:
+        assigned = {partition: epoch for partition in given if owners[partition] == member_id}
+        revoking = {
+            partition: epoch for partition in owned if owners[partition] == member_id and partition not in assigned
+        }
+        state = schema.UNREVOKED if revoking else schema.STABLE
+        draft.put(schema.MEMBER, member_id, metadata)
+        draft.put(schema.TARGET, member_id, schema.target_value(assigned))
+        draft.put(schema.CURRENT, member_id, schema.current_value(epoch, epoch, state, assigned, revoking))
+
+
+def _read(
+    t: Turn, old: Group, member: GroupMember, stored: MemberMetadata
+) -> tuple[str, schema.ConsumerGroupMemberMetadataValue, dict[Place, None], dict[Place, None]]:
+    """Return a member's id, its metadata record, its assigned partitions, and those that it reported as owned."""
+    chosen = old.protocol if old.protocol in member.protocols else next(iter(member.protocols), None)
+    timeouts_ms = (member.session_timeout_ms, member.rebalance_timeout_ms)
+    try:
+        if chosen is None:
+            raise WireError("no protocol")
+        metadata, subscription = classic_metadata(
+            member.client, member.instance_id, timeouts_ms, member.protocols, chosen
+        )
+        given = decode_versioned(ConsumerProtocolAssignment, stored.assignment)[0] if stored.assignment else None
+    except WireError:
+        raise _cannot_upgrade(t, old, "the embedded consumer protocol is malformed") from None
+    # librdkafka returns the data of a subscription in the assignment; any other data would be lost (KAFKA-18134).
+    data = b"" if given is None else bytes(given.user_data or b"")
+    if data and data not in bytes(stored.subscription):
+        raise _cannot_upgrade(t, old, "an unsupported custom assignor is in use")
+    held = places_of(t, given.assigned_partitions if given is not None else ())
+    return member.id, metadata, held, places_of(t, subscription.owned_partitions)
+
+
+def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, Any]]) -> None:
+    """Write a draft.  If its group comes from `upgraded`, it enters the table.  Raises `Refused`."""
+    t = draft.t
+    old = t.table.groups.get(group.id)
+    if old is not None and old is not group and not draft.is_one_batch:
+        raise _cannot_upgrade(t, old, "its records are larger than message.max.bytes")
+    draft.write(replies)
+    if old is not group:
+        t.table.enter(t, group)
+        for member_id in group.members:
+            epochs.settle_timers(t, group, member_id)
+
+
+# Down ----------------------------------------------------------------------------------------------------------------
+
+
+def downgrade_if_due(t: Turn, group: ConsumerGroup) -> None:
+    """Convert a group that has only classic members left to a classic group, and begin a rebalance.
+
+    Its record names no leader, so that it also rebalances after a fail-over.
+    """
+    if not 0 < len(group.members) == group.classic_members or not allows(t, "downgrade"):
+        return
+    new = _as_classic(t, group)
+    stored = new.stored()
+    stored.leader = None
+    changes = [*t.ledger.membership_tombstones(group.id), group_change(GroupKey(group.id), stored)]
+    if new.protocol is None or len(new.members) > t.config.group_max_size or not t.fits(changes):
+        t.ledger.room.take(-new.weight)
+        t.tell(group, "group cannot be downgraded", members=len(group.members))
+        return
+    t.write_split(changes)
+    t.table.enter(t, new)
+    for member in new.members.values():
+        rebalance.rearm(t, new, member)
+    rebalance.prepare(t, new, "group became classic")
+
+
+def _as_classic(t: Turn, group: ConsumerGroup) -> Group:
+    """Build the classic group. Its generation is the newest member epoch, so members with that epoch can commit."""
+    new = classic.blank(t, group.id)
+    for member in group.members.values():
+        metadata, own = member.metadata, member.metadata.classic_member_metadata
+        assert own is not None
+        protocols = {classic_member.name: bytes(classic_member.metadata) for classic_member in own.supported_protocols}
+        client = Client(metadata.client_id, metadata.client_host)
+        protocol = GroupMember(
+            member.id, metadata.instance_id, client, own.session_timeout_ms, metadata.rebalance_timeout_ms, protocols
+        )
+        protocol.assignment = assignment_bytes(t, (*member.assigned, *member.revoking), next(iter(protocols.values())))
+        new.add(protocol, CONSUMER)
+        new.generation = max(new.generation, member.epoch)
+    new.state = GroupState.STABLE
+    if len(new.members) in new.supporters.values():
+        new.protocol = new.elected_protocol()
+    return new

@@ -1,0 +1,83 @@
+"""This module reconciles one member of a consumer group: it moves the member towards its target (KIP-848).
+
+The member first revokes the partitions that are not in its target. Then it gets the target's epoch, and each new
+partition as soon as its previous owner has released it.
+
+Invariant: a partition is assigned only while no other member holds it (KAFKA-16147). A member's epoch rises only when
+it has nothing left to revoke (KAFKA-19974).
+"""
+
+from collections.abc import Collection, Iterable
+
+from odradek.core.features.groups import events
+from odradek.core.features.groups.consumer import schema, targets
+from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
+from odradek.core.features.groups.consumer.schema import STABLE, UNRELEASED, UNREVOKED, Held, Place
+from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.shard_context import Turn
+
+
+def reconcile(draft: Draft, group: ConsumerGroup, member: ConsumerMember, owned: Collection[Place] | None) -> None:
+    """Take the member's next step. `owned` are the partitions that its request reports; None if it has no such list."""
+    if _still_owns(owned, member.revoking):
+        return
+    wanted = wanted_by(draft.t, group, member)
+    draft.t.label(group.id, "Consumer", "Reconcile", member.id, member.assigned if owned is None else owned, wanted)
+    kept = {partition: epoch for partition, epoch in member.assigned.items() if partition in wanted}
+    revoking = {partition: epoch for partition, epoch in member.assigned.items() if partition not in wanted}
+    if _still_owns(owned, revoking):
+        hold(draft, group, member, member.epoch, UNREVOKED, kept, revoking)
+        return
+    # A partition that this member was revoking is free for it (KAFKA-19449).
+    free = [partition for partition in wanted if group.owners.get(partition, member.id) == member.id]
+    assigned = {partition: kept.get(partition, group.target_epoch) for partition in free}
+    hold(draft, group, member, group.target_epoch, STABLE if len(free) == len(wanted) else UNRELEASED, assigned, {})
+
+
+def _still_owns(owned: Collection[Place] | None, partitions: Held) -> bool:
+    return bool(partitions) and (owned is None or any(partition in owned for partition in partitions))
+
+
+def wanted_by(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> dict[Place, None]:
+    """Return the member's target. If that is out of date, leave out topics it has unsubscribed from (KAFKA-19431)."""
+    if group.epoch == group.target_epoch:
+        return member.target
+    topics = member.by_name.union(targets.matched(t.cluster, group, member))
+    return {partition: None for partition in member.target if t.cluster.name_of(partition[0]) in topics}
+
+
+def hold(
+    draft: Draft, group: ConsumerGroup, member: ConsumerMember, epoch: int, state: int, assigned: Held, revoking: Held
+) -> None:
+    """Give a member this epoch and these partitions, and report those that move."""
+    if (epoch, state, assigned, revoking) == (member.epoch, member.state, member.assigned, member.revoking):
+        return
+    released = [partition for partition in (*member.assigned, *member.revoking) if partition not in assigned]
+    tell_moved(
+        draft.t,
+        group,
+        member,
+        events.REVOKED,
+        [partition for partition in released if partition not in revoking],
+        member.revoking,
+    )
+    tell_moved(draft.t, group, member, events.REVOKING, revoking)
+    tell_moved(
+        draft.t,
+        group,
+        member,
+        events.ASSIGNED,
+        [partition for partition in assigned if partition not in member.assigned],
+    )
+    previous = member.previous_epoch if epoch == member.epoch else member.epoch
+    draft.put(schema.CURRENT, member.id, schema.current_value(epoch, previous, state, assigned, revoking))
+
+
+def tell_moved(t: Turn, group: ConsumerGroup, member: ConsumerMember, text: str, *collections: Iterable[Place]) -> None:
+    """Log the event `text` with these partitions, by topic name. A deleted topic is shown by its id."""
+    partitions = dict.fromkeys([key for collection in collections for key in collection])
+    if partitions:
+        named = tuple(
+            [(t.cluster.name_of(topic_id) or topic_id.hex(), partition) for topic_id, partition in partitions]
+        )
+        t.tell(group, text, member=member.id, partitions=named)

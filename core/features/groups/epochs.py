@@ -1,0 +1,369 @@
+"""This module holds the rules that consumer groups (KIP-848), share groups (KIP-932) and streams groups (KIP-1071) have
+in common, because all of them use member epochs.
+
+The rules cover how a member is found, admitted and fenced, its timers, and which members may commit offsets.  The
+settings of a group are named after its type: `consumer.session.timeout.ms`, `streams.session.timeout.ms`.
+
+Invariant: every member has a session timer.  A commit is accepted only from a member, and with an old epoch only for
+partitions that the member has held since that epoch.
+"""
+
+from collections.abc import Callable, Mapping, Sized
+from copy import copy
+from typing import Any, Final, Protocol, TypeVar
+
+from odradek.core.coordinator.out import Ticket
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import events
+from odradek.core.features.groups.classic.joining import Join
+from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.kinds import AnyGroup
+from odradek.core.features.groups.shard_context import SESSION, Timer, Turn
+from odradek.core.features.groups.state_records import RowKey, row_of
+from odradek.core.types import WallMs
+from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
+
+FIRST_EPOCH: Final = 1
+"""The epoch of a group without records, as in Kafka 4.3.  It is not 0, because a member epoch of 0 means "joining"."""
+
+LEAVING, PAUSED = -1, -2
+"""Member epochs in heartbeats: it leaves; a static member stops, and will return."""
+
+REVOKE: Final = "revoke"
+"""The timer of a member's rebalance timeout.  A classic member has it while it must join or sync."""
+
+STRING_BYTES_MAX: Final = 32_767
+"""The longest string that the key of a record can hold."""
+
+WAITING_INTERVAL_MS: Final = 500
+WAITING_MS_PER_MEMBER: Final = 2
+"""A member that waits for partitions gets a shorter heartbeat interval: half a second, or more in a large group, so
+that its waiting members send at most 500 heartbeats per second."""
+
+MEMBER_EPOCHS_SINCE: Final = 9
+"""The first version of OffsetCommit that members with epochs may use.
+A TxnOffsetCommit that knows STALE_MEMBER_EPOCH counts as this version."""
+
+NO_ROOM: Final = "assignment would make groups too large"
+
+
+class EpochMember(Protocol):
+    """A member of a consumer, share or streams group."""
+
+    id: str
+    epoch: int
+    previous_epoch: int
+
+    @property
+    def metadata(self) -> Any:
+        """The value of the member's metadata record, which has `instance_id` and `rebalance_timeout_ms`."""
+
+    @property
+    def revoking(self) -> Sized:
+        """The part of its assignment that the member must give up."""
+
+    @property
+    def is_classic(self) -> bool:
+        """Whether the member uses the classic protocol."""
+
+    @property
+    def session_timeout_ms(self) -> int | None:
+        """The member's own session timeout; None if the group's setting applies."""
+
+
+Member = TypeVar("Member", bound=EpochMember, covariant=True)  # noqa: PLC0105
+Row = TypeVar("Row")
+
+
+class EpochGroup(AnyGroup, Protocol[Member]):
+    """A group whose members have epochs."""
+
+    epoch: int
+    static: dict[str, str]
+    """The member id of each static member, by instance id."""
+    target_at: WallMs
+    """When the target assignment was computed."""
+
+    @property
+    def members(self) -> Mapping[str, Member]:
+        """Its members, by id."""
+
+
+AnyEpochGroup = EpochGroup[EpochMember]
+
+
+class LeavingSteps(Protocol):
+    """The operations that `leave` needs from a type of group with static members.  A module implements them."""
+
+    def pause(self, draft: Draft, group: Any, member: Any) -> None:
+        """Give a member the epoch PAUSED; it has nothing left to revoke."""
+
+    def remove(self, draft: Draft, group: Any, member: Any, text: str) -> None:
+        """Remove a member, because of the event `text`."""
+
+    def discard(self, draft: Draft, group: Any) -> None:
+        """Undo a draft that cannot be written."""
+
+
+def count_row(members: dict[str, Any], key: RowKey, exists: bool) -> None:
+    """Track in a member's `rows` which kinds of record it has.  A member exists until its last record is deleted."""
+    rows = members[key.name].rows
+    rows[key.kind] = None
+    if not exists:
+        del rows[key.kind]
+        if not rows:
+            del members[key.name]
+
+
+# Heartbeats ------------------------------------------------------------------------------------------------------
+
+
+def bad_ids(member_id: str | None, request: Any) -> str | None:
+    """What is wrong with the ids in a heartbeat, if anything."""
+    texts = (member_id, request.group_id, getattr(request, "instance_id", None), request.rack_id)
+    for field, text in zip(("MemberId", "GroupId", "InstanceId", "RackId"), texts, strict=True):
+        if text is not None and not text.strip():
+            return f"{field} can't be empty."
+        if text is not None and len(text.encode()) > STRING_BYTES_MAX:
+            return f"{field} has more than {STRING_BYTES_MAX} bytes."
+    return None
+
+
+def no_group(kind: str, group_id: str, exists: bool, member_epoch: int = 0) -> Refused:
+    """The error for a group that is missing, or that `exists` with another type.
+
+    Kafka returns GROUP_ID_NOT_FOUND also to a member that was removed before its group changed its type, and clients
+    then stop.  We return UNKNOWN_MEMBER_ID to such a member, so that it joins again.
+    """
+    if exists and member_epoch > 0:
+        return Refused(ErrorCode.UNKNOWN_MEMBER_ID, "The group has no member with this id: it must join again.")
+    what = f"is not a {kind} group" if exists else "not found"
+    return Refused(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id[:255]} {what}.")
+
+
+def find(group: EpochGroup[Member], member_id: str, instance_id: str | None) -> Member:
+    """The member that a request names.  Raises `Refused`: UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID."""
+    if instance_id is not None and group.static.get(instance_id) != member_id:
+        if instance_id in group.static:
+            raise Refused(ErrorCode.FENCED_INSTANCE_ID, "Another member has taken this instance id.")
+        raise Refused(ErrorCode.UNKNOWN_MEMBER_ID, "No member of the group has this instance id.")
+    member = group.members.get(member_id)
+    if member is None:
+        raise Refused(ErrorCode.UNKNOWN_MEMBER_ID, "The group has no member with this id: it must join again.")
+    return member
+
+
+def size_max(t: Turn, kind: str) -> int:
+    """The maximum number of members in a group of this type."""
+    return min(int(getattr(t.cluster.config(), f"group_{kind}_max_size")), t.limits.group_members_max)
+
+
+def check_size(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
+    """Reject a new member if the group is full.  A full group still accepts the member ids and instance ids that it
+    knows (KAFKA-20601)."""
+    max_members = size_max(t, group.kind)
+    if len(group.members) >= max_members and member_id not in group.members and instance_id not in group.static:
+        t.tell(group, "group is full", members=len(group.members))
+        raise Refused(
+            ErrorCode.GROUP_MAX_SIZE_REACHED,
+            f"The {group.kind} group has reached its maximum capacity of {max_members} members.",
+        )
+
+
+def check_join(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
+    """Reject a heartbeat with epoch 0 if the group is full, or if its instance id is in use."""
+    check_size(t, group, member_id, instance_id)
+    holder = group.members.get(group.static.get(instance_id or "", member_id))
+    # Kafka refuses the holder itself too, which stops a client whose first response was lost.
+    if holder is not None and holder.id != member_id and holder.epoch != PAUSED and not holder.is_classic:
+        raise Refused(
+            ErrorCode.UNRELEASED_INSTANCE_ID,
+            "Another member has this instance id: it must leave, or its session must expire, before this one can join.",
+        )
+    if holder is not None and holder.id == member_id and holder.epoch == PAUSED:
+        t.tell(group, events.RESUMED, member=member_id, instance=instance_id)
+
+
+def check_room(draft: Draft, group: AnyGroup) -> None:
+    """Reject a member whose records are in the draft, if there is no memory for them."""
+    if not draft.has_room():
+        draft.t.tell(group, "member would make groups too large", total=draft.t.ledger.room.used)
+        raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED, "The coordinator has no memory for this member.")
+
+
+def check_other_epoch(t: Turn, group: AnyGroup, member: EpochMember, sent: int, owns_only_assigned: bool) -> None:
+    """Fence a member whose heartbeat has another epoch than its current one.
+
+    The previous epoch is accepted from a member that missed a response and owns only partitions that are assigned to
+    it.
+    """
+    if sent == member.previous_epoch < member.epoch and owns_only_assigned:
+        t.out.note("previous member epoch accepted", group=group.id, level="debug")
+        return
+    t.tell(group, events.FENCED, member=member.id, epoch=sent, expected=member.epoch)
+    raise Refused(
+        ErrorCode.FENCED_MEMBER_EPOCH,
+        f"The {group.kind} group member has a {'greater' if sent > member.epoch else 'smaller'} member epoch ({sent}) "
+        f"than the one known by the group coordinator ({member.epoch}). The member must abandon all its partitions and "
+        "rejoin.",
+    )
+
+
+def updated(old: Row, sent: Mapping[str, Any]) -> Row:
+    """A copy of a member's record with the fields that a heartbeat has sent, where None means "unchanged".  Returns
+    `old` itself if nothing has changed."""
+    new = old
+    for field, value in sent.items():
+        if value is not None and value != getattr(old, field):
+            new = copy(old) if new is old else new
+            setattr(new, field, value)
+    return new
+
+
+def leave(draft: Draft, group: Any, member: Any, pauses: bool, reply: tuple[Ticket, Any], steps: LeavingSteps) -> None:
+    """Handle a heartbeat with a negative epoch.  A static member that `pauses` keeps its assignment, and its session
+    continues.  Raises `Refused`, after undoing the draft."""
+    t = draft.t
+    if pauses:
+        t.label(group.id, "Consumer", "Pause", member.id)
+        t.tell(group, events.PAUSED, member=member.id, instance=member.metadata.instance_id)
+        steps.pause(draft, group, member)
+        await_revocation(t, group, member)
+    else:
+        steps.remove(draft, group, member, events.LEFT)
+    try:
+        draft.write([reply])
+    except Refused:
+        steps.discard(draft, group)
+        raise
+
+
+def refuse_classic(t: Turn, group: Any, request: Any, version: int, ticket: Ticket) -> None:
+    """Reject a request of the classic protocol: `GroupRules.ask_classic` for types of group without classic members."""
+    raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL if isinstance(request, Join) else ErrorCode.UNKNOWN_MEMBER_ID)
+
+
+def put_target_epoch(draft: Draft, group: AnyEpochGroup, kind: int, at: WallMs | None = None) -> None:
+    """Record that the target assignment is that of the current group epoch.  `kind` is the type of the record, and `at`
+    its assignment timestamp, by default the current time."""
+    at = draft.t.now.wall if at is None else at
+    draft.put(kind, "", row_of(kind, assignment_epoch=group.epoch, assignment_timestamp=at))
+
+
+def interval_ms(t: Turn, group: AnyGroup, waits: bool) -> int:
+    """The heartbeat interval for a member.  It is shorter if the member `waits` for partitions."""
+    usual = t.cluster.setting(group.id, f"{group.kind}.heartbeat.interval.ms")
+    return min(usual, max(WAITING_INTERVAL_MS, WAITING_MS_PER_MEMBER * len(group.members))) if waits else usual
+
+
+def delay_ms(t: Turn, group: AnyEpochGroup) -> int:
+    """How long to wait before the next target assignment may be computed.  A group with a single member never waits."""
+    least_ms, age_ms = t.cluster.setting(group.id, f"{group.kind}.assignment.interval.ms"), t.now.wall - group.target_at
+    return least_ms - age_ms if 0 <= age_ms < least_ms and len(group.members) > 1 else 0
+
+
+def has_room_for_target(t: Turn, group: AnyGroup, more_bytes: int, partitions: int) -> bool:
+    """Whether the node has `more_bytes` of memory for the next target assignment.  A shortage is reported only if the
+    group's history does not show it yet."""
+    room = t.ledger.room
+    if more_bytes <= 0 or room.has(more_bytes):
+        return True
+    if all(event.text != NO_ROOM for event in group.history):
+        t.tell(group, NO_ROOM, partitions=partitions, total=room.used, level="warning")
+    return False
+
+
+# Timers ----------------------------------------------------------------------------------------------------------
+
+
+def rearm(t: Turn, group: AnyGroup, member: EpochMember) -> None:
+    """Restart the member's session."""
+    ms = member.session_timeout_ms
+    ms = t.cluster.setting(group.id, f"{group.kind}.session.timeout.ms") if ms is None else ms
+    t.arm(Timer(SESSION, group.id, member.id), ms)
+
+
+def await_revocation(t: Turn, group: AnyEpochGroup, member: EpochMember) -> None:
+    """Begin the member's rebalance timeout if it has partitions to give up; otherwise end it."""
+    timer = Timer(REVOKE, group.id, member.id)
+    if member.revoking:
+        t.arm(timer, member.metadata.rebalance_timeout_ms)
+    else:
+        t.disarm(timer)
+
+
+def settle_timers(t: Turn, group: AnyEpochGroup, member_id: str) -> None:
+    """Give a member that was loaded or restored the timers that it lacks; cancel those of one that does not exist."""
+    member = group.members.get(member_id)
+    if member is None:
+        disarm(t, group, member_id)
+        return
+    if Timer(SESSION, group.id, member_id) not in t.timers:
+        rearm(t, group, member)
+    if not member.revoking or Timer(REVOKE, group.id, member_id) not in t.timers:
+        await_revocation(t, group, member)
+
+
+def disarm(t: Turn, group: AnyEpochGroup, member_id: str) -> None:
+    """Cancel the timers of a member.  While a classic group is being converted, they are still that group's."""
+    if t.table.groups.get(group.id) is group:
+        t.disarm(Timer(SESSION, group.id, member_id))
+        t.disarm(Timer(REVOKE, group.id, member_id))
+
+
+def retire(t: Turn, group: AnyEpochGroup, resigning: bool) -> None:
+    """Cancel the timers of a group that leaves the table (`GroupRules.retire`). Such a group has no parked requests."""
+    for member_id in () if resigning else group.members:
+        disarm(t, group, member_id)
+
+
+# Offsets ---------------------------------------------------------------------------------------------------------
+
+
+def check_commit(
+    t: Turn,
+    group: EpochGroup[Member],
+    request: OffsetCommitRequest,
+    version: int,
+    transactional: bool,
+    held_since: Callable[[Member, str, int], int | None],
+) -> None:
+    """Raise `Refused` unless the sender may commit these offsets.  A commit does not restart the member's session.
+
+    A commit without a member is accepted in an empty group, and in a transaction (KAFKA-18060).  A commit with an old
+    epoch may have been in flight while the epoch rose: it is accepted for partitions that the member has held since
+    then (KIP-1251).  `held_since` returns the epoch in which a member got a partition; None if it does not have it.
+    """
+    epoch = request.generation_id_or_member_epoch
+    named = request.member_id or request.group_instance_id is not None
+    if epoch < 0 and (not group.members or (transactional and not named)):
+        return
+    member = find(group, request.member_id, None)
+    if not transactional and not member.is_classic and version < MEMBER_EPOCHS_SINCE:
+        raise Refused(ErrorCode.UNSUPPORTED_VERSION)
+    if 0 <= epoch == member.epoch:
+        return
+    if not 0 < epoch < member.epoch or not _has_held(member, request, held_since):
+        raise Refused(ErrorCode.ILLEGAL_GENERATION if version < MEMBER_EPOCHS_SINCE else _stale(member))
+    t.out.note("commit with an earlier member epoch accepted", group=group.id, level="debug")
+
+
+def _has_held(member: Any, request: OffsetCommitRequest, held_since: Callable[[Any, str, int], int | None]) -> bool:
+    assigned_epochs = (
+        held_since(member, topic.name, part.partition_index) for topic in request.topics for part in topic.partitions
+    )
+    return all(since is not None and since <= request.generation_id_or_member_epoch for since in assigned_epochs)
+
+
+def _stale(member: EpochMember) -> ErrorCode:
+    return ErrorCode.ILLEGAL_GENERATION if member.is_classic else ErrorCode.STALE_MEMBER_EPOCH
+
+
+def check_fetch(group: AnyEpochGroup, request: OffsetFetchRequestGroup) -> None:
+    """Reject an OffsetFetch that names a member with the wrong epoch. Classic members send no epoch, although some send
+    their member id."""
+    if request.member_id is None and request.member_epoch < 0:
+        return
+    member = find(group, request.member_id or "", None)
+    if request.member_epoch != member.epoch and not (member.is_classic and request.member_epoch < 0):
+        raise Refused(_stale(member))

@@ -1,0 +1,141 @@
+"""This module names the events in the life of a group, in the same words for every protocol, and keeps the latest
+events of one group.
+
+The rules report an event with `Turn.tell`.  The comment of each constant lists the fields of its event; `member` is
+always a member id.  A protocol may report other texts and further fields too.
+
+Invariant: a history has a bounded number of events.
+"""
+
+from collections import deque
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+from odradek.core.features.groups.standstills import Standstills
+from odradek.core.types import WallMs
+
+JOINED: Final = "member joined"
+"""`member`, `instance`, `reason`."""
+
+LEFT: Final = "member left"
+"""`member`, `instance`, `reason`."""
+
+PAUSED: Final = "static member paused"
+"""`member`, `instance`: it has stopped, and keeps its partitions until its session expires."""
+
+RESUMED: Final = "static member resumed"
+"""`member`, `instance`: it was paused, and has joined again with the same member id."""
+
+REPLACED: Final = "static member replaced"
+"""`member`, `old`, `instance`: the old member id is fenced."""
+
+TIMED_OUT: Final = "session expired"
+"""`member`; `Turn.tell` adds `silent_ms`, its session timeout."""
+
+LATE: Final = "member did not rejoin in time"
+NEVER_SYNCED: Final = "member never synced"
+NEVER_REVOKED: Final = "member did not revoke in time"
+"""`member`: it was removed after the rebalance timeout."""
+
+FENCED: Final = "member epoch fenced"
+"""`member`, `epoch`, `expected`: a heartbeat was rejected; the client gives up its partitions and joins again."""
+
+REBALANCE: Final = "rebalance begun"
+"""`why`, `generation`, `members`; `member` if one caused it.  With epochs, `generation` is the new group epoch."""
+
+GENERATION: Final = "generation begun"
+"""`generation`, `members`, `protocol`.  With epochs: the target assignment was computed, by the assignor `protocol`."""
+
+STORED: Final = "assignment stored"
+"""`generation`, `members`: the members of a classic group may read again.  It follows the moves that it caused."""
+
+CONVERTED: Final = "group converted"
+"""`old`, `new`: the types of group."""
+
+REVOKING: Final = "partitions to be revoked"
+"""`member`, `partitions`: the member is told to give them up, or has joined a classic group again without them."""
+
+REVOKED: Final = "partitions revoked"
+"""`member`, `partitions`: the member has given them up, or was removed."""
+
+ASSIGNED: Final = "partitions assigned"
+"""`member`, `partitions`: the member may read them."""
+
+MOVES: Final = (REVOKING, REVOKED, ASSIGNED)
+"""The events that move partitions.  Their field `partitions` is a tuple of (topic name, partition).  They are too
+frequent for the node's log."""
+
+REMOVALS: Final = (LEFT, TIMED_OUT, LATE, NEVER_SYNCED, NEVER_REVOKED)
+
+HISTORY_OVERHEAD: Final = 1_500
+EVENT_OVERHEAD: Final = 400
+PARTITION_OVERHEAD: Final = 800
+"""Bytes of an empty history, of an event without its texts, and of a partition with ordinary names."""
+
+
+class GroupEvent(NamedTuple):
+    """One line of a group's history."""
+
+    at: WallMs
+    text: str
+    fields: dict[str, Any]
+
+
+class GroupHistory:
+    """The latest events of one group, oldest first.  The history is kept when the group changes its type."""
+
+    __slots__ = ("_cause", "_events_weight", "dropped", "events", "standstills")
+
+    def __init__(self, most: int) -> None:
+        self.events: deque[GroupEvent] = deque(maxlen=most)
+        self.standstills = Standstills()
+        """How long each partition had no reader.  MOVES update only this field: kept as events, they would displace the
+        events that caused them."""
+        self.dropped = self._events_weight = 0
+        self._cause = REBALANCE
+
+    @property
+    def weight(self) -> int:
+        """The estimated memory of the history, in bytes."""
+        return HISTORY_OVERHEAD + self._events_weight + PARTITION_OVERHEAD * len(self.standstills.partitions)
+
+    def add(self, event: GroupEvent) -> None:
+        """Record an event.  If the history is full, its oldest event is dropped, and counted in `dropped`."""
+        self._follow(*event)
+        if event.text in MOVES:
+            return
+        self._events_weight += _weight(event)
+        if len(self.events) == self.events.maxlen:
+            self._events_weight -= _weight(self.events[0] if self.events else event)
+            self.dropped += 1
+        self.events.append(event)
+
+    def _follow(self, at: WallMs, text: str, fields: dict[str, Any]) -> None:
+        standstills, member = self.standstills, fields.get("member", "")
+        if text == REBALANCE:
+            self._cause = fields.get("why", text)
+        elif text == ASSIGNED:
+            standstills.assign(member, fields["partitions"], at)
+        elif text in (REVOKING, REVOKED):
+            standstills.stop(member, fields["partitions"], at, self._cause, release=text == REVOKED)
+        elif text in REMOVALS or text == PAUSED:
+            self._cause = text
+            standstills.stop_all(member, at - fields.get("silent_ms", 0), text, release=text != PAUSED)
+        elif text in (REPLACED, RESUMED):
+            standstills.hand_over(fields.get("old", member), member, at, PAUSED)
+        elif text in (STORED, CONVERTED):
+            standstills.resume_held(at)
+
+    def clear(self) -> None:
+        """Drop all events and standstills, to free their memory."""
+        self.dropped += len(self.events)
+        self.events.clear()
+        self.standstills = Standstills()
+        self._events_weight = 0
+
+    def __iter__(self) -> Iterator[GroupEvent]:
+        return iter(self.events)
+
+
+def _weight(event: GroupEvent) -> int:
+    return EVENT_OVERHEAD + sum([len(value) for value in event.fields.values() if isinstance(value, str)])

@@ -1,0 +1,325 @@
+"""This module handles JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups, DeleteGroups and ListGroups.
+
+Each group belongs to a shard: the coordinator state of one partition of the offsets topic, which holds the rules of
+groups.  A handler passes the request to the shard together with a ticket.  The shard may respond much later, and its
+response is delivered to the ticket's method `told`.
+
+Invariant: only a group's shard serves requests about that group.  A request about several groups gets its response when
+all their shards have responded.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any
+
+from odradek.core.broker import Broker
+from odradek.core.config.totals import NEARLY_FULL
+from odradek.core.connections.session import Call
+from odradek.core.coordinator.host import ShardAsker, ShardHost
+from odradek.core.coordinator.out import Budget, ShardOut
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.classic.member import Client
+from odradek.core.features.groups.responses import join_error, sync_error
+from odradek.core.features.groups.shard import Shard
+from odradek.core.machine import Out
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.types import HISTORY_QUERY, Now
+from odradek.core.wire.groups import (
+    DeletableGroupResult,
+    DeleteGroupsRequest,
+    DeleteGroupsResponse,
+    DescribedGroup,
+    DescribeGroupsRequest,
+    DescribeGroupsResponse,
+    ListGroupsRequest,
+    ListGroupsResponse,
+)
+from odradek.core.wire.membership import (
+    HeartbeatRequest,
+    HeartbeatResponse,
+    JoinGroupRequest,
+    JoinGroupResponse,
+    LeaveGroupRequest,
+    LeaveGroupResponse,
+    SyncGroupRequest,
+)
+
+LISTED_PER_WORK = 10
+"""The number of listed groups that count as one unit of a shard's work budget."""
+
+
+class ShardCall:
+    """This is the ticket of a request that a single shard serves."""
+
+    __slots__ = ("broker", "call")
+
+    def __init__(self, broker: Broker, call: Call) -> None:
+        self.broker = broker
+        self.call = call
+
+    def told(self, body: Any, out: Out) -> None:
+        """Send the shard's response to the client."""
+        self.call.session.waited = True
+        self.broker.reply(self.call, body, out)
+
+
+Combine = Callable[[Call, list[Any]], Any]
+"""A module-level function that builds the response to a call from the shards' responses, which are in request order."""
+
+
+class GatheredCall:
+    """This is a request that collects several responses of shards, and combines them into one response to the
+    client."""
+
+    __slots__ = ("broker", "call", "combine", "missing", "parts")
+
+    def __init__(self, broker: Broker, call: Call, count: int, combine: Combine) -> None:
+        self.broker = broker
+        self.call = call
+        self.combine = combine
+        self.parts: list[Any] = [None] * count
+        self.missing = count
+        """The number of `parts` that have not arrived yet."""
+
+    def part(self, index: int) -> "GatheredPart":
+        """Return the ticket for the part at this index."""
+        return GatheredPart(self, index)
+
+    def put(self, index: int, body: Any, out: Out) -> None:
+        """Store one part, and respond to the client if it was the last."""
+        assert self.parts[index] is None, "a shard answers a ticket once"
+        self.parts[index] = body
+        self.missing -= 1
+        if self.missing == 0:
+            self.broker.reply(self.call, self.combine(self.call, self.parts), out)
+
+    def nothing_to_ask(self, out: Out) -> None:
+        """Send an empty response, for a request that involves no shard."""
+        self.broker.reply(self.call, self.combine(self.call, []), out)
+
+
+class GatheredPart:
+    """This is the ticket for one part of a `GatheredCall`."""
+
+    __slots__ = ("gathering", "index")
+
+    def __init__(self, gathering: GatheredCall, index: int) -> None:
+        self.gathering = gathering
+        self.index = index
+
+    def told(self, body: Any, out: Out) -> None:
+        """Pass the shard's response to the `GatheredCall`."""
+        self.gathering.put(self.index, body, out)
+
+
+class ShardQuestions:
+    """This is a job that sends the parts of one request to their shards.
+
+    Each part is a function that calls a shard and returns the work that this took.  The work depends on the stored
+    state, so the parts that exceed the budget of one step wait for the node's pacer.
+    """
+
+    __slots__ = ("_call", "_left")
+
+    def __init__(self, call: Call, parts: Iterable[Callable[[Now, Out], int]]) -> None:
+        self._call = call
+        self._left = deque(parts)
+
+    def begin(self, broker: Broker, now: Now, out: Out) -> None:
+        """Spend the first budget at once, so that a small request does not wait behind other work."""
+        if self.work(Budget(broker.limits.shard_work_per_step), now, out):
+            broker.pacer.run(self, now, out)
+
+    def work(self, budget: Budget, now: Now, out: Out) -> bool:
+        """Run parts until the budget is spent, and return whether more remain (see `PacedJob`)."""
+        while self._left and budget.left > 0 and not self._call.session.closing:
+            budget.spend(self._left.popleft()(now, out))
+        return bool(self._left) and not self._call.session.closing
+
+
+def client_of(call: Call) -> Client:
+    """The client of a call, as groups remember it."""
+    return Client(call.client_id or "", f"/{call.session.peer[0]}")
+
+
+def ask_shard(
+    broker: Broker,
+    group: str,
+    ticket: ShardAsker,
+    refusal: Callable[[ErrorCode], Any],
+    ask: Callable[[Shard, ShardOut], None],
+    now: Now,
+    out: Out,
+) -> int:
+    """Call `ask` with the shard of a group, and perform the shard's output. If this node cannot serve the group, the
+    ticket gets the response that `refusal` builds. Returns an estimate of the work of a request for the whole group."""
+    try:
+        host = broker.coordinator.host_of(group)
+    except Refused as refused:
+        ticket.told(refusal(refused.code), out)
+        return 1
+    step, size = ShardOut(), host.shard.size_of(group)
+    ask(host.shard, step)
+    host.perform(step, now, out)
+    memory_budget = broker.coordinator.room
+    if memory_budget.became_nearly_full():
+        out.note(
+            NEARLY_FULL,
+            level="warning",
+            setting="limits.groups.bytes",
+            used=memory_budget.used,
+            bound=memory_budget.bytes_max,
+        )
+    return 1 + size
+
+
+def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a JoinGroup request (key 11) once the generation begins."""
+    body: JoinGroupRequest = call.body
+    ticket = ShardCall(broker, call)
+
+    def refusal(code: ErrorCode) -> JoinGroupResponse:
+        return join_error(code, call.version, body.member_id)
+
+    def ask(shard: Shard, step: ShardOut) -> None:
+        shard.join(body, call.version, client_of(call), ticket, now, step)
+
+    ask_shard(broker, body.group_id, ticket, refusal, ask, now, out)
+
+
+def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a SyncGroup request (key 14) once the leader's assignment is stored."""
+    body: SyncGroupRequest = call.body
+    ticket = ShardCall(broker, call)
+
+    def ask(shard: Shard, step: ShardOut) -> None:
+        shard.sync(body, call.version, ticket, now, step)
+
+    ask_shard(broker, body.group_id, ticket, sync_error, ask, now, out)
+
+
+def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a Heartbeat request (key 12)."""
+    body: HeartbeatRequest = call.body
+    ticket = ShardCall(broker, call)
+
+    def ask(shard: Shard, step: ShardOut) -> None:
+        shard.heartbeat(body, ticket, now, step)
+
+    ask_shard(broker, body.group_id, ticket, lambda code: HeartbeatResponse(error_code=code), ask, now, out)
+
+
+def leave(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a LeaveGroup request (key 13)."""
+    body: LeaveGroupRequest = call.body
+    ticket = ShardCall(broker, call)
+
+    def ask(shard: Shard, step: ShardOut) -> None:
+        shard.leave(body, call.version, ticket, now, step)
+
+    ask_shard(broker, body.group_id, ticket, lambda code: LeaveGroupResponse(error_code=code), ask, now, out)
+
+
+def ask_each(
+    broker: Broker,
+    call: Call,
+    groups: Iterable[str],
+    combine: Combine,
+    failure: Callable[..., Any],
+    ask: Callable[[Shard, str, GatheredPart, ShardOut], None],
+    now: Now,
+    out: Out,
+) -> None:
+    """Call `ask` once for each distinct group, with its shard, and respond with the combined results. `failure` is the
+    class of the result for one group, and is used if this node cannot serve that group."""
+    names = list(dict.fromkeys(groups))
+    gathering = GatheredCall(broker, call, len(names), combine)
+    parts = []
+    for index, group in enumerate(names):
+        ticket = gathering.part(index)
+        refusal, asking = partial(_failure, failure, group), partial(_ask_one, ask, group, ticket)
+        parts.append(partial(ask_shard, broker, group, ticket, refusal, asking))
+    ShardQuestions(call, parts).begin(broker, now, out)
+    if not names:
+        gathering.nothing_to_ask(out)
+
+
+def _ask_one(
+    ask: Callable[[Shard, str, GatheredPart, ShardOut], None],
+    group: str,
+    ticket: GatheredPart,
+    shard: Shard,
+    step: ShardOut,
+) -> None:
+    ask(shard, group, ticket, step)
+
+
+def _failure(kind: Callable[..., Any], group: str, code: ErrorCode) -> Any:
+    return kind(group_id=group, error_code=code)
+
+
+def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a DescribeGroups request (key 15)."""
+    body: DescribeGroupsRequest = call.body
+
+    def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
+        if call.client_id == HISTORY_QUERY and len(body.groups) == 1:
+            may_describe = partial(broker.authorizer.allows, call.session, Operation.DESCRIBE, ResourceType.TOPIC)
+            shard.explain(group, may_describe, ticket, now, step)
+        else:
+            shard.describe(group, call.version, ticket, step)
+
+    ask_each(broker, call, body.groups, partial(_described, broker), DescribedGroup, ask, now, out)
+
+
+def _described(broker: Broker, call: Call, parts: list[DescribedGroup]) -> DescribeGroupsResponse:
+    body: DescribeGroupsRequest | None = call.body
+    if body is not None and body.include_authorized_operations:
+        allowed = partial(broker.authorizer.operations, call.session)
+        for part in parts:
+            if not part.error_code:
+                part.authorized_operations = allowed(ResourceType.GROUP, part.group_id)
+    return DescribeGroupsResponse(groups=tuple(parts))
+
+
+def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a DeleteGroups request (key 42)."""
+    body: DeleteGroupsRequest = call.body
+
+    def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
+        if group in shard.groups and shard.groups[group].kind == "share":
+            from odradek.core.features.groups.share import handlers as share_groups  # noqa: PLC0415 - start-up time
+
+            share_groups.delete(broker, group, ticket, now, out)
+        else:
+            shard.delete_group(group, ticket, now, step)
+
+    ask_each(broker, call, body.groups_names, _deleted, DeletableGroupResult, ask, now, out)
+
+
+def _deleted(call: Call, parts: list[DeletableGroupResult]) -> DeleteGroupsResponse:
+    return DeleteGroupsResponse(results=tuple(parts))
+
+
+def list_groups(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a ListGroups request (key 16) from all shards."""
+    body: ListGroupsRequest = call.body
+    hosts = broker.coordinator.hosts
+    gathering = GatheredCall(broker, call, len(hosts), _listed)
+    parts = [partial(_list_one, host, body, gathering.part(index)) for index, host in enumerate(hosts.values())]
+    ShardQuestions(call, parts).begin(broker, now, out)
+    if not hosts:
+        gathering.nothing_to_ask(out)
+
+
+def _list_one(host: ShardHost[Shard], body: ListGroupsRequest, ticket: GatheredPart, now: Now, out: Out) -> int:
+    step = ShardOut()
+    host.shard.list_groups(body, ticket, step)
+    host.perform(step, now, out)
+    return len(host.shard.groups) // LISTED_PER_WORK
+
+
+def _listed(call: Call, parts: list[ListGroupsResponse]) -> ListGroupsResponse:
+    code = next((part.error_code for part in parts if part.error_code), int(ErrorCode.NONE))
+    return ListGroupsResponse(error_code=code, groups=tuple(group for part in parts for group in part.groups))

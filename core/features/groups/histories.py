@@ -1,0 +1,47 @@
+"""This module keeps the event histories of all groups of a node within one memory bound.
+
+A history outlives its group: a group without offsets is removed with its last member, and that is when an operator
+wants its history.  Histories never take memory from groups, and never make a request fail.
+
+Invariant: `used` is the sum of the weights of the histories that are kept, and at most `bytes_max` after each event.
+"""
+
+from collections import OrderedDict
+from typing import Final
+
+from odradek.core.features.groups.events import GroupEvent, GroupHistory
+
+BYTES_MAX: Final = 32 << 20
+
+Shelf = dict[str, GroupHistory]
+"""The histories of one shard, by group id."""
+
+
+class GroupHistories:
+    """The memory accounting of histories, shared by all shards of a node.  When the bound is exceeded, the history that
+    has gone longest without an event is emptied."""
+
+    __slots__ = ("_kept", "bytes_max", "used")
+
+    def __init__(self, bytes_max: int = BYTES_MAX) -> None:
+        self.bytes_max = bytes_max
+        self.used = 0
+        self._kept: OrderedDict[GroupHistory, tuple[Shelf, str, int]] = OrderedDict()
+
+    def add(self, shelf: Shelf, group_id: str, own: GroupHistory, event: GroupEvent) -> GroupHistory:
+        """Add an event to the history of this id, which is `own` if the shard has none.  Returns that history."""
+        history = shelf.setdefault(group_id, own)
+        history.add(event)
+        weight = history.weight + len(group_id)
+        self.used += weight - self._kept.pop(history, (shelf, group_id, 0))[2]
+        self._kept[history] = (shelf, group_id, weight)
+        while self.used > self.bytes_max:
+            self.forget(*next(iter(self._kept.values()))[:2])
+        return history
+
+    def forget(self, shelf: Shelf, group_id: str) -> None:
+        """Empty the history of a group, if it has one."""
+        history = shelf.pop(group_id, None)
+        if history is not None:
+            self.used -= self._kept.pop(history)[2]
+            history.clear()

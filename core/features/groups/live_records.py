@@ -1,0 +1,73 @@
+"""This module lists the live records of a ledger, a slice at a time, so that the host can append them again (see
+`coordinator.history`).
+
+What is created after the restatement began is not listed, because all its records follow in the log anyway.
+
+Invariant: a record has the value that is current when it is returned.  An offset that an open transaction may replace
+waits for the transaction's marker: restated earlier, it would be later in the log than the transaction's offset, and
+win.
+"""
+
+from odradek.core.coordinator.out import Budget, Record
+from odradek.core.features.groups.ledger import GroupLedger, TopicAndPartition
+from odradek.core.features.groups.schema import OffsetKey, group_record, offset_record
+from odradek.core.features.groups.state_records import RowKey, row_key_bytes
+
+
+class LedgerRestatement:
+    """The progress of one restatement of a ledger."""
+
+    __slots__ = ("_foreign", "_group", "_groups", "_ledger", "_places", "_rows", "_unstable")
+
+    def __init__(self, ledger: GroupLedger) -> None:
+        self._ledger = ledger
+        self._groups = list(ledger.weights)
+        self._foreign = list(ledger.foreign)
+        self._group = ""
+        self._places: list[TopicAndPartition] = []
+        """The partitions of the current group, `_group`, whose offsets are not restated yet."""
+        self._rows: list[RowKey] = []
+        """The rows of the current group that are not restated yet."""
+        self._unstable: list[OffsetKey] = []
+        """The offsets that wait for a transaction marker."""
+
+    @property
+    def complete(self) -> bool:
+        """Whether every record was handed out."""
+        return not (self._groups or self._places or self._rows or self._foreign or self._unstable)
+
+    def take(self, budget: Budget) -> list[Record]:
+        """Return as many of the next records as the budget allows."""
+        ledger, records = self._ledger, []
+        while budget.left > 0:
+            record: Record | None = None
+            if self._unstable and not ledger.offers(self._unstable[-1]):
+                record = self._offset(self._unstable.pop())
+            elif self._places:
+                record = self._offset(OffsetKey(self._group, *self._places.pop()))
+            elif self._rows:
+                data = ledger.rows_of(self._group).get(row_key := self._rows.pop())
+                record = None if data is None else (row_key_bytes(row_key), data)
+            elif self._groups:
+                group = self._group = self._groups.pop()
+                self._places = ledger.partitions_of(group)
+                self._rows = sorted(ledger.rows_of(group), reverse=True)
+                if group in ledger.metadata:
+                    record = group_record(group, ledger.metadata[group])
+            elif self._foreign:
+                key = self._foreign.pop()
+                record = (key, ledger.foreign[key]) if key in ledger.foreign else None
+            else:
+                break
+            budget.spend(1)
+            if record is not None:
+                budget.spend(0, len(record[0]) + len(record[1] or b""))
+                records.append(record)
+        return records
+
+    def _offset(self, name: OffsetKey) -> Record | None:
+        if self._ledger.offers(name):
+            self._unstable.append(name)
+            return None
+        value = self._ledger.offsets_of(name.group).get((name.topic, name.partition))
+        return None if value is None else offset_record(name, value)

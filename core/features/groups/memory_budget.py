@@ -1,0 +1,91 @@
+"""This module holds the memory budget of the groups of a node.
+
+The number of groups, members and offsets is bounded, and so is the size of each.  The budget bounds their product,
+which clients could otherwise make very large.
+
+An application that takes a new group id at each start could use up the budget for all others.  So ids are sorted into
+*families* (see `family_of`), and a large family is denied new groups earlier.
+
+Invariant: `Room.used` is the sum of the bytes that were taken and not released.
+"""
+
+from collections import Counter
+from typing import Final
+from zlib import crc32
+
+from odradek.core.features.groups.histories import GroupHistories
+
+GROUP_OVERHEAD: Final = 8_000
+"""Bytes of a group without its name: its tables and its timers."""
+
+MEMBER_OVERHEAD: Final = 1_500
+"""Bytes of a member without its own strings: objects, table entries, its timer."""
+
+OFFSET_OVERHEAD: Final = 400
+"""Bytes of a committed offset without its topic and its metadata."""
+
+GENERATION_OVERHEAD: Final = 1_000
+"""Bytes of a stored generation, and of each member in it, without the member's subscription and assignment."""
+
+FAMILIES: Final = 251
+"""Names are hashed into this many families, so two applications share a family with a chance of 1 in 251."""
+
+CROWD_MIN: Final = 10
+"""A family with fewer groups is never treated as the cause of a memory shortage."""
+
+_DIGITS: Final = b"0123456789abcdefABCDEF"
+
+
+def family_of(name: str) -> int:
+    """Names that differ only in decimal and hexadecimal digits are one family: an application that takes a new name
+    each time appends a counter, a time or a UUID."""
+    return crc32(name.encode(errors="replace").translate(None, _DIGITS)) % FAMILIES
+
+
+class Room:
+    """A memory budget that all shards of a node share.
+
+    `bytes_max` bounds `used`, except that whatever is loaded from a log at a start is always accepted.
+    """
+
+    __slots__ = ("_families", "_groups", "_warned", "bytes_max", "histories", "rebalances", "used")
+
+    def __init__(self, bytes_max: int) -> None:
+        self.bytes_max = bytes_max
+        self.used = 0
+        self.histories = GroupHistories()
+        """The event histories of groups.  They have a bound of their own, and are not part of `used`."""
+        self.rebalances: Counter[str] = Counter()
+        """The number of rebalances since the node started, by type of group."""
+        self._warned = False
+        self._families: Counter[int] = Counter()
+        self._groups = 0
+
+    def has(self, more: int) -> bool:
+        """Whether `more` bytes may be taken.  A change that takes no additional bytes is always allowed."""
+        return more <= 0 or self.used + more <= self.bytes_max
+
+    def admits(self, group_id: str, more: int) -> bool:
+        """Whether a new group may take `more` bytes.
+
+        The last tenth of the budget is reserved for the groups that exist.  The last quarter is denied to a family that
+        has a tenth of all groups.
+        """
+        is_large_family = self._families[family_of(group_id)] >= max(CROWD_MIN, self._groups // 10)
+        return 100 * (self.used + more) <= (75 if is_large_family else 90) * self.bytes_max
+
+    def count(self, group_id: str, change: int) -> None:
+        """A group was added (1) or removed (-1)."""
+        self._families[family_of(group_id)] += change
+        self._groups += change
+
+    def became_nearly_full(self) -> bool:
+        """True once when seven tenths are used, and again only after `used` was below six tenths."""
+        before = self._warned
+        self._warned = 10 * self.used >= (6 if before else 7) * self.bytes_max
+        return self._warned and not before
+
+    def take(self, more: int) -> None:
+        """Take `more` bytes; a negative number gives bytes back."""
+        self.used += more
+        assert self.used >= 0, self.used

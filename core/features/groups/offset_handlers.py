@@ -1,0 +1,263 @@
+"""This module handles OffsetCommit, OffsetFetch and OffsetDelete, the APIs for the committed offsets of groups.
+
+The handlers translate between topic ids and topic names, so that the group shards need only names.  The shard decides
+which member may commit.  A ticket is the object that is passed to a shard with a request, and that receives the shard's
+response in its method `told`.
+
+Invariant: an offset is reported as committed only after its record is committed.
+"""
+
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import partial
+from itertools import compress
+from typing import Any, Protocol
+
+from odradek.core.broker import Broker, Topic
+from odradek.core.connections.session import Call
+from odradek.core.coordinator.out import ShardOut
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.commits import asked_groups, commit_refused, fetch_response
+from odradek.core.features.groups.handlers import GatheredCall, ShardQuestions, ask_shard
+from odradek.core.features.groups.shard import Shard
+from odradek.core.machine import Out
+from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
+from odradek.core.wire.commits import (
+    OffsetCommitRequest,
+    OffsetCommitResponse,
+    OffsetCommitResponsePartition,
+    OffsetCommitResponseTopic,
+    OffsetDeleteRequest,
+    OffsetDeleteResponse,
+    OffsetDeleteResponsePartition,
+    OffsetDeleteResponseTopic,
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopics,
+    OffsetFetchResponse,
+    OffsetFetchResponseGroup,
+    OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopics,
+)
+from odradek.core.wire.schema import maker
+
+TOPIC_IDS_SINCE = 10
+"""The first version of OffsetCommit and OffsetFetch that names topics by id (KIP-848)."""
+
+_committed = maker(OffsetCommitResponse)
+_committed_topic = maker(OffsetCommitResponseTopic)
+_committed_partition = maker(OffsetCommitResponsePartition)
+
+
+class PartitionOutcome(Protocol):
+    """The part of a response for one partition."""
+
+    partition_index: int
+    error_code: int
+
+
+class PartitionOutcomes:
+    """This is the ticket of an OffsetCommit or OffsetDelete request. Partitions that do not exist get their error at
+    once, and only the others are passed to the shard. The ticket merges the shard's error codes into the full
+    response."""
+
+    __slots__ = ("broker", "call", "open", "response")
+
+    def __init__(self, broker: Broker, call: Call) -> None:
+        self.broker = broker
+        self.call = call
+        self.response: Any = None
+        """The response to the client, with an entry for every requested partition."""
+        self.open: list[PartitionOutcome] = []
+        """The entries of `response` that wait for their error code, in the order of the shard's response."""
+
+    def existing(
+        self, topic: Topic | None, outcomes: Iterable[PartitionOutcome], unknown_topic: ErrorCode
+    ) -> list[bool]:
+        """Return, for each of a topic's requested partitions, whether it exists. Those that exist are added to `open`,
+        and the others get their error code."""
+        count = 0 if topic is None else len(topic.leaders)
+        exist = []
+        for outcome in outcomes:
+            exist.append(0 <= outcome.partition_index < count)
+            if exist[-1]:
+                self.open.append(outcome)
+            else:
+                outcome.error_code = unknown_topic if topic is None else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        return exist
+
+    def told(self, body: Any, out: Out) -> None:
+        """Copy the error codes from the shard's response, and respond to the client."""
+        if isinstance(body, OffsetDeleteResponse) and body.error_code:
+            self.broker.reply(self.call, body, out)
+            return
+        codes = [part.error_code for topic in body.topics for part in topic.partitions]
+        for outcome, code in zip(self.open, codes, strict=True):
+            outcome.error_code = code
+        self.broker.reply(self.call, self.response, out)
+
+
+def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle an OffsetCommit request (key 8)."""
+    body: OffsetCommitRequest = call.body
+    by_id = call.version >= TOPIC_IDS_SINCE
+    unknown = ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    ticket = PartitionOutcomes(broker, call)
+    topic_responses = []
+    for requested in body.topics:
+        topic = broker.topic_of(requested.name, requested.topic_id, by_id)
+        outcomes = tuple(
+            _committed_partition(partition_index=partition.partition_index) for partition in requested.partitions
+        )
+        topic_responses.append(_committed_topic(name=requested.name, topic_id=requested.topic_id, partitions=outcomes))
+        requested.partitions = tuple(compress(requested.partitions, ticket.existing(topic, outcomes, unknown)))
+        requested.name = requested.name if topic is None else topic.name
+    ticket.response = _committed(topics=tuple(topic_responses))
+    body.topics = tuple(kept_topic for kept_topic in body.topics if kept_topic.partitions)
+
+    def ask(shard: Shard, step: ShardOut) -> None:
+        shard.commit(body, call.version, ticket, now, step)
+
+    ask_shard(broker, body.group_id, ticket, partial(commit_refused, body), ask, now, out)
+
+
+def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle an OffsetFetch request (key 9). An unknown group is not an error: its offsets are -1. If a group has
+    pending transactional offsets, the request first waits for markers that are on their way."""
+    offerings = _offerings(broker, call)
+    if not offerings:
+        _fetch(broker, call, now, out)
+        return
+    from odradek.core.requests.marker_waits import MarkerWait  # noqa: PLC0415 - only transactions need it
+
+    MarkerWait(broker, call, _fetch, offerings=offerings).begin(now, out)
+
+
+def _offerings(broker: Broker, call: Call) -> dict[tuple[Shard, int], None]:
+    """Return the producers that have pending transactional offsets in the requested groups, each with its group shard.
+    Shards under their minimum ISR are left out, because no marker can be written there now."""
+    producers: dict[tuple[Shard, int], None] = {}
+    body: OffsetFetchRequest = call.body
+    for group_id in {group.group_id: None for group in body.groups} or (body.group_id,):
+        with suppress(Refused):
+            host = broker.coordinator.host_of(group_id)
+            for offers in () if host.leader.short else host.shard.ledger.pending_of(group_id).values():
+                producers.update({(host.shard, producer_id): None for producer_id, _ in offers})
+    return producers
+
+
+def _fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    body: OffsetFetchRequest = call.body
+    groups = list({group.group_id: group for group in asked_groups(body, call.version)}.values())
+    by_id = call.version >= TOPIC_IDS_SINCE
+    gathering = GatheredCall(broker, call, len(groups), _fetched)
+    parts = []
+    for index, requested in enumerate(groups):
+        unknown: tuple[OffsetFetchResponseTopics, ...] = ()
+        if by_id and requested.topics is not None:
+            unknown = tuple(
+                _unknown_id(topic) for topic in requested.topics if topic.topic_id not in broker.topics_by_id
+            )
+            requested.topics = tuple(
+                OffsetFetchRequestTopics(
+                    name=broker.topics_by_id[topic.topic_id].name,
+                    topic_id=topic.topic_id,
+                    partition_indexes=topic.partition_indexes,
+                )
+                for topic in requested.topics
+                if topic.topic_id in broker.topics_by_id
+            )
+        ticket = OffsetFetchCall(broker, gathering, index, unknown, by_id)
+        parts.append(partial(_ask, broker, requested, body.require_stable, ticket))
+    ShardQuestions(call, parts).begin(broker, now, out)
+    if not groups:
+        gathering.nothing_to_ask(out)
+
+
+class OffsetFetchCall:
+    """This is the ticket for one group of an OffsetFetch request. It puts topic ids back into the shard's response."""
+
+    __slots__ = ("broker", "by_id", "gathering", "index", "unknown")
+
+    def __init__(
+        self,
+        broker: Broker,
+        gathering: GatheredCall,
+        index: int,
+        unknown: tuple[OffsetFetchResponseTopics, ...],
+        by_id: bool,
+    ) -> None:
+        self.broker = broker
+        self.gathering = gathering
+        self.index = index
+        """The position of the group in the response."""
+        self.unknown = unknown
+        """The error entries for requested topic ids that this node does not know."""
+        self.by_id = by_id
+
+    def told(self, body: OffsetFetchResponseGroup, out: Out) -> None:
+        """Receive the shard's response. If the client names topics by id, offsets of deleted topics are left out,
+        because those topics have no id."""
+        if self.by_id:
+            for topic in body.topics:
+                if topic.topic_id == NO_TOPIC_ID and topic.name in self.broker.topics:
+                    topic.topic_id = self.broker.topics[topic.name].id
+            kept = tuple(topic for topic in body.topics if topic.topic_id != NO_TOPIC_ID)
+            body.topics = kept + (self.unknown if not body.error_code else ())
+        self.gathering.put(self.index, body, out)
+
+
+def _ask(
+    broker: Broker, group: OffsetFetchRequestGroup, require_stable: bool, ticket: OffsetFetchCall, now: Now, out: Out
+) -> int:
+    def refusal(code: ErrorCode) -> OffsetFetchResponseGroup:
+        return OffsetFetchResponseGroup(group_id=group.group_id, error_code=code)
+
+    def ask(shard: Shard, step: ShardOut) -> None:
+        shard.fetch(group, ticket, step, require_stable)
+
+    work = ask_shard(broker, group.group_id, ticket, refusal, ask, now, out)
+    return work if group.topics is None else 1 + sum([len(topic.partition_indexes) for topic in group.topics])
+
+
+def _unknown_id(topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:
+    return OffsetFetchResponseTopics(
+        topic_id=topic.topic_id,
+        partitions=tuple(
+            OffsetFetchResponsePartitions(
+                partition_index=index,
+                committed_offset=NO_OFFSET,
+                committed_leader_epoch=NO_EPOCH,
+                metadata="",
+                error_code=ErrorCode.UNKNOWN_TOPIC_ID,
+            )
+            for index in topic.partition_indexes
+        ),
+    )
+
+
+def _fetched(call: Call, parts: list[Any]) -> OffsetFetchResponse:
+    return fetch_response(call.body, call.version, tuple(parts))
+
+
+def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle an OffsetDelete request (key 47, KIP-496)."""
+    body: OffsetDeleteRequest = call.body
+    ticket = PartitionOutcomes(broker, call)
+    topic_responses = []
+    for requested in body.topics:
+        outcomes = tuple(
+            OffsetDeleteResponsePartition(partition_index=partition.partition_index)
+            for partition in requested.partitions
+        )
+        topic_responses.append(OffsetDeleteResponseTopic(name=requested.name, partitions=outcomes))
+        topic = broker.topics.get(requested.name)
+        unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        requested.partitions = tuple(compress(requested.partitions, ticket.existing(topic, outcomes, unknown)))
+    ticket.response = OffsetDeleteResponse(topics=tuple(topic_responses))
+    body.topics = tuple(kept_topic for kept_topic in body.topics if kept_topic.partitions)
+
+    def ask(shard: Shard, step: ShardOut) -> None:
+        shard.delete_offsets(body, ticket, now, step)
+
+    ask_shard(broker, body.group_id, ticket, lambda code: OffsetDeleteResponse(error_code=code), ask, now, out)

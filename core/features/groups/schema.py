@@ -1,0 +1,200 @@
+"""This module encodes and decodes the records of `__consumer_offsets` for committed offsets and classic groups, in
+Kafka's own schema.
+
+Values are written in the version that Kafka 4.x writes: the highest one that is not flexible.  It is also the highest
+version that lag monitors such as Burrow read.
+
+Invariant: a record that was read is written again with the same meaning, so that the log can be restated from memory.
+"""
+
+from typing import NamedTuple, TypeVar
+
+from odradek.core.coordinator.out import Record
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.state_records import ROW_KINDS, RowKey, read_row_key, row_key_bytes
+from odradek.core.types import NO_TIMESTAMP
+from odradek.core.wire.primitives import WireError
+from odradek.core.wire.schema import ZERO_UUID, array, bytes_, int32, int64, record, string, struct, uuid
+from odradek.core.wire.structs import decode_struct, encode_struct
+
+T = TypeVar("T")
+
+
+class OffsetKey(NamedTuple):
+    """Identifies one committed offset."""
+
+    group: str
+    topic: str
+    partition: int
+
+
+class GroupKey(NamedTuple):
+    """Identifies one classic group."""
+
+    group: str
+
+
+class ForeignKey(NamedTuple):
+    """The key of a record of a kind that this code does not know.  The record is kept unchanged."""
+
+    key: bytes
+
+
+KnownKey = OffsetKey | GroupKey | RowKey
+Key = KnownKey | ForeignKey
+
+
+@record(versions=(0, 1))
+class OffsetCommitKey:
+    """The key of a committed offset.  Record kinds 0 and 1 both have this form."""
+
+    group: str = string()
+    topic: str = string()
+    partition: int = int32()
+
+
+@record(versions=(2, 2))
+class GroupMetadataKey:
+    """The key of a classic group's record, which has kind 2."""
+
+    group: str = string()
+
+
+@record(versions=(0, 4), flexible=4)
+class OffsetCommitValue:
+    """One committed offset.  Timestamps in wall milliseconds."""
+
+    offset: int = int64()
+    leader_epoch: int = int32(since=3, default=-1, ignorable=True)
+    metadata: str = string()
+    commit_timestamp: int = int64()
+    expire_timestamp: int = int64(since=1, until=1, default=NO_TIMESTAMP, ignorable=True)
+    topic_id: bytes = uuid(since=4, tag=0, tagged=4, ignorable=True)
+
+
+@struct
+class MemberMetadata:
+    """One member of a stored generation."""
+
+    member_id: str = string()
+    group_instance_id: str | None = string(since=3, nullable=3, default=None, ignorable=True)
+    client_id: str = string()
+    client_host: str = string()
+    rebalance_timeout: int = int32(since=1, ignorable=True)
+    session_timeout: int = int32()
+    subscription: bytes = bytes_()
+    assignment: bytes = bytes_()
+
+
+@record(versions=(0, 4), flexible=4)
+class GroupMetadataValue:
+    """A generation of a group: after a fail-over, its members can continue without a rebalance."""
+
+    protocol_type: str = string()
+    generation: int = int32()
+    protocol: str | None = string(nullable=True)
+    leader: str | None = string(nullable=True)
+    current_state_timestamp: int = int64(since=2, default=NO_TIMESTAMP, ignorable=True)
+    members: tuple[MemberMetadata, ...] = array(MemberMetadata)
+
+
+GROUP_VALUE_VERSION = 3
+OFFSET_VALUE_VERSION = 3
+OFFSET_VALUE_VERSION_EXPIRING = 1
+"""The only version with an expiry time (OffsetCommit 2 to 4 with a retention time)."""
+
+OFFSET_VALUE_VERSION_WITH_ID = 4
+"""The version with a topic id.  It is not written for new commits; a record that was read with a topic id keeps it."""
+
+
+Value = OffsetCommitValue | GroupMetadataValue | bytes | None
+"""The value of a record in the ledger.  Bytes are the encoded value of a row; None is a tombstone."""
+
+
+class LedgerChange(NamedTuple):
+    """One change to the ledger: the decoded key (`name`) and value, and the encoded record that stores them."""
+
+    name: KnownKey
+    value: Value
+    record: Record
+
+
+def offset_change(name: OffsetKey, value: OffsetCommitValue | None) -> LedgerChange:
+    """Commit an offset; None deletes it."""
+    return LedgerChange(name, value, offset_record(name, value))
+
+
+def group_change(name: GroupKey, value: GroupMetadataValue | None) -> LedgerChange:
+    """Store a generation; None deletes the group."""
+    return LedgerChange(name, value, group_record(name.group, value))
+
+
+def row_change(name: RowKey, data: bytes | None) -> LedgerChange:
+    """Store a row; None deletes it."""
+    return LedgerChange(name, data, (row_key_bytes(name), data))
+
+
+def offset_record(key: OffsetKey, value: OffsetCommitValue | None) -> Record:
+    """Key and value of one committed offset; without a value, a tombstone."""
+    struct_ = OffsetCommitKey(group=key.group, topic=key.topic, partition=key.partition)
+    head = b"\x00\x01" + encode_struct(struct_, 1)
+    if value is None:
+        return head, None
+    version = OFFSET_VALUE_VERSION
+    if value.expire_timestamp != NO_TIMESTAMP:
+        version = OFFSET_VALUE_VERSION_EXPIRING
+    elif value.topic_id != ZERO_UUID:
+        version = OFFSET_VALUE_VERSION_WITH_ID
+    return head, version.to_bytes(2, "big") + encode_struct(value, version)
+
+
+def group_record(group: str, value: GroupMetadataValue | None) -> Record:
+    """Key and value of one group; without a value, a tombstone."""
+    head = b"\x00\x02" + encode_struct(GroupMetadataKey(group=group), 2)
+    if value is None:
+        return head, None
+    return head, GROUP_VALUE_VERSION.to_bytes(2, "big") + encode_struct(value, GROUP_VALUE_VERSION)
+
+
+def read_key(key: bytes) -> Key:
+    """Decode the key of a record.  Raises `Refused(CORRUPT_MESSAGE)` when a key of a known kind cannot be read."""
+    if len(key) < 2:
+        raise Refused(
+            ErrorCode.CORRUPT_MESSAGE, f"a key in __consumer_offsets has {len(key)} bytes, too few for its kind"
+        )
+    kind = int.from_bytes(key[:2], "big", signed=True)
+    if kind not in (0, 1, 2):
+        return (read_row_key(kind, key) if kind in ROW_KINDS else None) or ForeignKey(bytes(key))
+    try:
+        if kind == 2:
+            return GroupKey(decode_struct(GroupMetadataKey, 2, key[2:]).group)
+        named = decode_struct(OffsetCommitKey, kind, key[2:])
+    except WireError as why:
+        raise Refused(ErrorCode.CORRUPT_MESSAGE, f"a key of kind {kind} in __consumer_offsets: {why}") from why
+    return OffsetKey(named.group, named.topic, named.partition)
+
+
+def read_offset(value: bytes) -> OffsetCommitValue:
+    """Decode a committed offset.  Raises `Refused(CORRUPT_MESSAGE)`, also for an unknown version."""
+    return _read(OffsetCommitValue, value, 4)
+
+
+def read_group(value: bytes) -> GroupMetadataValue:
+    """Decode a stored generation.  Version 0 has no rebalance timeout: the session timeout is used, as in Kafka."""
+    group = _read(GroupMetadataValue, value, 4)
+    if int.from_bytes(value[:2], "big") == 0:
+        for member in group.members:
+            member.rebalance_timeout = member.session_timeout
+    return group
+
+
+def _read(cls: type[T], value: bytes, newest: int) -> T:
+    version = int.from_bytes(value[:2], "big", signed=True)
+    if len(value) < 2 or not 0 <= version <= newest:
+        raise Refused(
+            ErrorCode.CORRUPT_MESSAGE, f"unknown version {version} of {cls.__name__}: 0 to {newest} can be read"
+        )
+    try:
+        return decode_struct(cls, version, value[2:])
+    except WireError as why:
+        raise Refused(ErrorCode.CORRUPT_MESSAGE, f"version {version} of {cls.__name__}: {why}") from why

@@ -1,0 +1,200 @@
+"""This module defines `Turn`, the context that the rules of groups get for one step of their shard.
+
+Through it the rules read the time, the settings and the cluster, set timers, report events, and write records.
+
+Invariant: a record is both applied to the ledger and added to the batch to append, or neither.
+"""
+
+from random import Random
+from typing import Any, Final, NamedTuple, cast
+
+from odradek.core.coordinator.out import Record, ShardOut, Ticket
+from odradek.core.features.groups.cluster_view import ClusterView
+from odradek.core.features.groups.config import GroupConfig
+from odradek.core.features.groups.events import MOVES, REBALANCE, STORED, TIMED_OUT, GroupEvent
+from odradek.core.features.groups.kinds import CLASSIC, AnyGroup
+from odradek.core.features.groups.ledger import GroupLedger, OffersKey
+from odradek.core.features.groups.output import GroupAction
+from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey
+from odradek.core.features.groups.state_records import RowKey
+from odradek.core.features.groups.table import GroupTable
+from odradek.core.features.groups.uncommitted import UncommittedChanges, Undo
+from odradek.core.limits import Limits
+from odradek.core.timers import Timers
+from odradek.core.types import MS, Now
+
+BATCH_OVERHEAD: Final = 61
+"""Bytes of a record batch before its first record."""
+
+RECORD_OVERHEAD: Final = 32
+"""Maximum bytes of a record without its key and value: its length, its offset and two sizes with five bytes each, the
+timestamp with ten, attributes and header count with one each."""
+
+SESSION: Final = "session"
+PENDING: Final = "pending"
+REJOIN: Final = "rejoin"
+SYNC: Final = "sync"
+EXPIRY: Final = "expiry"
+ERASE: Final = "erase"
+DELETE: Final = "delete"
+
+
+TOLD_CHARS_MAX: Final = 300
+"""Longest text of a client in a note.  The name of a member and its reason may each have 32,767 bytes."""
+
+
+class Timer(NamedTuple):
+    """The purpose of a timer.  `member` is empty for a timer of the whole group."""
+
+    kind: str
+    group: str
+    member: str = ""
+
+
+class Turn:
+    """The context of one step of one shard: passed to the rules, and not kept."""
+
+    __slots__ = (
+        "cluster",
+        "config",
+        "labels",
+        "ledger",
+        "limits",
+        "now",
+        "out",
+        "rng",
+        "table",
+        "timers",
+        "uncommitted",
+    )
+
+    def __init__(
+        self,
+        config: GroupConfig,
+        limits: Limits,
+        rng: Random,
+        ledger: GroupLedger,
+        uncommitted: UncommittedChanges,
+        timers: Timers,
+        now: Now,
+        out: ShardOut,
+        table: GroupTable,
+        cluster: ClusterView,
+        labels: list[GroupAction] | None = None,
+    ) -> None:
+        self.config = config
+        self.limits = limits
+        self.rng = rng
+        self.ledger = ledger
+        self.uncommitted = uncommitted
+        self.timers = timers
+        self.now = now
+        self.out = out
+        self.table = table
+        self.cluster = cluster
+        self.labels = labels
+
+    def label(self, group: str, action: str, *witnesses: Any) -> None:
+        """Report which action of the TLA+ specification this step takes, if a checker is attached."""
+        if self.labels is not None:
+            self.labels.append(GroupAction(group, action, witnesses))
+
+    def arm(self, timer: Timer, after_ms: int) -> None:
+        """Set a timer, at least one millisecond ahead: a rule that sets its own timer again cannot keep a step from
+        ending."""
+        self.timers.set(timer, self.now.mono + max(after_ms, 1) * MS)
+
+    def disarm(self, timer: Timer) -> None:
+        """Cancel a timer, whether it is set or not."""
+        self.timers.cancel(timer)
+
+    def tell(self, group: AnyGroup, text: str, **fields: Any) -> None:
+        """Report what happened (see `events`): to the group's history, and as a note.  Texts from clients are cut to
+        TOLD_CHARS_MAX characters."""
+        if text == TIMED_OUT and not fields.get("new"):
+            own_ms = cast(Any, group).members[fields["member"]].session_timeout_ms
+            fields["silent_ms"] = own_ms or self.cluster.setting(group.id, f"{group.kind}.session.timeout.ms")
+        for name, value in fields.items():
+            if isinstance(value, str) and len(value) > TOLD_CHARS_MAX:
+                fields[name] = value[:TOLD_CHARS_MAX]
+        event, table = GroupEvent(self.now.wall, text, fields), self.table
+        group.history = table.room.histories.add(table.histories, group.id, group.history, event)
+        if text == (STORED if group.kind == CLASSIC else REBALANCE):  # As Kafka counts them.
+            table.room.rebalances[group.kind] += 1
+        if text not in MOVES:
+            self.out.note(text, group=group.id, **fields)
+
+    def fits(self, changes: list[LedgerChange]) -> bool:
+        """Whether the changes fit in one batch."""
+        return BATCH_OVERHEAD + sum([record_bytes(change.record) for change in changes]) <= self.config.batch_bytes_max
+
+    def write(
+        self,
+        changes: list[LedgerChange],
+        replies: list[tuple[Ticket, Any]] | None = None,
+        producer: tuple[int, int] | None = None,
+    ) -> None:
+        """Apply the changes and append them as one batch; the replies wait until it is committed.  With a `producer`
+        (id and epoch) they are offsets in its transaction."""
+        assert self.fits(changes)
+        ledger = self.ledger
+        undo: list[tuple[Any, Any]] = []
+        for name, value, _ in changes:
+            if (producer is not None or name.group in ledger.pending) and isinstance(name, OffsetKey):
+                undo.append((OffersKey(name.group, name), ledger.offers(name)))
+                if producer is not None:
+                    assert isinstance(value, OffsetCommitValue)
+                    ledger.offer(name, value, producer[0])
+                    continue
+            undo.append((name, ledger.held(name)))
+            ledger.put(name, value)
+        records = tuple([change.record for change in changes])
+        self.out.append(records, self.now.wall, tuple(replies or ()), self._replaced(tuple(undo)), producer)
+
+    def end_txn(self, producer_id: int, commit: bool) -> list[OffsetKey]:
+        """Apply a transaction marker that the node has appended.  Returns the keys of the offsets that it commits or
+        aborts."""
+        ledger = self.ledger
+        undo: list[tuple[Any, Any]] = []
+        for name in ledger.by_producer.get(producer_id, ()):
+            undo += [(OffersKey(name.group, name), ledger.offers(name)), (name, ledger.held(name))]
+        if undo:
+            self._replaced(tuple(undo))
+        return ledger.end_txn(producer_id, commit)
+
+    def _replaced(self, undo: Undo) -> Undo:
+        self.uncommitted.add(undo)
+        self.out.steps.append(undo)
+        return undo
+
+    def write_split(self, changes: list[LedgerChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
+        """Apply changes that need not be in one batch: tombstones or rows.  The replies wait until the last batch is
+        committed."""
+        batch: list[LedgerChange] = []
+        size = BATCH_OVERHEAD
+        for change in changes:
+            self._label_change(change)
+            change_bytes = record_bytes(change.record)
+            if batch and size + change_bytes > self.config.batch_bytes_max:
+                self.write(batch)
+                batch = []
+                size = BATCH_OVERHEAD
+            batch.append(change)
+            size += change_bytes
+        if batch:
+            self.write(batch, replies)
+        else:
+            for ticket, body in replies or ():
+                self.out.reply(ticket, body, after_commit=True, current=True)
+
+    def _label_change(self, change: LedgerChange) -> None:
+        name = change.name
+        if isinstance(name, OffsetKey):
+            self.label(name.group, "Expire", (name.topic, name.partition))
+        else:
+            self.label(name.group, "Row" if isinstance(name, RowKey) else "ExpireGroup")
+
+
+def record_bytes(record: Record) -> int:
+    """An upper bound of the bytes that a record takes in a batch."""
+    return RECORD_OVERHEAD + len(record[0]) + len(record[1] or b"")

@@ -1,0 +1,229 @@
+"""This module initializes, resets and deletes the state of a share group at the share coordinators.
+
+A change involves the logs of several coordinators, so it has three steps:
+
+1. Commit the intent in the group's record of partitions with state.
+2. Send the requests to the share coordinators.
+3. Commit the outcome in the same record.
+
+Invariant: a group has one such change at a time. Its intent is committed before any request is sent, so the next
+coordinator of the group completes what this one has begun.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from odradek.core.coordinator.out import ShardOut
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import epochs
+from odradek.core.features.groups.consumer.schema import Place, by_topic
+from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.share import heartbeats, rules, targets
+from odradek.core.features.groups.share.group import SHARE, ShareGroup
+from odradek.core.machine import Out
+from odradek.core.types import NO_OFFSET, Now, Offset, TopicId
+from odradek.core.wire import share_state as wire
+from odradek.core.wire.membership import HeartbeatResponse
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+_COMMITTED: Final = HeartbeatResponse()
+"""The response that a change gets from the shard when its records are committed. A failure has an error code."""
+
+NOT_DONE: Final = "the state of a share group was not changed"
+
+STATE_LOST: Final = "the state of a share partition is lost: its records are delivered again"
+
+
+class Provision:
+    """One change of a group's state at the share coordinators. Begin it with `complete`, `reset` or `delete`."""
+
+    __slots__ = (
+        "asked", "broker", "doomed", "failures", "group", "group_id", "lost", "refusal", "starts", "then", "to_check",
+    )  # fmt: skip
+
+    def __init__(self, broker: Broker, group_id: str, then: Callable[[Provision, Now, Out], None] | None) -> None:
+        self.broker = broker
+        self.group_id = group_id
+        self.then = then
+        """The callback that gets this object when the change has ended."""
+        self.group: ShareGroup | None = None
+        self.starts: dict[Place, Offset] = {}
+        """The partitions to initialize, each with its start offset."""
+        self.doomed: list[Place] = []
+        """The partitions whose state is to be deleted."""
+        self.to_check: list[Place] = []
+        """The initialized partitions for which to verify that their share coordinators still have the state."""
+        self.lost: dict[Place, None] = {}
+        """The partitions of `to_check` that turned out to have no state."""
+        self.failures: dict[Place, Any] = {}
+        """The results of the partitions that failed."""
+        self.refusal: Refused | None = None
+        """Why the change failed as a whole, if it did."""
+        self.asked = False
+        """Whether the requests to the share coordinators were sent."""
+
+    def complete(self, now: Now, out: Out) -> None:
+        """Carry out the initializations and deletions that the group's record lists as unfinished."""
+        self._in_shard(self._completing, now, out)
+
+    def reset(self, starts: dict[Place, Offset], now: Now, out: Out) -> None:
+        """Set the start offsets of a group without members, which is created if it does not exist."""
+        self.starts = starts
+        self._in_shard(self._resetting, now, out)
+
+    def delete(self, topics: Iterable[TopicId] | None, now: Now, out: Out) -> None:
+        """Delete the state of these topics, or of all topics with None. The group must have no members."""
+        self._in_shard(partial(self._deleting, topics), now, out)
+
+    def _in_shard(self, decide: Callable[[Turn], Draft], now: Now, out: Out) -> None:
+        step = ShardOut()
+        try:
+            host = self.broker.coordinator.host_of(self.group_id)
+            host.shard.check_writable(self.group_id)
+            draft = decide(host.shard.turn(now, step))
+            assert isinstance(draft.group, ShareGroup)
+            rules.write(draft, draft.group, [(self, _COMMITTED)])
+        except Refused as refused:
+            self._end(refused, now, out)
+            return
+        self.group, draft.group.working = draft.group, True
+        host.perform(step, now, out)
+
+    def _unused(self, t: Turn, may_create: bool) -> ShareGroup:
+        if not may_create and self.group_id not in t.table.groups:
+            raise epochs.no_group(SHARE, self.group_id, exists=False)
+        group = heartbeats.group_to_change(t, self.group_id)
+        if group.members:
+            raise Refused(ErrorCode.NON_EMPTY_GROUP, "The group is not empty.")
+        if group.working:
+            raise Refused(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "The state of the group is being changed.")
+        return group
+
+    def _completing(self, t: Turn) -> Draft:
+        group = heartbeats.group_to_change(t, self.group_id)
+        draft = Draft(t, group)
+        for topic_id, index in group.initializing:
+            from_start = group.topic_names[topic_id] in group.read_from_start
+            self.starts[topic_id, index] = 0 if from_start else NO_OFFSET
+        if 0 in self.starts.values() and group.epoch <= group.used_state_epoch:
+            # A request with a start offset replaces state of its own epoch.  With a new epoch, a delayed request of an
+            # earlier attempt is fenced, and cannot undo acknowledgements.
+            targets.begin_epoch(draft, group, "partitions are initialized again")
+        if group.needs_state_check:
+            self.to_check = [partition for partition in group.initialized if t.cluster.name_of(partition[0])]
+        group.needs_state_check = False
+        self._doom(t, group.deleting)
+        return draft
+
+    def _resetting(self, t: Turn) -> Draft:
+        group = self._unused(t, may_create=True)
+        draft, named = Draft(t, group), {topic_id for topic_id, _ in self.starts}
+        if unfinished := [topic_id for topic_id in group.deleting if topic_id in named]:
+            why = f"The offsets of {t.cluster.name_of(unfinished[0])} were deleted only in part: delete them again."
+            raise Refused(ErrorCode.INVALID_REQUEST, why)
+        new = {partition: None for partition in self.starts if partition not in group.initialized}
+        targets.begin_epoch(draft, group, "offsets reset", count=len(self.starts))
+        initializing = group.initializing | new
+        targets.put_states(draft, group, initializing, group.initialized, group.deleting, group.read_from_start)
+        return draft
+
+    def _deleting(self, topics: Iterable[TopicId] | None, t: Turn) -> Draft:
+        group = self._unused(t, may_create=False)
+        draft, stored = Draft(t, group), group.stored_topics
+        gone = stored if topics is None else {topic_id: None for topic_id in topics if topic_id in stored}
+        self._doom(t, gone)
+        if gone:
+            kept = [
+                [partition for partition in partitions if partition[0] not in gone]
+                for partitions in (group.initializing, group.initialized)
+            ]
+            gone_names = {group.topic_names.get(topic_id) for topic_id in gone}
+            read_from_start = [name for name in group.read_from_start if name not in gone_names]
+            targets.begin_epoch(draft, group, "offsets deleted", count=len(self.doomed))
+            targets.put_states(draft, group, kept[0], kept[1], group.deleting | gone, read_from_start)
+        return draft
+
+    def _doom(self, t: Turn, topics: Iterable[TopicId]) -> None:
+        known = [topic for topic in map(t.cluster.image.topics_by_id.get, topics) if topic is not None]
+        self.doomed = [(topic.topic_id, index) for topic in known for index in range(len(topic.partitions))]
+
+    def told(self, body: HeartbeatResponse, out: Out) -> None:
+        """Take the shard's notice that the records are committed, or have failed (see `ShardAsker`)."""
+        self.broker.hand_back(self, body, out)
+
+    def answered(self, body: HeartbeatResponse, now: Now, out: Out) -> None:
+        """Continue after `told`: send the requests after the first commit, and end after the second."""
+        if body.error_code or self.asked:
+            self._end(Refused(ErrorCode(body.error_code)) if body.error_code else None, now, out)
+            return
+        assert self.group is not None
+        self.asked, epoch = True, self.group.epoch
+        self.group.used_state_epoch = epoch
+        entries: dict[Place, Any] = {
+            partition: wire.InitializeShareGroupStateRequestPartitionData(
+                partition=partition[1], state_epoch=epoch, start_offset=start
+            )
+            for partition, start in self.starts.items()
+        }
+        entries |= {
+            partition: wire.DeleteShareGroupStateRequestPartitionData(partition=partition[1])
+            for partition in self.doomed
+        }
+        entries |= {
+            partition: wire.ReadShareGroupStateSummaryRequestPartitionData(partition=partition[1])
+            for partition in self.to_check
+        }
+        self.broker.shares.persister.ask_all(self.group_id, entries, self._changed, now, out)
+
+    def _changed(self, results: dict[Place, Any], now: Now, out: Out) -> None:
+        self.failures = {partition: result for partition, result in results.items() if result.error_code}
+        for result in list(self.failures.values())[:1]:
+            why = result.error_message or ErrorCode(result.error_code).name
+            out.note(NOT_DONE, level="warning", group=self.group_id[:255], why=why, partitions=len(self.failures))
+        for partition in self.to_check:
+            summary = results[partition]
+            if summary.error_code:
+                assert self.group is not None
+                self.group.needs_state_check = True
+            elif summary.state_epoch == 0 and summary.start_offset < 0:  # The epoch of a group is never 0.
+                self.lost[partition] = None
+        self._in_shard(self._recording, now, out)
+
+    def _recording(self, t: Turn) -> Draft:
+        group = self.group
+        if group is None or t.table.groups.get(self.group_id) is not group:
+            raise Refused(ErrorCode.NOT_COORDINATOR)
+        draft = Draft(t, group)
+        ready = {
+            partition: None
+            for partition in self.starts
+            if partition not in self.failures and partition in group.initializing
+        }
+        deleted = {topic_id for topic_id, _ in self.doomed} - {topic_id for topic_id, _ in self.failures}
+        waiting = [partition for partition in group.initializing if partition not in ready]
+        initialized = [partition for partition in group.initialized | ready if partition not in self.lost]
+        deleting = [topic_id for topic_id in group.deleting if topic_id not in deleted]
+
+        # It is unknown how far the group was in a partition without state, and `latest` would skip its backlog.
+        read_from_start = list(group.read_from_start)
+        for topic_id, indexes in by_topic(self.lost).items():
+            if name := t.cluster.name_of(topic_id):
+                t.tell(group, STATE_LOST, level="warning", topic=name, partitions=",".join(map(str, indexes)))
+                read_from_start.append(name)
+        targets.put_states(draft, group, [*waiting, *self.lost], initialized, deleting, read_from_start)
+        if (ready or self.lost) and group.members:
+            targets.begin_epoch(draft, group, "partitions initialized", count=len(ready))
+        return draft
+
+    def _end(self, refusal: Refused | None, now: Now, out: Out) -> None:
+        self.refusal = refusal
+        if self.group is not None:
+            self.group.working = False
+        if self.then is not None:
+            self.then(self, now, out)

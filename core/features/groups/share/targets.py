@@ -1,0 +1,147 @@
+"""This module maintains a share group's epoch, its list of partitions with state, and its target assignment.
+
+The state itself is created and deleted by `provision.py`.
+
+Invariant: a target assignment has only partitions that have state. A partition is listed in the group's record from
+before its state is created until after its state is deleted.
+"""
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from odradek.core.features.groups import epochs, events
+from odradek.core.features.groups.consumer.schema import Place, by_topic, target_value
+from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.share import assignor, schema
+from odradek.core.features.groups.share.group import ShareGroup
+from odradek.core.quorum.names import why_invalid
+from odradek.core.types import NO_TOPIC_ID, TopicId
+
+PARTITION_BYTES: Final = 400
+"""The memory of one partition in a target and in an assignment."""
+
+AWAITED_TOPICS_MAX: Final = 256
+"""The most missing topics that a group remembers, to read them from their start when they are created.
+
+Those that its members subscribe to now are forgotten last.
+"""
+
+
+def begin_epoch(draft: Draft, group: ShareGroup, why: str, **fields: Any) -> None:
+    """Increase the group epoch, because the members, their topics or the partitions with state have changed."""
+    digest = draft.t.cluster.digest(group.names)
+    draft.put(schema.GROUP, "", schema.ShareGroupMetadataValue(epoch=group.epoch + 1, metadata_hash=digest))
+    draft.t.tell(group, events.REBALANCE, why=why, generation=group.epoch, members=len(group.members), **fields)
+    if not group.members:
+        epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
+
+
+def put_states(
+    draft: Draft,
+    group: ShareGroup,
+    initializing: Iterable[Place],
+    initialized: Iterable[Place],
+    deleting: Iterable[TopicId],
+    read_from_start: Iterable[str],
+) -> None:
+    """Put the record that lists the partitions with state into the draft.
+
+    Deleted topics are left out, because share coordinators drop their state. Their names join `read_from_start`, so
+    that the group skips no record of the next topic with such a name. A name leaves that list when its topic exists and
+    no partition of it waits for state.
+    """
+    cluster = draft.t.cluster
+    deleted_names: list[str] = []
+
+    def entries(partitions: Iterable[Place]) -> list[schema.SharedPartitions]:
+        topics = []
+        for topic_id, indexes in by_topic(partitions).items():
+            if name := cluster.name_of(topic_id):
+                topics.append(schema.SharedPartitions(topic_id=topic_id, topic_name=name, partitions=indexes))
+            elif topic_id in group.topic_names:
+                deleted_names.append(group.topic_names[topic_id])
+        return topics
+
+    waiting = entries(initializing)
+    ready = entries(initialized)
+    waiting_names = {topic.topic_name for topic in waiting}
+    ready_names = {topic.topic_name for topic in ready}
+    names = dict.fromkeys([*read_from_start, *deleted_names])
+    awaited = [name for name in names if name not in waiting_names and name not in ready_names]
+    for name in sorted(awaited[-AWAITED_TOPICS_MAX:] + [name for name in names if name in waiting_names]):
+        waiting.append(schema.SharedPartitions(topic_id=NO_TOPIC_ID, topic_name=name))
+
+    existing = [(topic_id, known) for topic_id in sorted(deleting) if (known := cluster.name_of(topic_id))]
+    value = schema.ShareGroupStatePartitionMetadataValue(
+        initializing_topics=tuple(waiting),
+        initialized_topics=tuple(ready),
+        deleting_topics=tuple([schema.SharedTopic(topic_id=topic_id, topic_name=name) for topic_id, name in existing]),
+    )
+    draft.put(schema.STATES, "", value)
+
+
+def _add_new_partitions(draft: Draft, group: ShareGroup) -> None:
+    """List the subscribed partitions that have no state as initializing.
+
+    `share.auto.offset.reset` decides only about a topic that is older than the group's interest in it.  A partition
+    that is added to a topic of the group begins at offset 0 (KAFKA-20742), and so does a topic that is created while
+    the group subscribes to it.  Otherwise `latest` would skip all that is written there before the first fetch.
+    """
+    initializing = dict(group.initializing)
+    read_from_start = dict(group.read_from_start)
+    for name in sorted(group.names):
+        topic = draft.t.cluster.topic(name)
+        if topic is None:
+            if not why_invalid(name):
+                read_from_start[name] = read_from_start.pop(name, None)  # This moves it to the end.
+        elif topic.id not in group.deleting:
+            partitions = [(topic.id, index) for index in range(topic.partitions)]
+            new = [
+                partition
+                for partition in partitions
+                if partition not in group.initialized and partition not in initializing
+            ]
+            initializing.update(dict.fromkeys(new))
+            if new and topic.id in group.topic_names:
+                read_from_start[name] = None
+    put_states(draft, group, initializing, group.initialized, group.deleting, read_from_start)
+
+
+def refresh(draft: Draft, group: ShareGroup) -> None:
+    """List the subscribed partitions that need state, and begin an epoch if a topic has changed.
+
+    Then compute the target if it is out of date, but only once in the group's assignment interval (KIP-1263).
+    """
+    t = draft.t
+    if group.checked != t.cluster.version:
+        _add_new_partitions(draft, group)
+        if t.cluster.digest(group.names) != group.digest:
+            begin_epoch(draft, group, "topics changed")
+        group.checked = t.cluster.version
+    if group.epoch > group.target_epoch and not (epochs.delay_ms(t, group) and _has_targets(group)):
+        _assign(draft, group)
+
+
+def _has_targets(group: ShareGroup) -> bool:
+    return any(member.target for member in group.members.values())
+
+
+def _assign(draft: Draft, group: ShareGroup) -> None:
+    t = draft.t
+    members = [group.members[member_id] for member_id in sorted(group.members)]
+    partitions: dict[str, list[Place]] = {}
+    for topic_id, indexes in by_topic(group.initialized).items():
+        name = t.cluster.name_of(topic_id)
+        if name is not None and name in group.names:
+            partitions[name] = [(topic_id, index) for index in indexes]
+    candidates = [assignor.ShareCandidate(member.metadata.subscribed_topic_names, member.target) for member in members]
+    targets = assignor.assign(candidates, partitions)
+    added = sum(map(len, targets)) - sum([len(member.target) for member in members])
+    if not epochs.has_room_for_target(t, group, PARTITION_BYTES * added, len(group.initialized)):
+        return
+
+    for member, target in zip(members, targets, strict=True):
+        if schema.TARGET not in member.rows or dict.fromkeys(target) != member.target:
+            draft.put(schema.TARGET, member.id, target_value(target))
+    epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
+    t.tell(group, events.GENERATION, generation=group.epoch, members=len(members), protocol=assignor.NAME)

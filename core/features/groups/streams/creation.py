@@ -1,0 +1,82 @@
+"""This module creates the repartition and changelog topics of a streams group, through the controller.
+
+Invariant: a group has at most one CreateTopics request in flight.
+"""
+
+from typing import Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.streams.topology import TopicLayout
+from odradek.core.machine import Out
+from odradek.core.types import MS, Now
+from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig, CreateTopicsResponse
+
+PATIENCE_MS: Final = 10_000
+"""How long to wait for the controller's response before another attempt may begin."""
+
+RETRY_MS: Final = 3_000
+"""The pause after a failure."""
+
+FAILURE_CHARS_MAX: Final = 500
+
+NOT_CREATED: Final = "internal topics of a streams group not created"
+
+
+class TopicCreation:
+    """The attempts of one group to create its internal topics. It receives their responses as an `Asker`."""
+
+    __slots__ = ("failure", "group_id", "not_before", "obstacle_logged")
+
+    def __init__(self, group_id: str) -> None:
+        self.group_id = group_id
+        self.failure = ""
+        """Why the last attempt failed; empty if it did not."""
+        self.not_before = 0
+        """The earliest time for the next attempt."""
+        self.obstacle_logged = False
+        """Whether it was logged, since the last success, that a member lacks the permission or the quota."""
+
+    def begin(self, layout: TopicLayout, max_topics: int, now: Now) -> tuple[CreatableTopic, ...]:
+        """Return up to `max_topics` topics to create now. If there are any, a response or `failed` must follow."""
+        if not layout.missing or now.mono < self.not_before:
+            return ()
+        self.not_before = now.mono + PATIENCE_MS * MS
+        topics = [
+            CreatableTopic(
+                name=topic.name,
+                num_partitions=layout.partitions[topic.name],
+                replication_factor=topic.replication_factor or -1,
+                configs=tuple(
+                    [CreatableTopicConfig(name=config.key, value=config.value) for config in topic.topic_configs]
+                ),
+            )
+            for topic in layout.missing[:max_topics]
+        ]
+        return tuple(topics)
+
+    def answered(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
+        """Handle the controller's response. A topic that exists already is no error."""
+        for result in body.topics:
+            if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
+                why = result.error_message or ErrorCode(result.error_code).name
+                self.failed(f"Creation failed: {result.name} ({why}).", now, out)
+                return
+        self.failure, self.not_before = "", 0
+        self.obstacle_logged = False
+
+    def not_attempted(self, why: str, out: Out) -> None:
+        """Log that a member lacks the permission or the quota. That does not delay the attempt of another member."""
+        if not self.obstacle_logged:
+            out.note(NOT_CREATED, level="warning", group=self.group_id, why=why[:FAILURE_CHARS_MAX])
+        self.obstacle_logged = True
+
+    def unanswered(self, why: object, now: Now, out: Out) -> None:
+        """Count the attempt as failed, because there is no active controller."""
+        self.failed("Creation failed: no controller has answered.", now, out)
+
+    def failed(self, why: str, now: Now, out: Out) -> None:
+        """Record a failure, and pause. Members get `why` in their statuses, and it is logged once."""
+        why = why[:FAILURE_CHARS_MAX]
+        if why != self.failure:
+            out.note(NOT_CREATED, level="warning", group=self.group_id, why=why)
+        self.failure, self.not_before = why, now.mono + RETRY_MS * MS

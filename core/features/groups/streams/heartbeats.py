@@ -1,0 +1,207 @@
+"""This module handles StreamsGroupHeartbeat (KIP-1071), with which a member joins, stays, acknowledges and leaves.
+
+The caller has authorized the request, and `responses.py` builds the response.
+Invariant: an epoch or an assignment is sent only after its record is committed. A rejected heartbeat changes nothing.
+"""
+
+from operator import attrgetter
+from typing import Final
+
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import epochs
+from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.epochs import LEAVING, PAUSED
+from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.streams import members, responses, schema, targets, topology
+from odradek.core.features.groups.streams.group import NO_METADATA, NO_TOPOLOGY, STREAMS, StreamsGroup, StreamsMember
+from odradek.core.features.groups.streams.reconciling import reconcile
+from odradek.core.features.groups.streams.responses import StreamsBeat
+from odradek.core.features.groups.streams.schema import ACTIVE, Duties, StreamsGroupMemberMetadataValue
+from odradek.core.types import MS
+from odradek.core.wire.streams import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
+
+LISTED_MAX: Final = 2 * topology.TASKS_MAX
+"""The most tasks or tags in one list of a heartbeat."""
+
+
+def check(request: StreamsGroupHeartbeatRequest) -> None:
+    """Raise `Refused` for a request that is invalid whatever the state of its group."""
+    why = epochs.bad_ids(request.member_id, request) or _malformed(request) or _too_long(request)
+    if why is not None:
+        raise Refused(ErrorCode.INVALID_REQUEST, why)
+    if request.topology is not None:
+        if request.topology.epoch < 0:
+            raise Refused(ErrorCode.STREAMS_INVALID_TOPOLOGY_EPOCH, "The epoch of a topology cannot be negative.")
+        topology.check(request.topology.subtopologies)
+
+
+def _malformed(request: StreamsGroupHeartbeatRequest) -> str | None:
+    epoch, lists = request.member_epoch, schema.lists_of(request)
+    if epoch == 0 and request.rebalance_timeout_ms == -1:
+        return "RebalanceTimeoutMs must be provided in first request."
+    if epoch == 0 and lists != [(), (), ()]:
+        return "ActiveTasks, StandbyTasks and WarmupTasks must be empty when (re-)joining."
+    if (epoch == 0) != (request.topology is not None):
+        return "Topology must be provided when (re-)joining, and only then."
+    if epoch == PAUSED and request.instance_id is None:
+        return "InstanceId can't be null."
+    if None in lists and lists != [None, None, None]:
+        return "If one task-type is non-null, all must be non-null."
+    return f"MemberEpoch is {epoch}, but must be greater than or equal to -2." if epoch < PAUSED else None
+
+
+def _too_long(request: StreamsGroupHeartbeatRequest) -> str | None:
+    sizes = [len(entries or ()) for entries in (request.task_offsets, request.task_end_offsets, request.client_tags)]
+    sizes += [sum([len(entry.partitions) or 1 for entry in entries]) for entries in schema.lists_of(request) if entries]
+    return f"A list of a heartbeat has at most {LISTED_MAX} tasks or tags." if max(sizes) > LISTED_MAX else None
+
+
+def heartbeat(t: Turn, beat: StreamsBeat) -> StreamsGroup:
+    """Handle a heartbeat that `check` has accepted. Raises `Refused`."""
+    request = beat.request
+    if request.member_epoch == 0:
+        return _join(t, beat)
+    group = t.table.groups.get(request.group_id)
+    if not isinstance(group, StreamsGroup):
+        raise epochs.no_group(STREAMS, request.group_id, group is not None, request.member_epoch)
+    member = epochs.find(group, request.member_id, request.instance_id)
+    if request.member_epoch in (LEAVING, PAUSED):
+        _leave(t, group, member, beat)
+        return group
+    owned = None if request.active_tasks is None else schema.duties_in(schema.lists_of(request))
+    if request.member_epoch != member.epoch:
+        epochs.check_other_epoch(t, group, member, request.member_epoch, _owns_only_assigned(member, owned))
+    _check_owned(t, group, member, owned or {})
+    _advance(Draft(t, group), group, _said(member.metadata, beat), owned, beat)
+    return group
+
+
+def _owns_only_assigned(member: StreamsMember, owned: Duties | None) -> bool:
+    """Return whether all tasks that the member reports are assigned to it.
+
+    A task in another role counts too, because the response that the member missed may have made a standby active.
+    """
+    return owned is not None and all(
+        role_and_task in member.assigned or (ACTIVE, role_and_task[1]) in member.assigned for role_and_task in owned
+    )
+
+
+def _check_owned(t: Turn, group: StreamsGroup, member: StreamsMember, owned: Duties) -> None:
+    """Reject reported tasks that do not exist, unless the member holds them.
+
+    A member may still hold tasks of a topic that was created again with fewer partitions.
+    """
+    targets.look_at_topics(t.cluster, group)
+    for duty in () if group.layout.problem else owned:
+        subtopology, partition = duty[1]
+        held = duty in member.assigned or duty in member.revoking
+        if not held and not 0 <= partition < group.layout.tasks.get(subtopology, 0):
+            why = f"Task {partition} of subtopology {subtopology[:255]} does not exist in the topology."
+            raise Refused(ErrorCode.INVALID_REQUEST, why)
+
+
+def _said(old: StreamsGroupMemberMetadataValue, beat: StreamsBeat) -> StreamsGroupMemberMetadataValue:
+    """The member's metadata after a heartbeat, in which null means "unchanged"; `old` itself if nothing has changed."""
+    request, tags = beat.request, beat.request.client_tags
+    sent = {
+        "instance_id": request.instance_id,
+        "rack_id": request.rack_id,
+        "client_id": beat.client.id,
+        "client_host": beat.client.host,
+        "rebalance_timeout_ms": None if request.rebalance_timeout_ms == -1 else request.rebalance_timeout_ms,
+        "topology_epoch": None if request.topology is None else request.topology.epoch,
+        "process_id": request.process_id,
+        "user_endpoint": request.user_endpoint,
+        "client_tags": None if tags is None else tuple(sorted(tags, key=attrgetter("key"))),
+    }
+    return epochs.updated(old, sent)
+
+
+def _join(t: Turn, beat: StreamsBeat) -> StreamsGroup:
+    """Handle a heartbeat with epoch 0. An empty group of another type becomes a streams group, and keeps its
+    offsets."""
+    request = beat.request
+    old = t.table.groups.get(request.group_id)
+    if old is None:
+        t.table.check_room(request.group_id)
+    elif not isinstance(old, StreamsGroup) and not old.is_empty:
+        raise epochs.no_group(STREAMS, request.group_id, exists=True)
+    group = old if isinstance(old, StreamsGroup) else StreamsGroup(request.group_id, t.limits.group_history)
+    draft = Draft(t, group)
+    if old is not None and old is not group:
+        group.history, draft.first = old.history, t.ledger.membership_tombstones(group.id)
+    epochs.check_join(t, group, request.member_id, request.instance_id)
+    _take_topology(draft, group, request)
+    if not group.members:
+        group.delayed_until = t.now.mono + t.cluster.setting(group.id, "streams.initial.rebalance.delay.ms") * MS
+    _advance(draft, group, _said(NO_METADATA, beat), {}, beat)
+    return group
+
+
+def _take_topology(draft: Draft, group: StreamsGroup, request: StreamsGroupHeartbeatRequest) -> None:
+    """Store the topology of the first member, and reject a different one unless its epoch is older.
+
+    Kafka 4.4 keeps the topology even in an empty group, so that an application can change there only by deleting its
+    group, and its offsets with it.
+    """
+    assert request.topology is not None
+    parts = tuple(sorted(request.topology.subtopologies, key=attrgetter("subtopology_id")))
+    sent = schema.StreamsGroupTopologyValue(epoch=request.topology.epoch, subtopologies=parts)
+    if group.topology is NO_TOPOLOGY or (not group.members and sent != group.topology):
+        draft.put(schema.TOPOLOGY, "", sent)
+    elif sent.epoch >= group.topology.epoch and sent != group.topology:
+        why = "The group's members have another topology: stop all of them before this version starts."
+        raise Refused(ErrorCode.INVALID_REQUEST, why)
+
+
+def _advance(
+    draft: Draft,
+    group: StreamsGroup,
+    metadata: StreamsGroupMemberMetadataValue,
+    owned: Duties | None,
+    beat: StreamsBeat,
+) -> None:
+    """Update the member, the epoch and the target as far as needed; then let the member take its next step."""
+    t, request, shutdown_by = draft.t, beat.request, group.shutdown_by
+    is_new = t.table.groups.get(group.id) is not group
+    try:
+        member = members.update(draft, group, request.member_id, metadata)
+        if request.task_offsets is not None or request.task_end_offsets is not None:
+            members.take_offsets(t, group, member.id, request.task_offsets, request.task_end_offsets)
+        assigned, revoking = member.assigned, member.revoking
+        delay = targets.refresh(draft, group)
+        if not group.is_reconciled(member):
+            reconcile(draft, group, member, owned)
+        _take_shutdown(t, group, request)
+        # A client that reports other tasks than it was given may have missed the response with them.
+        known = [tasks.keys() for tasks in (assigned, owned) if tasks is not None and tasks is not member.assigned]
+        needs_tasks = request.member_epoch != member.epoch or any(tasks != member.assigned.keys() for tasks in known)
+        body = responses.accepted(t, group, member, beat, needs_tasks, delay)
+        if draft.changes:
+            draft.write([(beat.ticket, body)])
+        else:
+            t.out.reply(beat.ticket, body, after_commit=needs_tasks or body.partitions_by_user_endpoint is not None)
+    except Refused:
+        group.shutdown_by = shutdown_by
+        members.discard(draft, group)
+        raise
+    if is_new:
+        t.table.enter(t, group)
+    epochs.rearm(t, group, member)
+    targets.keep_computing(t, group)
+    if member.revoking is not revoking and member.revoking.keys() != revoking.keys():
+        epochs.await_revocation(t, group, member)
+
+
+def _take_shutdown(t: Turn, group: StreamsGroup, request: StreamsGroupHeartbeatRequest) -> None:
+    if request.shutdown_application and group.shutdown_by is None:
+        group.shutdown_by = request.member_id
+        t.tell(group, "member asked to shut down the application", member=request.member_id)
+
+
+def _leave(t: Turn, group: StreamsGroup, member: StreamsMember, beat: StreamsBeat) -> None:
+    epoch = beat.request.member_epoch
+    reply = (beat.ticket, StreamsGroupHeartbeatResponse(member_id=member.id, member_epoch=epoch, status=()))
+    epochs.leave(Draft(t, group), group, member, epoch == PAUSED, reply, members)
+    _take_shutdown(t, group, beat.request)
+    members.settle_shutdown(group)

@@ -1,0 +1,125 @@
+"""This module builds the response to an accepted StreamsGroupHeartbeat: tasks, statuses and endpoints.
+
+Invariant: no record of the group is changed.
+"""
+
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
+
+from odradek.core.config.groups import STANDBY_TAGS
+from odradek.core.coordinator.out import Ticket
+from odradek.core.features.groups import epochs
+from odradek.core.features.groups.classic.member import Client
+from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.streams import schema
+from odradek.core.features.groups.streams.group import StreamsGroup, StreamsMember
+from odradek.core.features.groups.streams.reconciling import partitions_of
+from odradek.core.features.groups.streams.schema import Duty
+from odradek.core.features.groups.streams.topology import StatusCode, summary
+from odradek.core.wire.streams import (
+    EndpointToPartitions,
+    Status,
+    StreamsGroupHeartbeatRequest,
+    StreamsGroupHeartbeatResponse,
+    StreamsGroupHeartbeatResponseEndpoint,
+    StreamsGroupHeartbeatResponseTaskIds,
+    TopicPartition,
+)
+
+CLIENT_TAGS_STATUS_SINCE: Final = 1
+
+
+class StreamsBeat(NamedTuple):
+    """A heartbeat request, with its client and the ticket for its response."""
+
+    request: StreamsGroupHeartbeatRequest
+    version: int
+    client: Client
+    ticket: Ticket
+    creation_obstacle: Callable[[StreamsGroup], str]
+    """Returns why this sender cannot create the missing internal topics of a group now; empty if it can."""
+
+
+def accepted(
+    t: Turn, group: StreamsGroup, member: StreamsMember, beat: StreamsBeat, with_tasks: bool, delay: str | None
+) -> StreamsGroupHeartbeatResponse:
+    """Build the response. `delay` is the reason for which the target assignment is delayed, if it is."""
+    request = beat.request
+    not_created = (beat.creation_obstacle(group) or group.creation.failure) if group.layout.missing else ""
+    statuses = list(_statuses(group, member, delay, not_created))
+    if beat.version >= CLIENT_TAGS_STATUS_SINCE and (tags := _missing_tags(t, group, member)):
+        detail = f"The group's {STANDBY_TAGS} needs client.tag.NAME in the application for {summary(tags)}."
+        statuses.append((StatusCode.MISSING_CLIENT_TAGS, detail))
+    body = StreamsGroupHeartbeatResponse(
+        member_id=member.id,
+        member_epoch=member.epoch,
+        heartbeat_interval_ms=epochs.interval_ms(t, group, _waits(group, member, not_created)),
+        task_offset_interval_ms=t.cluster.setting(group.id, "streams.task.offset.interval.ms"),
+        acceptable_recovery_lag=t.cluster.setting(group.id, "streams.acceptable.recovery.lag"),
+        status=tuple([Status(status_code=code, status_detail=detail) for code, detail in statuses]),
+        endpoint_information_epoch=group.endpoints_epoch,
+        **(schema.task_lists(member.assigned, StreamsGroupHeartbeatResponseTaskIds) if with_tasks else {}),
+    )
+    outdated = request.endpoint_information_epoch != group.endpoints_epoch
+    if outdated or request.member_epoch == 0:
+        if group.endpoints is None:
+            group.endpoints = _endpoints(t, group)
+        body.partitions_by_user_endpoint = group.endpoints if outdated or group.endpoints else None
+    return body
+
+
+def _missing_tags(t: Turn, group: StreamsGroup, member: StreamsMember) -> list[str]:
+    present = {tag.key for tag in member.metadata.client_tags}
+    return [key for key in t.cluster.list_setting(group.id, STANDBY_TAGS) if key not in present]
+
+
+def _waits(group: StreamsGroup, member: StreamsMember, not_created: str) -> bool:
+    """Whether the member can expect tasks soon.  Not while a source topic is missing: Kafka Streams waits two intervals
+    for it."""
+    if group.layout.problem:
+        return bool(group.layout.missing) and not not_created
+    return member.state == schema.UNRELEASED or group.epoch > group.target_epoch
+
+
+def _statuses(
+    group: StreamsGroup, member: StreamsMember, delay: str | None, not_created: str
+) -> Iterator[tuple[int, str]]:
+    """Yield the code and the text of each status.
+
+    `not_created` is why the internal topics are still missing, if an attempt has failed or this member can make none.
+    """
+    own, current = member.metadata.topology_epoch, group.topology.epoch
+    if own < current:
+        yield StatusCode.STALE_TOPOLOGY, f"The member's topology epoch {own} is behind the group's epoch {current}."
+    if delay is not None:
+        yield StatusCode.ASSIGNMENT_DELAYED, f"Assignment delayed due to {delay}."
+    if group.layout.problem is not None:
+        code, text = group.layout.problem
+        yield code, f"{text}; {not_created}" if not_created else text
+    if group.shutdown_by is not None:
+        requester = f"Streams group member {group.shutdown_by[:255]}"
+        yield StatusCode.SHUTDOWN_APPLICATION, f"{requester} requested a shutdown for the entire application."
+
+
+def _endpoints(t: Turn, group: StreamsGroup) -> tuple[EndpointToPartitions, ...]:
+    """For interactive queries: one entry for each `application.server`, with the partitions of all its threads."""
+    by_endpoint: dict[tuple[str, int], list[Duty]] = {}
+    for member in group.members.values():
+        if (endpoint := member.metadata.user_endpoint) is not None:
+            by_endpoint.setdefault((endpoint.host, endpoint.port), []).extend(member.assigned)
+    endpoints = [
+        EndpointToPartitions(
+            user_endpoint=StreamsGroupHeartbeatResponseEndpoint(host=host, port=port),
+            active_partitions=_by_topic(partitions_of(t, group, tasks, schema.ACTIVE)),
+            standby_partitions=_by_topic(partitions_of(t, group, tasks, schema.STANDBY)),
+        )
+        for (host, port), tasks in by_endpoint.items()
+    ]
+    return tuple(endpoints)
+
+
+def _by_topic(partitions: list[tuple[str, int]]) -> tuple[TopicPartition, ...]:
+    by_topic: dict[str, list[int]] = {}
+    for topic, partition in sorted(partitions):
+        by_topic.setdefault(topic, []).append(partition)
+    return tuple([TopicPartition(topic=topic, partitions=tuple(indexes)) for topic, indexes in by_topic.items()])

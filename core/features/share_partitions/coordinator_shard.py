@@ -1,0 +1,237 @@
+"""This module is the share coordinator of one partition of `__share_group_state` (KIP-932).
+
+It stores the state of share partitions for their leaders. Each of the five APIs is a pure function from the stored
+state and an entry of a request to the next state. `ShareShard` applies such a rule, and appends a snapshot if the state
+has changed.
+
+Invariant: a write is accepted only in the current state epoch, from a leader whose epoch has read the state last. No
+write moves the start offset back, or lowers a delivery count. Every response waits until what it shows is committed.
+"""
+
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple
+
+from odradek.core.coordinator.out import Budget, Record, ShardAppend, ShardOut, Ticket
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.responses import coordinator_error
+from odradek.core.features.share_partitions import states
+from odradek.core.features.share_partitions.states import ShareKey, StoredShare
+from odradek.core.records.batch import Header
+from odradek.core.records.read import Record as LogRecord
+from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Instant, Now, TopicId
+
+CHECKPOINT_KEY: Final = states.state_record(ShareKey("", NO_TOPIC_ID, 0), None)[0]
+
+STATE_BYTES, RANGE_BYTES = 700, 150
+"""The memory of a state without its group's name, and of one of its ranges."""
+
+RANGES_MAX: Final = 40_000
+"""The most ranges in one state. It is more than a leader keeps, and few enough for one batch of 1 MiB."""
+
+RANGES_FREE: Final = 16
+"""An existing state with at most this many ranges is written even if the memory budget is used up."""
+
+SWEEP_MS: Final = 300_000
+"""How often a shard looks for the state of deleted topics."""
+
+NOT_INITIALIZED: Final = "The share partition is not initialized: no member of the group has been assigned it."
+
+
+class StateResult(NamedTuple):
+    """The result of a request for one share partition."""
+
+    error_code: int = 0
+    error_message: str | None = None
+    stored: StoredShare | None = None
+
+
+StateRule = Callable[[StoredShare | None, Any, Now], StoredShare | None]
+"""Maps a state and an entry of a request to the next state: the same object if unchanged. Raises `Refused`."""
+
+
+def initialize(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+    """Create or reset the state.
+
+    Without a start offset, existing state is kept, so a request that is retried or delayed loses no progress.
+    """
+    if stored is not None and entry.start_offset < 0:
+        return stored
+    if stored is not None and entry.state_epoch < stored.state_epoch:
+        raise Refused(ErrorCode.FENCED_STATE_EPOCH)
+    return StoredShare(entry.state_epoch, now.wall, max(entry.start_offset, NO_OFFSET))
+
+
+def read(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+    """Record the reader's leader epoch, which fences the leaders of earlier epochs."""
+    if stored is None:
+        raise Refused(ErrorCode.INVALID_REQUEST, NOT_INITIALIZED)
+    if NO_EPOCH < entry.leader_epoch < stored.leader_epoch:
+        raise Refused(ErrorCode.FENCED_LEADER_EPOCH)
+    return stored._replace(leader_epoch=entry.leader_epoch) if entry.leader_epoch > stored.leader_epoch else stored
+
+
+def write(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+    """Merge the ranges that a leader has sent into the state.
+
+    State that no leader has read fences the writer even if the state epochs are equal: its group was created again.
+    """
+    stored_now = read(stored, entry, now)
+    assert stored is not None
+    assert stored_now is not None
+    if stored.leader_epoch == NO_EPOCH or entry.state_epoch not in (NO_EPOCH, stored.state_epoch):
+        raise Refused(ErrorCode.FENCED_STATE_EPOCH)
+    if len(entry.state_batches) > RANGES_MAX:
+        raise Refused(ErrorCode.INVALID_REQUEST, f"A share partition has at most {RANGES_MAX} state batches.")
+    ranges = states.ranges_in(entry.state_batches)
+    for first, after, state, count in ranges:
+        if not (0 <= first < after and states.AVAILABLE <= state <= states.ARCHIVED and count >= 0):
+            raise Refused(ErrorCode.INVALID_REQUEST, f"The state batch at offset {first} is invalid.")
+    start = max(stored.start, entry.start_offset)
+    kept = states.merged([*stored.ranges, *ranges], start) if ranges or stored.ranges else ()
+    if len(kept) > RANGES_MAX:
+        raise Refused(ErrorCode.INVALID_REQUEST, f"A share partition has at most {RANGES_MAX} state batches.")
+    return stored_now._replace(start=start, ranges=kept)
+
+
+def delete(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+    """Delete the state. It is no error if there is none."""
+    return None
+
+
+def summarize(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+    """Leave the state unchanged: a summary, unlike a read, fences no leader."""
+    return stored
+
+
+class ShareShard:
+    """The share states of one partition of `__share_group_state`. It implements `HostedShard`."""
+
+    __slots__ = ("_is_deleted", "_restating", "_sweeping", "deadline", "room", "serving", "stored", "weight")
+
+    def __init__(self, room: Room, is_deleted: Callable[[TopicId], bool]) -> None:
+        self.room = room
+        """The memory budget of all share coordinators of the node."""
+        self.stored: dict[ShareKey, StoredShare] = {}
+        self.weight = 0
+        """The bytes that this shard has charged to the budget."""
+        self.serving = False
+        self.deadline: Instant | None = None
+        self._is_deleted = is_deleted
+        """Returns whether a topic is known to have been deleted."""
+        self._restating: list[ShareKey] = []
+        """The keys that the current checkpoint has still to write."""
+        self._sweeping: list[ShareKey] = []
+        """The keys that the current search for deleted topics has still to examine."""
+
+    def ask(self, rule: StateRule, key: ShareKey, entry: Any, ticket: Ticket, now: Now, out: ShardOut) -> None:
+        """Apply a rule to one entry of a request, and respond with a `StateResult`."""
+        if not self.serving:
+            out.reply(ticket, StateResult(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
+            return
+        before = self.stored.get(key)
+        try:
+            after = rule(before, entry, now)
+            self._check_room(key, before, after)
+        except Refused as refused:
+            out.reply(ticket, StateResult(refused.code, refused.message), after_commit=True, current=True)
+            return
+        if after is before:
+            out.reply(ticket, StateResult(stored=after), after_commit=True, current=True)
+            return
+
+        if after is not None:
+            number = 0 if before is None else (before.snapshot_epoch + 1) % 2**31
+            after = after._replace(snapshot_epoch=number, written=now.wall)
+        self._put(key, after)
+        self._arm(now)
+        out.append(
+            (states.state_record(key, after),), now.wall, ((ticket, StateResult(stored=after)),), ((key, before),)
+        )
+
+    def _check_room(self, key: ShareKey, before: StoredShare | None, after: StoredShare | None) -> None:
+        grows = after is not None and (before is None or len(after.ranges) > RANGES_FREE)
+        if grows and not self.room.has(_weight(key, after) - _weight(key, before)):
+            raise Refused(ErrorCode.POLICY_VIOLATION, "The share coordinator has no room: raise limits.shares.bytes.")
+
+    def _put(self, key: ShareKey, stored: StoredShare | None) -> None:
+        more = _weight(key, stored) - _weight(key, self.stored.get(key))
+        self.weight += more
+        self.room.take(more)
+        if stored is None:
+            self.stored.pop(key, None)
+        else:
+            self.stored[key] = stored
+
+    def _arm(self, now: Now) -> None:
+        if self.deadline is None and self.stored:
+            self.deadline = now.mono + SWEEP_MS * MS
+
+    def wake(self, budget: Budget, now: Now, out: ShardOut) -> None:
+        """Delete the state of deleted topics.
+
+        A node whose metadata lags cannot mistake a new topic for a deleted one: the topic of any state here was created
+        before this node became the leader of the shard, or was known to it.
+        """
+        self._sweeping = self._sweeping or list(self.stored)
+        while self._sweeping and budget.left > 0:
+            key = self._sweeping.pop()
+            budget.spend(1)
+            if key in self.stored and self._is_deleted(key.topic_id):
+                budget.spend(5)
+                where = {"group": key.group[:255], "topic_id": key.topic_id.hex(), "partition": key.partition}
+                out.note("state of a share group for a deleted topic dropped", start=self.stored[key].start, **where)
+                out.append((states.state_record(key, None),), now.wall, (), ((key, self.stored[key]),))
+                self._put(key, None)
+        if not self._sweeping:
+            self.deadline = None
+            self._arm(now)
+
+    def replayed(self, header: Header, records: list[LogRecord]) -> None:
+        """Apply a batch of the log while the shard loads. Records of unknown kinds are skipped."""
+        for record in records:
+            if not header.is_control and (named := states.read_state_key(bytes(record.key or b""))) is not None:
+                self._put(named[1], states.state_after(self.stored.get(named[1]), named[0], record.value))
+
+    def loaded(self, budget: Budget, now: Now, out: ShardOut) -> bool:
+        """Begin to serve requests (see `HostedShard`)."""
+        self.serving = True
+        self._arm(now)
+        return True
+
+    def committed(self, steps: list[Any], now: Now, out: ShardOut) -> None:
+        """Do nothing: this shard has no steps that follow a commit."""
+
+    def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
+        """Roll back a batch that could not be appended, and fail its requests (see `HostedShard`)."""
+        for key, before in appended.undo:
+            self._put(key, before)
+        for ticket, body in appended.replies:
+            out.reply(ticket, self.failed(body, code))
+
+    def failed(self, body: Any, code: ErrorCode) -> StateResult:
+        """Return the error result that replaces `body` (see `HostedShard`)."""
+        return StateResult(coordinator_error(code))
+
+    def restate(self, first: bool, budget: Budget) -> tuple[list[Record], bool]:
+        """Return the next snapshots of a checkpoint, and whether they are the last (see `HostedShard`)."""
+        if first:
+            self._restating = list(self.stored)
+        records = []
+        while self._restating and budget.left > 0:
+            key = self._restating.pop()
+            budget.spend(1)
+            if key in self.stored:
+                records.append(states.state_record(key, self.stored[key]))
+                budget.spend(len(self.stored[key].ranges) // 5)
+        return records, not self._restating
+
+    def resign(self, now: Now, out: ShardOut) -> list[dict[Any, Any]]:
+        """Stop serving, and return the memory to the budget. No request waits in this shard."""
+        self.room.take(-self.weight)
+        self.serving, self.weight, self.deadline = False, 0, None
+        return [self.stored]
+
+
+def _weight(key: ShareKey, stored: StoredShare | None) -> int:
+    return 0 if stored is None else STATE_BYTES + 2 * len(key.group) + RANGE_BYTES * len(stored.ranges)

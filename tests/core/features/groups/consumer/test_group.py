@@ -1,0 +1,24 @@
+from random import Random
+
+from odradek.core.features.groups.consumer.group import ConsumerGroup
+from odradek.core.features.groups.drafts import take_row
+from tests.support.consumers import ClassicConsumer, Scene
+
+
+def indexes(group):
+    return group.static, group.owners, group.names, group.votes, group.protocols, group.classic_members
+
+
+def test_the_rows_make_the_same_group_in_any_order_and_their_tombstones_an_empty_one():
+    scene = Scene()
+    scene.settle(scene.joined("a", instance_id="i", server_assignor="range"), ClassicConsumer(scene))
+    scene.joined("b")
+    rows, group = list(scene.shard.ledger.rows["g"].items()), ConsumerGroup("g", 1)
+    Random(1).shuffle(rows)
+
+    assert all(take_row(group, key, data) for key, data in rows)
+    assert (indexes(group), group.state) == (indexes(scene.group), scene.group.state)
+
+    for key, _ in rows:
+        take_row(group, key, None)
+    assert (indexes(group), group.members) == (indexes(ConsumerGroup("g", 1)), {})

@@ -1,0 +1,150 @@
+from operator import attrgetter
+from random import Random
+
+import pytest
+
+from odradek.core.errors import ErrorCode
+from odradek.core.features.groups import events
+from odradek.core.features.groups.consumer.group import ConsumerGroup
+from odradek.core.features.groups.drafts import take_row
+from odradek.core.features.groups.shard_context import SESSION, Timer
+from tests.support.consumers import Consumer, Scene
+
+DURABLE = attrgetter("owners", "static", "epoch", "state", "resolved")
+PARTIAL = {"rebalance_timeout_ms": -1, "subscribed_topic_names": None, "topic_partitions": None}
+
+
+def test_the_first_member_gets_all_partitions_with_its_first_response():
+    member = Scene().joined("a")
+
+    assert (member.epoch, member.numbers, member.answer.heartbeat_interval_ms) == (2, [0, 1, 2, 3], 5_000)
+
+
+def test_version_0_gets_its_member_id_from_the_coordinator():
+    member = Consumer(Scene(), "")
+
+    assert (member.ask(version=1), member.ask(version=0)) == (ErrorCode.INVALID_REQUEST, ErrorCode.NONE)
+    assert len(member.answer.member_id) == 36
+
+
+def test_a_heartbeat_that_changes_nothing_writes_nothing_and_gets_an_assignment_only_if_it_is_full():
+    scene = Scene()
+    member, log = scene.joined("a"), scene.lab.node.broker.coordinator.host_of("g").leader.log
+    end = log.end
+
+    assert not member.ask(**PARTIAL) and member.answer.assignment is None
+    assert not member.ask() and member.answer.assignment is not None
+    assert log.end == end
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"group_id": " "},
+        {"instance_id": ""},
+        {"rack_id": " "},
+        {"rebalance_timeout_ms": -1},
+        {"topic_partitions": None},
+        {"subscribed_topic_names": None},
+        {"member_epoch": -2},
+        {"member_epoch": -3},
+    ],
+)
+def test_a_malformed_heartbeat_is_refused_with_a_reason(fields):
+    member = Consumer(scene := Scene(), "a")
+
+    assert member.ask(**fields) == ErrorCode.INVALID_REQUEST
+    assert member.answer.error_message and scene.listed() == []
+
+
+def test_an_unknown_assignor_group_or_member_has_its_own_code():
+    member = Consumer(scene := Scene(), "a")
+    assert member.ask(server_assignor="sticky") == ErrorCode.UNSUPPORTED_ASSIGNOR
+    assert member.ask(member_epoch=5) == member.leave() == ErrorCode.GROUP_ID_NOT_FOUND
+
+    scene.joined("b")
+
+    assert member.ask(member_epoch=5) == member.leave() == ErrorCode.UNKNOWN_MEMBER_ID
+
+
+def test_the_previous_epoch_is_accepted_only_from_a_member_that_owns_nothing_else():
+    scene = Scene()
+    member = scene.joined("a")
+    everything = member.request().topic_partitions
+    scene.joined("b")
+    member.beat()
+    assert not member.ask() and member.answer.member_epoch == 3
+
+    assert member.ask(topic_partitions=everything) == member.ask(**PARTIAL) == ErrorCode.FENCED_MEMBER_EPOCH
+    assert member.ask(member_epoch=4) == ErrorCode.FENCED_MEMBER_EPOCH
+    assert not member.beat(rebalance_timeout_ms=-1) and (member.epoch, len(member.numbers)) == (3, 2)
+    assert events.FENCED in scene.told()
+
+
+def test_a_fenced_member_joins_again_with_its_id():
+    """KAFKA-19233."""
+    scene = Scene()
+    scene.joined("a")
+
+    assert scene.joined("a").numbers == [0, 1, 2, 3]
+
+
+def test_a_member_that_waits_for_partitions_is_asked_to_return_sooner():
+    scene = Scene()
+    first, second = scene.joined("a"), scene.joined("b")
+    assert second.answer.heartbeat_interval_ms == 500
+
+    scene.settle(first, second)
+
+    assert second.answer.heartbeat_interval_ms == 5_000
+
+
+def test_a_static_member_that_pauses_leaves_its_partitions_to_its_successor_without_a_new_epoch():
+    scene = Scene()
+    old, other = scene.joined("a", instance_id="i"), scene.joined("b")
+    scene.settle(old, other)
+    numbers = old.numbers
+    assert Consumer(scene, "c", instance_id="i").ask() == ErrorCode.UNRELEASED_INSTANCE_ID
+
+    assert not old.leave(-2) and old.answer.member_epoch == -2
+    scene.restart()
+    new = scene.joined("c", instance_id="i")
+
+    assert (new.numbers, new.epoch, scene.group.epoch) == (numbers, old.epoch, old.epoch)
+    assert old.ask() == ErrorCode.FENCED_INSTANCE_ID
+
+
+def test_a_static_member_may_repeat_its_join():
+    scene = Scene()
+    scene.joined("a", instance_id="i")
+
+    assert scene.joined("a", instance_id="i").numbers == [0, 1, 2, 3]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_any_heartbeat_is_answered_and_leaves_the_group_as_its_rows_say(seed):
+    rng, scene = Random(seed), Scene(group_consumer_assignment_interval_ms=500 * (seed % 2))
+    everything = scene.joined("a").request().topic_partitions
+    choices = {
+        "member_id": "abcd",
+        "instance_id": (None, None, "i", "j"),
+        "rebalance_timeout_ms": (-1, -7, 0, 3_000, 2**31 - 1),
+        "subscribed_topic_names": (None, (), ("t",), ("t", "t", "")),
+        "subscribed_topic_regex": (None, None, "", "t", ".*", "("),
+        "topic_partitions": (None, (), (), everything),
+    }
+    for _ in range(600):
+        fields = {name: rng.choice(values) for name, values in choices.items()}
+        known = scene.group.members.get(fields["member_id"])
+        epoch = rng.choice((0, 0, -1, -2, 1, *[known.epoch if known else 0] * 4))
+        Consumer(scene, "").ask(member_epoch=epoch, **fields)
+        scene.lab.sleep(rng.choice((0, 2, 900)))
+
+        group, again = scene.group, ConsumerGroup("g", 1)
+        for key, data in scene.shard.ledger.rows["g"].items():
+            take_row(again, key, data)
+        held = [place for one in group.members.values() for place in (*one.assigned, *one.revoking)]
+        assert sorted(held) == sorted(group.owners)
+        assert DURABLE(group) == DURABLE(again)
+        assert all(Timer(SESSION, "g", member_id) in scene.shard.timers for member_id in group.members)
+        assert group.resolved.keys() <= group.regexes.keys()

@@ -1,0 +1,92 @@
+from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.streams.topology import StatusCode
+from odradek.core.figures.cluster import TABLES
+from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue, StreamsGroupHeartbeatRequestTaskOffset
+from tests.support.readings import readings
+from tests.support.secured import SETTINGS, as_user, grant
+from tests.support.streams import StreamsScene, StreamThread
+
+
+def test_a_member_needs_its_group_every_topic_and_the_right_to_create_internal_ones():
+    scene = StreamsScene(**SETTINGS)
+    member, root = StreamThread(scene, "a"), scene.client
+    scene.client = as_user(scene.lab.connect())
+    assert member.beat() == ErrorCode.GROUP_AUTHORIZATION_FAILED
+    grant(root, "READ GROUP g")
+    grant(root, "DESCRIBE TOPIC t")
+    assert member.beat() == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+
+    grant(root, "DESCRIBE TOPIC log")
+    scene.settle(member)
+    assert "Unauthorized to CREATE on topics log" in member.statuses[StatusCode.MISSING_INTERNAL_TOPICS]
+    assert scene.partitions("log") == 0
+
+    grant(root, "CREATE TOPIC log")
+    scene.settle(member)
+    assert member.active == [0, 1, 2, 3]
+
+
+def test_a_topology_is_shown_only_to_a_client_that_may_describe_all_its_topics():
+    scene = StreamsScene(**SETTINGS)
+    scene.settled("a")
+    grant(scene.client, "DESCRIBE GROUP g")
+    grant(scene.client, "DESCRIBE TOPIC t")
+
+    scene.client = as_user(scene.lab.connect())
+
+    assert (scene.described().error_code, scene.described().topology) == (ErrorCode.TOPIC_AUTHORIZATION_FAILED, None)
+
+
+def test_the_metrics_count_streams_groups_by_state():
+    scene = StreamsScene()
+    scene.joined("a")
+
+    found = readings(scene.lab, TABLES)
+
+    assert found["kafka_server_group_coordinator_metrics_group_count{protocol=streams}"] == 1
+    assert found["kafka_server_group_coordinator_metrics_streams_group_count{state=not_ready}"] == 1
+    assert found["kafka_server_group_coordinator_metrics_streams_group_rebalance_count"] == 1
+    assert found["kafka_server_group_coordinator_metrics_consumer_group_rebalance_count"] == 0
+
+
+def test_a_member_without_the_right_to_create_does_not_delay_one_that_has_it():
+    scene = StreamsScene(**SETTINGS)
+    root = scene.client
+    grant(root, "READ GROUP g", "DESCRIBE TOPIC t", "DESCRIBE TOPIC log")
+    scene.client = as_user(scene.lab.connect())
+    assert "Unauthorized" in scene.joined("a").statuses[StatusCode.MISSING_INTERNAL_TOPICS]
+
+    scene.client = root
+    allowed = scene.joined("b")
+
+    assert "Unauthorized" not in allowed.statuses[StatusCode.MISSING_INTERNAL_TOPICS]
+    assert scene.partitions("log") == 4
+
+
+def test_after_a_cold_start_each_task_goes_to_the_process_that_reports_its_state():
+    scene = StreamsScene(8, group_streams_initial_rebalance_delay_ms=3_000)
+    scene.create("log", 8)
+    on_disk = {"a": [0, 1, 6, 7], "b": [2, 3, 4, 5]}
+    members = []
+    for name, tasks in on_disk.items():
+        offsets = [StreamsGroupHeartbeatRequestTaskOffset(subtopology_id="0", partition=task) for task in tasks]
+        members.append(scene.joined(name, task_offsets=tuple(offsets)))
+
+    scene.lab.sleep(3_000)
+    scene.settle(*members)
+
+    assert {member.id: member.active for member in members} == on_disk
+
+
+def test_only_version_1_reports_missing_client_tags_and_the_acceptable_lag():
+    scene = StreamsScene(group_streams_rack_aware_assignment_tags="zone", group_streams_acceptable_recovery_lag=7)
+    (member,) = scene.settled("a")
+    assert (list(member.statuses), member.answer.acceptable_recovery_lag) == ([StatusCode.MISSING_CLIENT_TAGS], 7)
+
+    member.version = 0
+    member.beat()
+    assert (member.statuses, member.answer.acceptable_recovery_lag) == ({}, -1)
+
+    member.version = 1
+    member.beat(client_tags=(StreamsGroupHeartbeatRequestKeyValue(key="zone", value="a"),))
+    assert member.statuses == {}

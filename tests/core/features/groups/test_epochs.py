@@ -1,0 +1,20 @@
+"""The tests of `consumers` and `streams` cover these rules through requests."""
+
+from types import SimpleNamespace
+
+from odradek.core.errors import ErrorCode
+from odradek.core.features.groups import epochs
+
+
+def test_a_row_is_copied_only_if_a_heartbeat_changes_it():
+    row = SimpleNamespace(rack_id="a", client_id="c")
+
+    changed = epochs.updated(row, {"rack_id": "b", "client_id": None})
+
+    assert epochs.updated(row, {"rack_id": None, "client_id": "c"}) is row
+    assert (row.rack_id, changed.rack_id, changed.client_id) == ("a", "b", "c")
+
+
+def test_a_member_of_a_group_that_changed_its_type_is_told_to_join_again():
+    assert epochs.no_group("streams", "g", exists=True, member_epoch=3).code == ErrorCode.UNKNOWN_MEMBER_ID
+    assert epochs.no_group("streams", "g", exists=True).code == ErrorCode.GROUP_ID_NOT_FOUND

@@ -1,0 +1,68 @@
+"""The offsets of a deleted topic go in slices, and are never shown meanwhile."""
+
+from typing import Any
+
+from odradek.core.coordinator.out import Budget
+from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.offset_deletion import DeletedTopics
+from odradek.core.limits import Limits
+from odradek.core.wire.groups import DeletableGroupResult
+from tests.support.lab import Lab
+from tests.support.ledgers import ledger_with
+from tests.support.talk import booted, commit, committed, create, deletion, find
+
+WIDE = {("t", index): 1 for index in range(30)}
+
+
+def test_only_groups_with_offsets_of_the_topic_cost_work() -> None:
+    deleted = DeletedTopics(ledger_with({(f"g{n}", "other", 0): 1 for n in range(500)} | {("g7", "t", 3): 1}))
+    deleted.add("t")
+    assert [change.name for change in deleted.take(Budget(5))] == [("g7", "t", 3)]
+    assert not deleted.groups
+
+
+def test_a_step_deletes_a_slice_and_the_rest_is_hidden(make_lab: Any) -> None:
+    lab = make_lab(Limits(shard_work_per_step=10))
+    lab.commit(WIDE | {("u", 0): 2})
+    lab.shard.topic_deleted("t", lab.now)
+    lab.wake()
+    assert len(lab.shard.ledger.offsets["g"]) > 20
+    assert lab.offsets() == {("u", 0): 2}
+    lab.wait(10)
+    assert list(lab.shard.ledger.offsets["g"]) == [("u", 0)]
+
+
+def test_a_commit_for_a_new_topic_of_that_name_stays(make_lab: Any) -> None:
+    lab = make_lab(Limits(shard_work_per_step=10))
+    lab.commit(WIDE)
+    lab.shard.topic_deleted("t", lab.now)
+    lab.wake()
+    lab.commit({("t", 0): 9})
+    lab.wait(10)
+    lab.fail_over()
+    assert lab.offsets() == {("t", 0): 9}
+
+
+def test_the_next_coordinator_deletes_what_the_last_one_left() -> None:
+    config = {"offsets.topic.num.partitions": "1"}
+    lab, client = booted(config=config, limits=Limits(shard_work_per_step=5))
+    create(client, "t", 20)
+    find(client, "g")
+    for index in range(20):
+        commit(client, "g", "t", 5, index)
+    client.ask(deletion("t"))
+    assert lab.node.broker.coordinator.hosts[0].shard.ledger.offsets
+    client = Lab(files=lab.files, config=config).boot().connect()
+    create(client, "t", 20)
+    assert committed(client, "g", "t").committed_offset == -1
+
+
+def test_a_large_group_is_deleted_in_slices_and_cannot_change_meanwhile(make_lab: Any) -> None:
+    lab = make_lab(Limits(shard_work_per_step=10))
+    lab.commit(WIDE)
+    ticket = lab.ticket()
+    lab.step(lab.shard.delete_group, "g", ticket)
+    assert (len(lab.shard.ledger.offsets["g"]), ticket in lab.answers) == (20, False)
+    assert lab.answers[lab.join()].error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    lab.wait(10)
+    assert (lab.answers[ticket], lab.listing(), lab.snapshot()) == (DeletableGroupResult(group_id="g"), [], [])

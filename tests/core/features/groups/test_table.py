@@ -1,0 +1,18 @@
+from odradek.core.coordinator.out import ShardOut
+from odradek.core.errors import ErrorCode
+from odradek.core.features.groups import events
+from odradek.core.features.groups.classic import rules as classic
+
+
+def test_a_group_that_replaces_another_continues_its_history_and_nothing_else(lab):
+    lab.stable()
+    parked, timers = lab.join(), len(lab.shard.timers)
+    t = lab.shard.turn(lab.now, ShardOut())
+
+    lab.shard.table.enter(t, new := classic.blank(t, "g"))
+    lab.take(t.out)
+
+    assert lab.answers[parked].error_code == ErrorCode.REBALANCE_IN_PROGRESS
+    assert (timers, len(lab.shard.timers)) == (4, 1)
+    assert [one.text for one in new.history][:: len(new.history.events) - 1] == [events.JOINED, events.CONVERTED]
+    assert lab.shard.room.used == new.weight + lab.shard.ledger.weights["g"]
