@@ -51,10 +51,10 @@ if TYPE_CHECKING:
     from odradek.core.coordinator.hosts import ShardHosts
     from odradek.core.coordinator.txns.hosting import Transactions
     from odradek.core.features.groups.service import GroupCoordinator
+    from odradek.core.features.share_partitions.service import Shares
     from odradek.core.metadata.metadata_log import MetadataLog
     from odradek.core.mirrored.replicas import MirroredReplicas
     from odradek.core.quorum.identity import Identity
-    from odradek.core.shares.hosting import Shares
     from odradek.core.tiering.tiering import Tiering
 
 RETURN_WORK = 10
@@ -278,7 +278,7 @@ class Broker:
     @cached_property
     def shares(self) -> Shares:
         """The share groups' machines. Like `transactions`, they are imported at their first use."""
-        from odradek.core.shares.hosting import Shares  # noqa: PLC0415
+        from odradek.core.features.share_partitions.service import Shares  # noqa: PLC0415
 
         shares = Shares(self)
         self.coordinators[SHARE_STATE_TOPIC] = shares.shards

@@ -73,15 +73,18 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
         "tests/core/features/groups/share/test_handlers.py",
     ),
     **dict.fromkeys(
-        [f"core/shares/{name}.py" for name in ("hosting", "partition", "peers", "persister", "settings", "starts")],
-        "tests/core/requests/test_share_fetch.py",
+        [
+            f"core/features/share_partitions/{name}.py"
+            for name in ("service", "partition", "peers", "persister", "settings", "start_offsets")
+        ],
+        "tests/core/features/share_partitions/test_fetch_handlers.py",
     ),
     "core/cluster/new_topics.py": "tests/core/requests/test_metadata.py",
     "core/config/shares.py": "tests/core/features/groups/share/test_handlers.py",
     "core/features/share_partitions/coordinator_shard.py": (
         "tests/core/features/share_partitions/test_state_handlers.py"
     ),
-    "core/figures/shares.py": "tests/core/figures/test_survey.py",
+    "core/features/share_partitions/metrics.py": "tests/core/figures/test_survey.py",
     "core/config/broker.py": "tests/core/test_configs.py",
     "core/config/client_metrics.py": "tests/core/quorum/test_subscriptions.py",
     "core/connections/readings.py": "tests/core/connections/test_telemetry.py",

@@ -1,17 +1,7 @@
 """This module lists every table of metrics that a node has."""
 
-from odradek.core.figures import (
-    bucket,
-    clients,
-    cluster,
-    compaction,
-    mirrors,
-    own,
-    pushed,
-    replicas,
-    shares,
-    transactions,
-)
+from odradek.core.features.share_partitions import metrics as shares
+from odradek.core.figures import bucket, clients, cluster, compaction, mirrors, own, pushed, replicas, transactions
 
 TABLES = (
     *cluster.TABLES,

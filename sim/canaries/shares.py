@@ -12,8 +12,8 @@ from odradek.sim.history import shares as rules
 from odradek.sim.plans.plan import Plan
 from odradek.sim.workloads.shares import KIND, OPENER
 
-FLIGHT: Final = "odradek.core.shares.flight"
-PARTITION: Final = "odradek.core.shares.partition"
+FLIGHT: Final = "odradek.core.features.share_partitions.in_flight"
+PARTITION: Final = "odradek.core.features.share_partitions.partition"
 
 
 def busy(plan: Plan) -> Plan:

@@ -40,31 +40,31 @@ _STATE_LEVEL: Final = _LEVEL._replace(code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
 
 def _share_fetch() -> Handler:
-    from odradek.core.requests.share_fetch import serve
+    from odradek.core.features.share_partitions.fetch_handlers import serve
 
     return serve
 
 
 def _describe_offsets() -> Handler:
-    from odradek.core.requests.share_offsets import describe
+    from odradek.core.features.share_partitions.offset_handlers import describe
 
     return describe
 
 
 def _alter_offsets() -> Handler:
-    from odradek.core.requests.share_offsets import alter
+    from odradek.core.features.share_partitions.offset_handlers import alter
 
     return alter
 
 
 def _delete_offsets() -> Handler:
-    from odradek.core.requests.share_offsets import delete
+    from odradek.core.features.share_partitions.offset_handlers import delete
 
     return delete
 
 
 def _share_state() -> Handler:
-    from odradek.core.requests.share_state import serve
+    from odradek.core.features.share_partitions.state_handlers import serve
 
     return serve
 

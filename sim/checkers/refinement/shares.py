@@ -19,12 +19,12 @@ from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
+from odradek.core.features.share_partitions.in_flight import Flight
+from odradek.core.features.share_partitions.partition import SharePartition
+from odradek.core.features.share_partitions.service import Shares, StateWritten
 from odradek.core.features.share_partitions.states import ACQUIRED, AVAILABLE, StateRange, ranges_in
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.replica.leader import Leader
-from odradek.core.shares.flight import Flight
-from odradek.core.shares.hosting import Shares, StateWritten
-from odradek.core.shares.partition import SharePartition
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.sim.world import World

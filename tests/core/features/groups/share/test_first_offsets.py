@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.features.groups.share.provision import STATE_LOST
-from odradek.core.shares.partition import DELETED_RECORDS_SKIPPED
+from odradek.core.features.share_partitions.partition import DELETED_RECORDS_SKIPPED
 from odradek.core.wire import share_offsets, share_state
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic

@@ -9,7 +9,7 @@ from odradek.core.types import Now, Offset, WallMs
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic
 
 if TYPE_CHECKING:
-    from odradek.core.shares.partition import SharePartition
+    from odradek.core.features.share_partitions.partition import SharePartition
 
 LATEST: Final = -1
 

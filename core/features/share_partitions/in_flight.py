@@ -15,6 +15,7 @@ from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.share_partitions.settings import ShareSettings
 from odradek.core.features.share_partitions.states import (
     ACKNOWLEDGED,
     ACQUIRED,
@@ -24,7 +25,6 @@ from odradek.core.features.share_partitions.states import (
     FINISHED,
     StateRange,
 )
-from odradek.core.shares.settings import ShareSettings
 from odradek.core.types import Instant, Offset
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)

@@ -1,4 +1,5 @@
-"""This module serves ShareFetch and ShareAcknowledge (KIP-932). `core/shares/README.md` gives an overview.
+"""This module serves ShareFetch and ShareAcknowledge (KIP-932). `core/features/share_partitions/README.md` gives an
+overview.
 
 A request goes through these steps; ShareAcknowledge leaves out the third:
 
@@ -27,13 +28,13 @@ from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.groups.epochs import STRING_BYTES_MAX
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.heartbeats import MEMBER_ID_CHARS_MAX
+from odradek.core.features.share_partitions.in_flight import GAP, REJECT, RENEW
+from odradek.core.features.share_partitions.partition import SharePartition, ShareWish
+from odradek.core.features.share_partitions.sessions import CLOSING, OPENING, ShareSession
 from odradek.core.log.log import Slice
 from odradek.core.machine import Out
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.shares.flight import GAP, REJECT, RENEW
-from odradek.core.shares.partition import SharePartition, ShareWish
-from odradek.core.shares.sessions import CLOSING, OPENING, ShareSession
 from odradek.core.types import MS, Instant, Now, Offset, TopicId
 from odradek.core.wire import share as wire
 from odradek.core.wire.schema import maker

@@ -5,12 +5,12 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
+from odradek.core.features.share_partitions import fetch_handlers
+from odradek.core.features.share_partitions.fetch_handlers import ShareCall
+from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.limits import Limits
 from odradek.core.node import Node
 from odradek.core.quorum.image import GROUP_RESOURCE
-from odradek.core.requests import share_fetch
-from odradek.core.requests.share_fetch import ShareCall
-from odradek.core.shares.partition import SharePartition
 from odradek.core.wire.share import ForgottenTopic, ShareGroupHeartbeatRequest
 from tests.support.lab import Client, Lab
 from tests.support.secured import as_user, limit
@@ -336,7 +336,7 @@ def served(member: Sharer, request=None) -> list[int]:
 @pytest.mark.interpreted
 @pytest.mark.parametrize("method", ["pick", "acknowledge", "release"])
 def test_a_session_of_many_partitions_is_served_in_many_steps(method, monkeypatch):
-    monkeypatch.setattr(share_fetch, "PAGE_MAX", 10)
+    monkeypatch.setattr(fetch_handlers, "PAGE_MAX", 10)
     lab, client, a = wide(120, work_per_turn=200)
     calls, step, act = [0], Node.step, getattr(SharePartition, method)
     for index in range(120):
@@ -362,7 +362,7 @@ def test_a_session_of_many_partitions_is_served_in_many_steps(method, monkeypatc
 
 
 def test_a_fetch_that_waits_gets_a_record_of_its_last_page(monkeypatch):
-    monkeypatch.setattr(share_fetch, "PAGE_MAX", 10)
+    monkeypatch.setattr(fetch_handlers, "PAGE_MAX", 10)
     _, client, a = wide(35)
     a.client.send(a.fetching(max_wait_ms=500, min_bytes=10_000), 2)
     assert not a.client.answers()

@@ -10,8 +10,8 @@ from odradek.core.figures.figure import Figure, Kind, Source, Table
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 
 if TYPE_CHECKING:
-    from odradek.core.shares.hosting import Shares
-    from odradek.core.shares.partition import SharePartition
+    from odradek.core.features.share_partitions.partition import SharePartition
+    from odradek.core.features.share_partitions.service import Shares
 
 _PREFIX: Final = "odradek_share"
 

@@ -19,21 +19,20 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 from odradek.core.config.shares import duration_ms
 from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.share_partitions import states
+from odradek.core.features.share_partitions import reading, states
+from odradek.core.features.share_partitions.in_flight import RENEW, Flight, FlightPick
+from odradek.core.features.share_partitions.start_offsets import StartLookup
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE, ShareKey, StateRange
 from odradek.core.log.log import Unchecked
 from odradek.core.machine import Out
 from odradek.core.quorum import level
 from odradek.core.replica.leader import Leader
-from odradek.core.shares import reading
-from odradek.core.shares.flight import RENEW, Flight, FlightPick
-from odradek.core.shares.starts import StartLookup
 from odradek.core.types import MS, NO_OFFSET, Instant, Now, Offset, TopicPartition
 from odradek.core.wire import share_state as wire
 
 if TYPE_CHECKING:
-    from odradek.core.shares.dead_letters import DeadLetters
-    from odradek.core.shares.hosting import Shares
+    from odradek.core.features.share_partitions.dead_letters import DeadLetters
+    from odradek.core.features.share_partitions.service import Shares
 
 RETRY_MS: Final = 200
 """The pause after a failed state request, or a failed lookup of the start offset."""

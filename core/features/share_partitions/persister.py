@@ -27,7 +27,7 @@ from odradek.core.wire import share_state as wire
 from odradek.core.work import Chore
 
 if TYPE_CHECKING:
-    from odradek.core.shares.peers import SharePeers
+    from odradek.core.features.share_partitions.peers import SharePeers
 
 PATIENCE_MS: Final = 5_000
 """How long an entry is retried after retriable errors."""

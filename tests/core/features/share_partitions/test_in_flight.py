@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from odradek.core.features.share_partitions.in_flight import ACCEPT, RELEASE, RENEW, Flight
+from odradek.core.features.share_partitions.settings import ShareSettings
 from odradek.core.features.share_partitions.states import ACKNOWLEDGED, ACQUIRED, ARCHIVED, AVAILABLE, FINISHED, merged
-from odradek.core.shares.flight import ACCEPT, RELEASE, RENEW, Flight
-from odradek.core.shares.settings import ShareSettings
 
 SETTINGS = ShareSettings(delivery_limit=4)
 END = 120

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.consumer.schema import Place
+from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.machine import Out
-from odradek.core.shares.partition import SharePartition
 from odradek.core.types import ConnId, Now
 from odradek.core.work import Sweep, Task
 
 if TYPE_CHECKING:
-    from odradek.core.shares.hosting import Shares
+    from odradek.core.features.share_partitions.service import Shares
 
 OPENING, CLOSING = 0, -1
 """The session epochs with which a request opens and closes a session."""

@@ -18,17 +18,17 @@ from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.groups.memory_budget import Room
 from odradek.core.features.share_partitions.coordinator_shard import CHECKPOINT_KEY, ShareShard
+from odradek.core.features.share_partitions.dead_letters import DeadLetters
+from odradek.core.features.share_partitions.partition import SharePartition
+from odradek.core.features.share_partitions.peers import SharePeers
+from odradek.core.features.share_partitions.persister import SharePersister
+from odradek.core.features.share_partitions.sessions import ShareSessions
+from odradek.core.features.share_partitions.settings import ShareSettings, settings_of
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.quorum.features import SHARE_VERSION
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.replica.leader import Leader
-from odradek.core.shares.dead_letters import DeadLetters
-from odradek.core.shares.partition import SharePartition
-from odradek.core.shares.peers import SharePeers
-from odradek.core.shares.persister import SharePersister
-from odradek.core.shares.sessions import ShareSessions
-from odradek.core.shares.settings import ShareSettings, settings_of
 from odradek.core.types import Offset, TopicId
 
 if TYPE_CHECKING:

@@ -15,6 +15,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.share_partitions.in_flight import REJECTED
+from odradek.core.features.share_partitions.reading import ShareReading
 from odradek.core.features.share_partitions.states import ARCHIVING, StateRange
 from odradek.core.log.log import Unchecked
 from odradek.core.machine import Out
@@ -22,14 +24,12 @@ from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.batch import HEADER_BYTES, scan
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values
-from odradek.core.shares.flight import REJECTED
-from odradek.core.shares.reading import ShareReading
 from odradek.core.types import MS, Now, Offset
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 from odradek.core.work import Computation, Sliced
 
 if TYPE_CHECKING:
-    from odradek.core.shares.partition import SharePartition
+    from odradek.core.features.share_partitions.partition import SharePartition
 
 ENABLE: Final = "errors.deadletterqueue.group.enable"
 

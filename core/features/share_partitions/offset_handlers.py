@@ -15,9 +15,9 @@ from odradek.core.features.groups.handlers import GatheredCall, GatheredPart, Sh
 from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.provision import Provision
+from odradek.core.features.share_partitions.start_offsets import LATEST
 from odradek.core.machine import Out
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.shares.starts import LATEST
 from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, NodeId, Now, TopicId
 from odradek.core.wire import share_offsets as wire
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic

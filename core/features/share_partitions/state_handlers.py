@@ -21,9 +21,9 @@ from odradek.core.features.groups.handlers import GatheredCall
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.share_partitions import coordinator_shard, states
 from odradek.core.features.share_partitions.coordinator_shard import StateResult, StateRule
+from odradek.core.features.share_partitions.service import StateWritten
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.machine import Out
-from odradek.core.shares.hosting import StateWritten
 from odradek.core.types import Now
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.registry import APIS

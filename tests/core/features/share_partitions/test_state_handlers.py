@@ -3,8 +3,8 @@
 import attrs
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.share_partitions.persister import _REQUESTS
 from odradek.core.limits import Limits
-from odradek.core.shares.persister import _REQUESTS
 from odradek.core.wire import share_state as wire
 from tests.support.lab import Lab
 from tests.support.sharing import SMALL, queue
