@@ -49,9 +49,9 @@ if TYPE_CHECKING:
     from odradek.core.connections.telemetry import Telemetry
     from odradek.core.coordinator.host import ShardHost
     from odradek.core.coordinator.hosts import ShardHosts
-    from odradek.core.coordinator.txns.hosting import Transactions
     from odradek.core.features.groups.service import GroupCoordinator
     from odradek.core.features.share_partitions.service import Shares
+    from odradek.core.features.transactions.service import Transactions
     from odradek.core.metadata.metadata_log import MetadataLog
     from odradek.core.mirrored.replicas import MirroredReplicas
     from odradek.core.quorum.identity import Identity
@@ -262,7 +262,7 @@ class Broker:
     def transactions(self) -> Transactions:
         """The transaction coordinator. It is imported at its first use, so a node without transactions starts
         faster."""
-        from odradek.core.coordinator.txns.hosting import Transactions  # noqa: PLC0415
+        from odradek.core.features.transactions.service import Transactions  # noqa: PLC0415
 
         transactions = Transactions(self)
         self.coordinators[TRANSACTIONS_TOPIC] = transactions.shards

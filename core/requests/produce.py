@@ -87,7 +87,7 @@ class TxnGuard(Protocol):
 
 
 def _serve_transactional(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    from odradek.core.requests import txn_produce  # noqa: PLC0415 - a node without transactions starts faster
+    from odradek.core.features.transactions import produce as txn_produce  # noqa: PLC0415 - a node without transactions starts faster
 
     txn_produce.serve(broker, call, now, out)
 

@@ -52,7 +52,7 @@ def init_producer_id(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """
     body: InitProducerIdRequest = call.body
     if body.transactional_id is not None:
-        from odradek.core.requests import txns  # noqa: PLC0415 - a node without transactions starts faster
+        from odradek.core.features.transactions import handlers as txns  # noqa: PLC0415 - a node without transactions starts faster
 
         txns.init(broker, call, now, out)
         return

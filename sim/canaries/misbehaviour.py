@@ -102,7 +102,7 @@ MISBEHAVIOUR_CANARIES: Final = (
             f"{OWN_GENERATION}\n\ndef commit(", "\n\ndef commit("),
     _zombie("G1-epoch", "a heartbeat with any earlier epoch counts", "MemberEpochFence", "features.groups.epochs",
             "sent == member.previous_epoch < member.epoch", "sent < member.epoch"),
-    _zombie("T7-known", "a coordinator takes an earlier epoch", "EpochFence", "coordinator.txns.rules",
+    _zombie("T7-known", "a coordinator takes an earlier epoch", "EpochFence", "features.transactions.rules",
             "request.epoch != entry.epoch or request.epoch >", "request.epoch > entry.epoch or request.epoch >"),
     _zombie("T10-none", "a transaction commits for a member without a generation", "FencedByGeneration", COMMITS,
             "named = request.member_id or ", "named = "),

@@ -10,15 +10,15 @@ from typing import Any, Final
 
 import attrs
 
+from odradek.core.connections.newest import NewestConnections
 from odradek.core.coordinator.host import ShardHost
-from odradek.core.coordinator.txns import markers, rules, sending
-from odradek.core.coordinator.txns.admission import Admissions
-from odradek.core.coordinator.txns.newest import NewestConnections
-from odradek.core.coordinator.txns.schema import PREPARED, TxnState
-from odradek.core.coordinator.txns.shard import TxnShard
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import commits
 from odradek.core.features.groups.shard import Shard
+from odradek.core.features.transactions import marker_sender, markers, rules
+from odradek.core.features.transactions.admission import Admissions
+from odradek.core.features.transactions.schema import PREPARED, TxnState
+from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.log import checked, producers
 from odradek.core.log.log import Log
 from odradek.core.log.producer_txns import PartitionTxns
@@ -54,7 +54,7 @@ def _repeated_marker_refused() -> list[Patch]:
             raise Refused(ErrorCode.INVALID_PRODUCER_EPOCH)
         producers.check_marker(marker, producer)
 
-    return [Patch(markers, "check_marker", check_marker), Patch(sending, "DONE", (ErrorCode.NONE,))]
+    return [Patch(markers, "check_marker", check_marker), Patch(marker_sender, "DONE", (ErrorCode.NONE,))]
 
 
 def _refused_state_kept() -> list[Patch]:

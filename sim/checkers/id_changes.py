@@ -5,7 +5,7 @@ It only reads. Entries are immutable, so a shallow copy of the tables shows ever
 
 from typing import Any
 
-from odradek.core.coordinator.txns.ids import TxnIds
+from odradek.core.features.transactions.ids import TxnIds
 
 
 class IdChanges:

@@ -10,9 +10,9 @@ from typing import Any
 
 from odradek.core.coordinator.checkpoint import HEADER_NAME, checkpoint_in
 from odradek.core.coordinator.host import ShardHost
-from odradek.core.coordinator.txns.schema import entry_record
 from odradek.core.features.groups.ledger import GroupLedger
 from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.transactions.schema import entry_record
 from odradek.core.log.log import Log
 from odradek.core.metadata import snapshots
 from odradek.core.node import Node

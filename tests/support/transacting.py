@@ -7,7 +7,7 @@ from collections import Counter
 from typing import Any
 
 from odradek.core import effects as ef
-from odradek.core.coordinator.txns.shard import TxnShard
+from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.records.batch import scan
 from odradek.core.records.build import records
 from odradek.core.wire import transactions as wire

@@ -128,7 +128,7 @@ def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
     if not offerings:
         _fetch(broker, call, now, out)
         return
-    from odradek.core.requests.marker_waits import MarkerWait  # noqa: PLC0415 - only transactions need it
+    from odradek.core.features.transactions.marker_waits import MarkerWait  # noqa: PLC0415 - only transactions need it
 
     MarkerWait(broker, call, _fetch, offerings=offerings).begin(now, out)
 

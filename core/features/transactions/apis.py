@@ -53,43 +53,43 @@ cluster that lacks the level never gets this far: FindCoordinator and InitProduc
 
 
 def _add_partitions_to_txn() -> Handler:
-    from odradek.core.requests.txns import add_partitions
+    from odradek.core.features.transactions.handlers import add_partitions
 
     return add_partitions
 
 
 def _add_offsets_to_txn() -> Handler:
-    from odradek.core.requests.txns import add_offsets
+    from odradek.core.features.transactions.handlers import add_offsets
 
     return add_offsets
 
 
 def _txn_offset_commit() -> Handler:
-    from odradek.core.requests.txn_commits import commit
+    from odradek.core.features.transactions.offset_handlers import commit
 
     return commit
 
 
 def _end_txn() -> Handler:
-    from odradek.core.requests.txns import end
+    from odradek.core.features.transactions.handlers import end
 
     return end
 
 
 def _write_txn_markers() -> Handler:
-    from odradek.core.requests.txn_markers import write
+    from odradek.core.features.transactions.marker_handlers import write
 
     return write
 
 
 def _describe_transactions() -> Handler:
-    from odradek.core.requests.txn_views import describe
+    from odradek.core.features.transactions.describe_handlers import describe
 
     return describe
 
 
 def _list_transactions() -> Handler:
-    from odradek.core.requests.txn_views import list_all
+    from odradek.core.features.transactions.describe_handlers import list_all
 
     return list_all
 

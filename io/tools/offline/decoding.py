@@ -12,11 +12,11 @@ from typing import Any
 
 from odradek.core.config.broker import BROKER
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.coordinator.txns import schema as txns
 from odradek.core.errors import Refused
 from odradek.core.features.groups import schema as groups
 from odradek.core.features.groups import state_records
 from odradek.core.features.share_partitions import states as shares
+from odradek.core.features.transactions import schema as txns
 from odradek.core.log.producer_txns import read_marker
 from odradek.core.quorum import records as metadata
 from odradek.core.quorum.identity import id_text

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from odradek import specs
-from odradek.core.coordinator.txns.schema import PREPARED, STATE_NAMES, TxnEntry, TxnState, read_entry, read_key
+from odradek.core.features.transactions.schema import PREPARED, STATE_NAMES, TxnEntry, TxnState, read_entry, read_key
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.txn_logs import Link
 from odradek.sim.checkers.refinement.walk import Walk

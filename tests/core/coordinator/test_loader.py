@@ -4,9 +4,9 @@ from collections import Counter
 
 import pytest
 
-from odradek.core.coordinator.txns.shard import TxnShard
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.shard import Shard
+from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.limits import Limits
 from odradek.core.wire.commits import OffsetCommitRequestPartition
 from tests.support.lab import Client, Lab

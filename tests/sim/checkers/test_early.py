@@ -20,7 +20,7 @@ from odradek.sim.world import Violation, World
 
 pytestmark = pytest.mark.interpreted
 
-SHARD = "core.coordinator.txns.shard"
+SHARD = "core.features.transactions.shard"
 HASTY = {
     "DeletedForAReason": (1, "core.log.retention", "excess >= segment.size or", "excess > 0 or"),
     "AbortedInTime": (1, SHARD, "left_ms = min(entry.timeout_ms,", "left_ms = min(entry.timeout_ms // 20,"),

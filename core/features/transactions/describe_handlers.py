@@ -11,14 +11,14 @@ from odradek.core.broker import Broker
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.host import ShardAsker, ShardHost
 from odradek.core.coordinator.out import ShardOut
-from odradek.core.coordinator.txns.listing import LOADING, TxnListing
-from odradek.core.coordinator.txns.rules import TxnAnswer
-from odradek.core.coordinator.txns.schema import STATE_NAMES, TxnEntry, by_topic
-from odradek.core.coordinator.txns.shard import TxnShard
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers import GatheredCall
+from odradek.core.features.transactions.listing import LOADING, TxnListing
+from odradek.core.features.transactions.marker_waits import MarkerWait
+from odradek.core.features.transactions.rules import TxnAnswer
+from odradek.core.features.transactions.schema import STATE_NAMES, TxnEntry, by_topic
+from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.machine import Out
-from odradek.core.requests.marker_waits import MarkerWait
 from odradek.core.types import Now
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.frames import encode_response

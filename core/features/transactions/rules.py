@@ -12,8 +12,8 @@ one more is always left to fence it (KAFKA-19367).
 
 from typing import Final, NamedTuple
 
-from odradek.core.coordinator.txns.schema import BUMPING, PREPARED, TxnEntry, TxnPartition, TxnState
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.transactions.schema import BUMPING, PREPARED, TxnEntry, TxnPartition, TxnState
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, NO_TIMESTAMP, WallMs
 
 ONGOING: Final = TxnState.ONGOING

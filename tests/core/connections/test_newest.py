@@ -1,6 +1,6 @@
 """Delayed requests of version 1 (KAFKA-17754): those that are recognised, and the one that cannot be."""
 
-from odradek.core.coordinator.txns.newest import NewestConnections
+from odradek.core.connections.newest import NewestConnections
 from tests.support.talk import produced
 from tests.support.transacting import begun, visible
 

@@ -4,9 +4,9 @@ from random import Random
 
 import pytest
 
-from odradek.core.coordinator.txns.rules import AddAsk, EndAsk, InitAsk, TxnAsk, completed, decide, fenced
-from odradek.core.coordinator.txns.schema import PREPARED, TxnEntry, TxnState
 from odradek.core.errors import Refused
+from odradek.core.features.transactions.rules import AddAsk, EndAsk, InitAsk, TxnAsk, completed, decide, fenced
+from odradek.core.features.transactions.schema import PREPARED, TxnEntry, TxnState
 
 WAITS = None
 ENDS = {  # Commit and abort: in version 1, in version 2, and as retries of version 2.

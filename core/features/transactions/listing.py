@@ -1,7 +1,8 @@
 """This module reads the transactional ids of a node for ListTransactions, one slice in each step.
 
-The entries of the response are encoded slice by slice, and `requests/txn_views.py` builds the rest of it. Ids that the
-client may not describe are left out here, because the later check of the response cannot look into encoded entries.
+The entries of the response are encoded slice by slice, and `features/transactions/describe_handlers.py` builds the rest
+of it. Ids that the client may not describe are left out here, because the later check of the response cannot look into
+encoded entries.
 
 Invariant: one listing runs at a time. An id that exists during the whole listing is read exactly once, as committed.
 """
@@ -14,9 +15,9 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.config.pattern import Matcher, OutOfSteps, Pattern
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.txns.schema import STATE_NAMES
-from odradek.core.coordinator.txns.shard import SLICE_IDS, TxnShard, next_slice
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.transactions.schema import STATE_NAMES
+from odradek.core.features.transactions.shard import SLICE_IDS, TxnShard, next_slice
 from odradek.core.machine import Out
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import Now

@@ -11,12 +11,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.coordinator.out import ShardOut
-from odradek.core.coordinator.txns.batching import Batcher
-from odradek.core.coordinator.txns.markers import write_marker
-from odradek.core.coordinator.txns.schema import BUMPING, TxnPartition, by_topic
-from odradek.core.coordinator.txns.shard import Marking
 from odradek.core.errors import ErrorCode
 from odradek.core.facts import Returned
+from odradek.core.features.transactions.batching import Batcher
+from odradek.core.features.transactions.markers import write_marker
+from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
+from odradek.core.features.transactions.shard import Marking
 from odradek.core.machine import Out
 from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.transactions import (

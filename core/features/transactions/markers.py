@@ -10,8 +10,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.core.coordinator.out import ShardOut
-from odradek.core.coordinator.txns.schema import TxnPartition
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.transactions.schema import TxnPartition
 from odradek.core.log.producer_txns import TxnMarker, marker_batch
 from odradek.core.log.producers import check_marker
 from odradek.core.machine import Out

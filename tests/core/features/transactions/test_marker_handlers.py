@@ -7,8 +7,8 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.errors import ErrorCode as E
+from odradek.core.features.transactions.marker_handlers import COMMIT_MS
 from odradek.core.limits import Limits
-from odradek.core.requests.txn_markers import COMMIT_MS
 from odradek.core.wire.transactions import (
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnTransaction,

@@ -14,14 +14,14 @@ from collections import OrderedDict, deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.connections.newest import sender_of
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.routing import txn_shard_of
-from odradek.core.coordinator.txns.batching import Batcher
-from odradek.core.coordinator.txns.newest import sender_of
-from odradek.core.coordinator.txns.rules import AddAsk, TxnAnswer
-from odradek.core.coordinator.txns.schema import TxnPartition, by_topic
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.facts import Returned
+from odradek.core.features.transactions.batching import Batcher
+from odradek.core.features.transactions.rules import AddAsk, TxnAnswer
+from odradek.core.features.transactions.schema import TxnPartition, by_topic
 from odradek.core.log.producer_txns import TxnMarker
 from odradek.core.machine import Out
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC

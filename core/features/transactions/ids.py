@@ -14,8 +14,8 @@ from itertools import chain, islice
 from struct import Struct
 from typing import Final
 
-from odradek.core.coordinator.txns.schema import TxnEntry, TxnState
 from odradek.core.features.groups.memory_budget import Room, family_of
+from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.types import NO_PRODUCER, WallMs
 
 IDLE_OVERHEAD: Final = 180

@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core import events as ev
-from odradek.core.coordinator.txns import listing, shard
 from odradek.core.errors import ErrorCode as E
+from odradek.core.features.transactions import listing, shard
 from odradek.core.wire.transactions import ListTransactionsRequest
 from tests.support.transacting import Transactor, begun, with_idle_ids
 

@@ -13,10 +13,14 @@ from collections import Counter
 from typing import Any, Final, NamedTuple
 
 from odradek.core.coordinator.out import Budget, Record, Reply, ShardAppend, ShardOut, Ticket
-from odradek.core.coordinator.txns import rules
-from odradek.core.coordinator.txns.ids import IdFamily, TxnIds, is_idle, open_weight
-from odradek.core.coordinator.txns.rules import TxnAnswer, TxnAsk
-from odradek.core.coordinator.txns.schema import (
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.facts import Returned
+from odradek.core.features.groups.memory_budget import Room, family_of
+from odradek.core.features.groups.responses import coordinator_error
+from odradek.core.features.transactions import rules
+from odradek.core.features.transactions.ids import IdFamily, TxnIds, is_idle, open_weight
+from odradek.core.features.transactions.rules import TxnAnswer, TxnAsk
+from odradek.core.features.transactions.schema import (
     BUMPING,
     PREPARED,
     TxnEntry,
@@ -25,10 +29,6 @@ from odradek.core.coordinator.txns.schema import (
     read_entry,
     read_key,
 )
-from odradek.core.errors import ErrorCode, Refused
-from odradek.core.facts import Returned
-from odradek.core.features.groups.memory_budget import Room, family_of
-from odradek.core.features.groups.responses import coordinator_error
 from odradek.core.limits import Limits
 from odradek.core.log.producer_txns import TxnMarker
 from odradek.core.records.batch import Header

@@ -6,8 +6,8 @@ from random import Random
 import pytest
 
 from odradek.core.coordinator.routing import txn_shard_of
-from odradek.core.coordinator.txns.schema import TxnEntry, TxnState, entry_record, read_entry, read_key
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.transactions.schema import TxnEntry, TxnState, entry_record, read_entry, read_key
 
 ENTRY = TxnEntry(7, 2, 1000, TxnState.ONGOING, (("t", 3),), updated=20, started=10)
 HEAD, TAIL = struct.pack(">qhib", 7, 2, 1000, 1), struct.pack(">qq", 20, 10)

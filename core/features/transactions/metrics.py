@@ -13,9 +13,9 @@ from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 
 if TYPE_CHECKING:
-    from odradek.core.coordinator.txns.hosting import Transactions
-    from odradek.core.coordinator.txns.ids import TxnIds
-    from odradek.core.coordinator.txns.shard import Marking
+    from odradek.core.features.transactions.ids import TxnIds
+    from odradek.core.features.transactions.service import Transactions
+    from odradek.core.features.transactions.shard import Marking
 
 
 def coordinator(source: Source) -> Iterator[Transactions]:

@@ -1,6 +1,6 @@
 """The figures of transactions."""
 
-from odradek.core.figures.transactions import TABLES
+from odradek.core.features.transactions.metrics import TABLES
 from tests.support.readings import readings
 from tests.support.transacting import another, begun, hold_appends
 

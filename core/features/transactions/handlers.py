@@ -11,14 +11,14 @@ Invariant: a client gets no error code that its version lacks (KAFKA-9911).
 from typing import Any, Final
 
 from odradek.core.broker import Broker
+from odradek.core.connections.newest import drop_delayed, sender_of
 from odradek.core.connections.session import Call, ItsTurn
 from odradek.core.coordinator.routing import shard_of
-from odradek.core.coordinator.txns.hosting import PATIENCE_MS
-from odradek.core.coordinator.txns.newest import drop_delayed, sender_of
-from odradek.core.coordinator.txns.rules import AddAsk, EndAsk, InitAsk, TxnAnswer, TxnAsk
-from odradek.core.coordinator.txns.schema import TxnPartition, by_topic
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.handlers import GatheredCall, GatheredPart
+from odradek.core.features.transactions.rules import AddAsk, EndAsk, InitAsk, TxnAnswer, TxnAsk
+from odradek.core.features.transactions.schema import TxnPartition, by_topic
+from odradek.core.features.transactions.service import PATIENCE_MS
 from odradek.core.machine import Out
 from odradek.core.quorum import level
 from odradek.core.quorum.names import OFFSETS_TOPIC

@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 
 from odradek.core.broker import Broker
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.txns.admission import Admission
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.transactions.admission import Admission
 from odradek.core.machine import Out
 from odradek.core.records.batch import HEADER_BYTES, Header, parse
 from odradek.core.replica.leader import Leader

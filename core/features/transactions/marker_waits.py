@@ -15,8 +15,8 @@ from odradek.core.cluster.links import Unanswered
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Call, ItsTurn
 from odradek.core.coordinator.routing import txn_shard_of
-from odradek.core.coordinator.txns.schema import PREPARED, STATE_NAMES
 from odradek.core.errors import ErrorCode
+from odradek.core.features.transactions.schema import PREPARED, STATE_NAMES
 from odradek.core.machine import Out
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.requests.committing import COMMIT_WAIT_MS

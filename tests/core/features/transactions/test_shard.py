@@ -3,12 +3,12 @@
 import pytest
 
 from odradek.core.coordinator.out import Budget
-from odradek.core.coordinator.txns import shard as shard_module
-from odradek.core.coordinator.txns.hosting import PATIENCE_MS
-from odradek.core.coordinator.txns.schema import TxnState
-from odradek.core.coordinator.txns.shard import SMALL_PARTITIONS
 from odradek.core.effects import Append
 from odradek.core.errors import ErrorCode as E
+from odradek.core.features.transactions import shard as shard_module
+from odradek.core.features.transactions.schema import TxnState
+from odradek.core.features.transactions.service import PATIENCE_MS
+from odradek.core.features.transactions.shard import SMALL_PARTITIONS
 from odradek.core.limits import Limits
 from tests.support.talk import coordinating, create, deletion, produced
 from tests.support.transacting import (

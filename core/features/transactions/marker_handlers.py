@@ -11,11 +11,11 @@ import re
 from typing import Final
 
 from odradek.core.broker import Broker
+from odradek.core.connections.newest import drop_delayed
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.txns.markers import write_marker
-from odradek.core.coordinator.txns.newest import drop_delayed
-from odradek.core.coordinator.txns.schema import BUMPING, TxnPartition, by_topic
 from odradek.core.errors import ErrorCode
+from odradek.core.features.transactions.markers import write_marker
+from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
 from odradek.core.log.producer_txns import TxnMarker
 from odradek.core.machine import Out
 from odradek.core.quorum import level

@@ -7,9 +7,9 @@ from random import Random
 import pytest
 
 from odradek.core.config.totals import NEARLY_FULL
-from odradek.core.coordinator.txns.ids import TxnIds, idle_weight, is_idle
-from odradek.core.coordinator.txns.schema import TxnEntry, TxnState
 from odradek.core.features.groups.memory_budget import Room, family_of
+from odradek.core.features.transactions.ids import TxnIds, idle_weight, is_idle
+from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.limits import Limits
 from tests.support.transacting import Transactor, begun, restarted, shard, visible, with_idle_ids
 

@@ -7,20 +7,20 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.config.totals import NEARLY_FULL, TXN_IDS
+from odradek.core.connections.newest import NewestConnections
 from odradek.core.coordinator.host import ShardAsker, ShardHost, ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.coordinator.routing import txn_shard_of
-from odradek.core.coordinator.txns.admission import Admissions
-from odradek.core.coordinator.txns.ids import IdFamily
-from odradek.core.coordinator.txns.listing import TxnListings
-from odradek.core.coordinator.txns.newest import NewestConnections
-from odradek.core.coordinator.txns.rules import TxnAnswer, TxnAsk
-from odradek.core.coordinator.txns.schema import entry_record
-from odradek.core.coordinator.txns.sending import MarkerSender
-from odradek.core.coordinator.txns.shard import TxnContext, TxnShard, next_slice
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.transactions.admission import Admissions
+from odradek.core.features.transactions.ids import IdFamily
+from odradek.core.features.transactions.listing import TxnListings
+from odradek.core.features.transactions.marker_sender import MarkerSender
+from odradek.core.features.transactions.rules import TxnAnswer, TxnAsk
+from odradek.core.features.transactions.schema import entry_record
+from odradek.core.features.transactions.shard import TxnContext, TxnShard, next_slice
 from odradek.core.machine import Out
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
