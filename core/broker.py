@@ -51,11 +51,11 @@ if TYPE_CHECKING:
     from odradek.core.coordinator.hosts import ShardHosts
     from odradek.core.features.groups.service import GroupCoordinator
     from odradek.core.features.share_partitions.service import Shares
+    from odradek.core.features.tiering.service import Tiering
     from odradek.core.features.transactions.service import Transactions
     from odradek.core.metadata.metadata_log import MetadataLog
     from odradek.core.mirrored.replicas import MirroredReplicas
     from odradek.core.quorum.identity import Identity
-    from odradek.core.tiering.tiering import Tiering
 
 RETURN_WORK = 10
 """The units of work (see `work`) that are charged for one callback that `Broker.hand_back` has deferred."""
@@ -287,7 +287,7 @@ class Broker:
     def use_tiering(self) -> Tiering:
         """Tiered storage, which is loaded at its first use."""
         if self.tiering is None:
-            from odradek.core.tiering.tiering import Tiering  # noqa: PLC0415
+            from odradek.core.features.tiering.service import Tiering  # noqa: PLC0415
 
             self.tiering = Tiering(self)
         return self.tiering

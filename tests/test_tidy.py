@@ -55,16 +55,16 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
         str(path.relative_to(ROOT)): "tests/core/requests/test_dispatch.py"
         for path in ROOT.glob("core/features/*/apis.py")
     },
-    "core/log/tier.py": "tests/core/tiering/test_tiering.py",
+    "core/log/tier.py": "tests/core/features/tiering/test_service.py",
     "core/quorum/tier_records.py": "tests/core/quorum/test_records.py",
-    "core/quorum/tiers.py": "tests/core/tiering/test_upload.py",
-    "core/requests/tiers.py": "tests/core/tiering/test_upload.py",
-    "core/tiering/calls.py": "tests/core/tiering/test_tiering.py",
-    "core/tiering/downloads.py": "tests/core/tiering/test_cache.py",
-    "core/tiering/manifest.py": "tests/core/tiering/test_formats.py",
-    "core/tiering/names.py": "tests/core/tiering/test_formats.py",
-    "core/tiering/pages.py": "tests/core/tiering/test_lookup.py",
-    "core/tiering/proposals.py": "tests/core/tiering/test_upload.py",
+    "core/features/tiering/controller.py": "tests/core/features/tiering/test_upload.py",
+    "core/features/tiering/handlers.py": "tests/core/features/tiering/test_upload.py",
+    "core/features/tiering/store_requests.py": "tests/core/features/tiering/test_service.py",
+    "core/features/tiering/downloads.py": "tests/core/features/tiering/test_cache.py",
+    "core/features/tiering/manifest.py": "tests/core/features/tiering/test_formats.py",
+    "core/features/tiering/names.py": "tests/core/features/tiering/test_formats.py",
+    "core/features/tiering/pages.py": "tests/core/features/tiering/test_lookup.py",
+    "core/features/tiering/proposals.py": "tests/core/features/tiering/test_upload.py",
     **dict.fromkeys(
         [
             f"core/features/groups/share/{name}.py"

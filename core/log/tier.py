@@ -1,7 +1,7 @@
 """This module describes the part of a log that lies in an object store, as the quorum has decided it.
 
-It deals only in offsets and sizes, and in whether the local log continues the uploaded records. `core/tiering` reads
-and writes the objects. The tiered end is the offset after the last uploaded record.
+It deals only in offsets and sizes, and in whether the local log continues the uploaded records. `core/features/tiering`
+reads and writes the objects. The tiered end is the offset after the last uploaded record.
 
 Invariant: start <= end. Neither offset moves back within a generation, and the records between them never change.
 """

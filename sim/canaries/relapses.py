@@ -105,7 +105,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.replicas", "if log.latest_epoch > state.leader_epoch:", "if False:", "EpochMonotone"
     ),
     "expired-beyond-the-high": _without(
-        "core.tiering.led", "if retained <= self.leader.high:", "if True:", "LogStartWithinHw"
+        "core.features.tiering.leader", "if retained <= self.leader.high:", "if True:", "LogStartWithinHw"
     ),
     "found-in-the-wrong-place": _without("core.log.reader", " <= max(offset, log.start)", "", "NeverWrongData"),
     "gone-before-committed": _without(

@@ -7,9 +7,9 @@ whole, and that downloads nothing new, runs out of it.
 
 from typing import Final
 
+from odradek.core.features.tiering import names
+from odradek.core.features.tiering.pages import folder_in
 from odradek.core.log.log import Log
-from odradek.core.tiering import names
-from odradek.core.tiering.pages import folder_in
 from odradek.core.types import MS, Instant, Offset
 from odradek.sim.world.host import Host
 

@@ -4,10 +4,10 @@ Invariant (DiscardedOnEvidence): when records after the start of a tier leave a 
 whole in the bucket, and the replica's machine has downloaded it.  The tie to `Tiering` says when records leave a disk.
 """
 
+from odradek.core.features.tiering import formats, manifest, names
+from odradek.core.features.tiering.formats import DamagedObject, ManifestEntry
+from odradek.core.features.tiering.pages import folder_in
 from odradek.core.log.tier import Tier
-from odradek.core.tiering import formats, manifest, names
-from odradek.core.tiering.formats import DamagedObject, ManifestEntry
-from odradek.core.tiering.pages import folder_in
 from odradek.sim.world import Violation
 from odradek.sim.world.bucket import SimulatedBucket
 

@@ -5,11 +5,11 @@ from typing import Any
 import attrs
 
 from odradek.core import effects as ef
+from odradek.core.features.tiering import names
 from odradek.core.limits import Limits
 from odradek.core.log.log import Log
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import parse, scan
-from odradek.core.tiering import names
 from odradek.core.types import TopicPartition
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from tests.support.lab import Client, Lab

@@ -25,13 +25,13 @@ from odradek.core.wire.keys import ApiKey
 
 
 def _alter_tiers() -> Handler:
-    from odradek.core.requests.tiers import alter
+    from odradek.core.features.tiering.handlers import alter
 
     return alter
 
 
 def _describe_tiers() -> Handler:
-    from odradek.core.requests.tiers import describe
+    from odradek.core.features.tiering.handlers import describe
 
     return describe
 

@@ -12,10 +12,10 @@ from functools import partial
 from typing import TypeVar
 
 from odradek.core.events import DENIED, MISSING, UNAVAILABLE
+from odradek.core.features.tiering import description, formats
+from odradek.core.features.tiering.description import DescribedCluster, DescriptionName, LeaderEnds
+from odradek.core.features.tiering.formats import DamagedObject
 from odradek.core.records.batch import Damage
-from odradek.core.tiering import description, formats
-from odradek.core.tiering.description import DescribedCluster, DescriptionName, LeaderEnds
-from odradek.core.tiering.formats import DamagedObject
 from odradek.io.base.errors import Failed
 from odradek.io.broker.objects.store import ObjectStore, StoreFailure
 from odradek.io.tools.backup.damage import BadObject, DamageReport

@@ -8,10 +8,10 @@ either has the right records for its offsets.
 from collections.abc import Iterator
 from functools import partial
 
+from odradek.core.features.tiering import description
+from odradek.core.features.tiering.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName
+from odradek.core.features.tiering.formats import DamagedObject
 from odradek.core.log.epochs import BEHIND_ALL
-from odradek.core.tiering import description
-from odradek.core.tiering.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName
-from odradek.core.tiering.formats import DamagedObject
 from odradek.core.types import Buffer, TopicPartition
 from odradek.io.base.errors import Failed
 from odradek.io.tools.backup.bucket import Gone, Missing, Remains, in_order

@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 from odradek.core.config.tiering import ENABLE
 from odradek.core.errors import ErrorCode
+from odradek.core.features.tiering.description import CLUSTER, folder_of
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, Resource
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.security.sasl.scram import BY_CODE
-from odradek.core.tiering.description import CLUSTER, folder_of
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.client import Client

@@ -15,13 +15,13 @@ from odradek.core.configs import ConfigError, parse_broker, topic_config, with_d
 from odradek.core.errors import Refused
 from odradek.core.features.groups import schema
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
+from odradek.core.features.tiering.description import CopiedLog, DescribedCluster, LeaderEnds
 from odradek.core.log.producer_txns import read_marker
 from odradek.core.mirror.settings import VITAL
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, TopicImage, is_true
 from odradek.core.quorum.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.records.batch import parse
 from odradek.core.records.read import records
-from odradek.core.tiering.description import CopiedLog, DescribedCluster, LeaderEnds
 from odradek.core.types import Buffer, WallMs
 from odradek.core.types import TopicPartition as ById
 from odradek.io.base.errors import Failed

@@ -9,13 +9,13 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property, partial
 from typing import NamedTuple, TypeVar
 
+from odradek.core.features.tiering import formats, manifest, names
+from odradek.core.features.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
+from odradek.core.features.tiering.names import ObjectName
 from odradek.core.log import producer_table
 from odradek.core.log.producer_txns import TxnMarker, marker_batch
 from odradek.core.log.tier import Tier
 from odradek.core.records.batch import place
-from odradek.core.tiering import formats, manifest, names
-from odradek.core.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
-from odradek.core.tiering.names import ObjectName
 from odradek.core.types import Buffer, TopicPartition
 from odradek.io.tools.backup.bucket import Gone, Remains, in_order
 from odradek.io.tools.backup.damage import PartitionDamage

@@ -6,11 +6,11 @@ replica, and keeps its records for ever.
 """
 
 from odradek.core.config.tiering import ENABLE
+from odradek.core.features.tiering import description, names
+from odradek.core.features.tiering.description import DescribedCluster
 from odradek.core.log.tier import Tier
 from odradek.core.quorum import records
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image
-from odradek.core.tiering import description, names
-from odradek.core.tiering.description import DescribedCluster
 from odradek.core.types import TopicId, TopicPartition
 from odradek.io.tools.backup.bucket import Remains
 

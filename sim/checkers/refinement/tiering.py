@@ -20,6 +20,7 @@ from typing import NamedTuple
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.features.tiering import formats, names
 from odradek.core.log.log import Log
 from odradek.core.log.segment import Segment
 from odradek.core.log.store import log_name
@@ -28,7 +29,6 @@ from odradek.core.quorum.image import Image
 from odradek.core.records.batch import Header, check_crc, scan
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
-from odradek.core.tiering import formats, names
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.discarded import check_discarded
 from odradek.sim.checkers.files import parsed_file

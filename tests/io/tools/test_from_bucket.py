@@ -7,10 +7,10 @@ from unittest.mock import Mock
 import pytest
 
 from odradek.core.events import DENIED, MISSING, TIMED_OUT
+from odradek.core.features.tiering.formats import decode_manifest, encode_manifest
 from odradek.core.log.producer_txns import read_marker
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.records.batch import scan
-from odradek.core.tiering.formats import decode_manifest, encode_manifest
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.scram import AlterUserScramCredentialsRequest
 from odradek.io.base.errors import Failed

@@ -105,7 +105,7 @@ def test_a_node_that_neglects_a_duty_is_found(rule):
     ids=["it never reads", "it reads again and again"],
 )
 def test_a_replica_that_waits_for_a_whole_bucket_is_found(old, new):
-    edit = Edit("odradek.core.tiering.evidence", old, new)
+    edit = Edit("odradek.core.features.tiering.evidence", old, new)
 
     with edited(edit.module, edit.source()):
         outcome = perform(tiered(), hashed=False)
@@ -114,7 +114,7 @@ def test_a_replica_that_waits_for_a_whole_bucket_is_found(old, new):
 
 
 def test_a_damaged_replica_that_waits_for_a_whole_bucket_is_found():
-    edit = Edit("odradek.core.tiering.evidence", "self.confirmed = offset", "pass")
+    edit = Edit("odradek.core.features.tiering.evidence", "self.confirmed = offset", "pass")
 
     with edited(edit.module, edit.source()):
         outcome = perform(damaged_and_tiered(), hashed=False)

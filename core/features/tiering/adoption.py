@@ -1,0 +1,129 @@
+"""This module finds the uploads that a recovered quorum has forgotten, so that the leader can propose them again.
+
+The leader lists the folder of its tier, and checks the manifests that are newer than the metadata, newest first.
+
+Invariant: a manifest is adopted only if all objects of its upload are stored, and the leader's log continues it.
+
+It is unknown which manifests the lost voters had decided, and that does not matter: every upload holds only committed
+records, and builds on a manifest that was decided.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.effects import ListObjects
+from odradek.core.events import ObjectFailed
+from odradek.core.features.tiering import names
+from odradek.core.features.tiering.downloads import ChunkDownload, Downloads
+from odradek.core.features.tiering.names import ObjectName
+from odradek.core.features.tiering.store_requests import Completion
+from odradek.core.log.tier import Awaited, Tier, continues
+from odradek.core.machine import Out
+from odradek.core.types import NO_PRODUCER, Buffer, Now, Offset
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.leader import LedTier
+
+LISTED_MAX: Final = 250
+CANDIDATES_MAX: Final = 64
+
+ADOPTED: Final = "uploads that the recovered quorum lacks were found in the bucket"
+STRANDED: Final = "the bucket does not reach the local start: the partition neither uploads nor deletes objects"
+
+
+class Adoption:
+    """One search for a newer manifest. Each visit of its leader continues it, also after a failure of the store."""
+
+    def __init__(self, led: LedTier, tier: Tier) -> None:
+        self._led = led
+        self.tier = tier
+        self._folder = names.folder_of(led.tiering.broker.metadata.image.incarnation, led.partition, tier.generation)
+        self._after: str | None = ""
+        """Where the listing goes on; None after its last page."""
+        self._asking = False
+        self._candidates: list[tuple[ObjectName, int]] = []
+        """Newer manifests with their sizes, the newest last."""
+        self._first: Offset | None = None
+        """The base offset of the first segment that is still stored."""
+        self._probes = Downloads(led.tiering.broker, led.tiering.calls, 1)
+        self._stored: set[str] = set()
+        self.saw = False
+        """Whether the folder has a manifest."""
+        self.found: Tier | None = None
+        """The tier to propose, once a suitable manifest has been found."""
+        self.is_over = False
+
+    def go_on(self, now: Now, out: Out) -> None:
+        """List the next page, or check the next manifests."""
+        if self._after is not None:
+            if not self._asking:
+                self._asking = True
+                listing = ListObjects(self._folder.rstrip("/"), self._after, LISTED_MAX, None)
+                self._led.tiering.calls.ask(listing, self._listed, now, out)
+            return
+        while self._candidates and self.found is None:
+            try:
+                self.found = self._checked(*self._candidates[-1])
+            except Awaited as awaited:
+                if not awaited.download.broken:
+                    awaited.wait(self._led)
+                    return
+            self._candidates.pop()
+            self._stored.clear()
+        self.is_over = True
+        if self.found is not None:
+            out.note(ADOPTED, level="warning", log=self._led.log.name, known_end=self.tier.end, end=self.found.end)
+
+    def _listed(self, event: Completion, now: Now, out: Out) -> None:
+        self._asking = False
+        if isinstance(event, ObjectFailed):
+            return
+        tier = self.tier
+        known = names.parse_name(tier.manifest)
+        newest = (tier.end, tier.number if known is None else known.number)
+        for text, size in event.value:
+            name = names.parse_name(text)
+            if name is not None and name.kind == names.INDEX and self._first is None:
+                self._first = name.offset
+            if name is not None and name.kind == names.MANIFEST:
+                self.saw = True
+                if name.number > tier.number and (name.offset, name.number) > newest:
+                    self._candidates.append((name, size))
+        self._candidates = sorted(self._candidates)[-CANDIDATES_MAX:]
+        self._after = event.value[-1][0] if len(event.value) == LISTED_MAX else None
+        self._led.visit(now, out)
+
+    def _checked(self, name: ObjectName, size: int) -> Tier | None:
+        """The next tier with this manifest, if it fits.  Raises `Awaited`."""
+        tiering, log, old = self._led.tiering, self._led.log, self.tier
+        if not size or name.offset < log.start or self._first is None:
+            return None
+        pages = tiering.pages
+        tier = Tier(old.generation, old.number + 1, old.start, name.offset, manifest=name.text, manifest_size=size)
+        root = pages.root(tier)
+        if not root:
+            return None
+        start = max(old.start, root[0].base, self._first)
+        tier = tier._replace(start=start, epoch=root[-1].epoch, max_time=max(top.max_time for top in root))
+        if start >= tier.end or not continues(log, tier):
+            return None
+        size, segments = tiering.live_size(tier)
+        offset, producer_max = start, NO_PRODUCER
+        while segment := pages.first(tier, offset, lambda entry: entry.number == name.number):
+            offset = segment.next
+            for chunk in pages.index(tier, segment).chunks:
+                self._probe(segment.name(self._folder, names.part_kind(chunk.part)))
+        last = pages.first(tier, tier.end - 1)
+        if last is not None and pages.index(tier, last).producers:
+            producer_max = max(pages.producers(tier._replace(producer_max=0)), default=NO_PRODUCER)
+        return tier._replace(size=size, segments=segments, producer_max=producer_max)
+
+    def _probe(self, part: str) -> None:
+        """Raises `Awaited` until the store has shown that it has this object."""
+        if part not in self._stored:
+            raise Awaited(self._probes.want((part, 0, 1), self._probed))
+
+    def _probed(self, download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
+        self._stored.add(download.key[0])
+        download.finish(now, out)

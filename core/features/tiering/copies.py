@@ -1,0 +1,268 @@
+"""This module copies the compacted logs that this broker leads into the description of the cluster in the bucket.
+
+Such logs hold group offsets, schemas and users' tables. A copy consists of pieces, which hold batches, and of a list of
+those pieces. `describer` begins the copies in each of its rounds, and deletes the old ones.
+
+Invariant: a list is stored only after all its pieces, and gives each key the value that it had at some high watermark.
+Only bytes with checked CRCs are copied. At most `COPIES_AT_ONCE` logs are read or uploaded at a time.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from odradek.core.effects import FileSlice, PutObject, Read
+from odradek.core.events import ObjectDone, ObjectFailed
+from odradek.core.features.tiering import description
+from odradek.core.features.tiering.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName, WriterStamp
+from odradek.core.features.tiering.store_requests import Completion, StoreCalls
+from odradek.core.log import checked
+from odradek.core.log.log import Probe, Slice, Unchecked
+from odradek.core.machine import Out
+from odradek.core.quorum.names import TRANSACTIONS_TOPIC
+from odradek.core.replica.leader import Leader
+from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+COPIES_AT_ONCE: Final = 4
+SLICES_MAX: Final = 100
+"""The largest number of file slices in one piece."""
+
+Namer = Callable[[str, str], DescriptionName]
+"""Gives a new name for a subject and a kind."""
+
+
+class StoredCopy(NamedTuple):
+    """A list of pieces that is in the bucket."""
+
+    stamp: WriterStamp
+    pieces: frozenset[WriterStamp]
+    span: tuple[Offset, Offset]
+
+
+class Copies:
+    """The scheduler of this broker's copies.
+
+    The logs take turns, one object at a time, so that a large log does not delay the others.
+    """
+
+    __slots__ = ("broker", "busy", "by_partition", "calls", "namer", "waiting")
+
+    def __init__(self, broker: Broker, calls: StoreCalls, namer: Namer) -> None:
+        self.broker = broker
+        self.calls = calls
+        self.namer = namer
+        self.by_partition: dict[TopicPartition, LogCopy] = {}
+        self.waiting: deque[LogCopy] = deque()
+        self.busy = 0
+        """The number of logs that are being read or uploaded."""
+
+    def visit(self, leader: Leader, now: Now) -> None:
+        """Begin to copy what is new in this log, if it is compacted."""
+        if leader.log.config.compaction is None or leader.name == TRANSACTIONS_TOPIC:
+            return
+        copy = self.by_partition.get(leader.partition)
+        if copy is None or (copy.leader, copy.epoch) != (leader, leader.epoch):
+            copy = self.by_partition[leader.partition] = LogCopy(self, leader)
+        if copy.begin(now):
+            self.waiting.append(copy)
+            self._admit(now)
+
+    def stored(self) -> dict[str, StoredCopy]:
+        """The newest copies by subject.  Logs that this broker no longer leads are forgotten."""
+        self.by_partition = {key: copy for key, copy in self.by_partition.items() if copy.is_led}
+        return {copy.subject: copy.stored for copy in self.by_partition.values() if copy.stored is not None}
+
+    def turn_over(self, copy: LogCopy, now: Now) -> None:
+        """Free the slot of a log, and queue the log again if its copy is not complete."""
+        self.busy -= 1
+        if copy.running:
+            self.waiting.append(copy)
+        self._admit(now)
+
+    def _admit(self, now: Now) -> None:
+        while self.waiting and self.busy < COPIES_AT_ONCE:
+            self.busy += 1
+            self.waiting.popleft().take_turn(now)
+
+
+class LogCopy:
+    """The copy of one log in one leader epoch.  After a failure it goes on in the next round."""
+
+    __slots__ = (
+        "_asked", "_began", "_cleaned", "_config", "_copies", "_end", "_next", "_pieces", "_seen", "_since",
+        "_slices", "_start", "epoch", "leader", "running", "stored", "subject",
+    )  # fmt: skip
+
+    def __init__(self, copies: Copies, leader: Leader) -> None:
+        self._copies = copies
+        self.leader = leader
+        self.epoch = leader.epoch
+        self.subject = description.subject_of(leader.partition)
+        self.running = False
+        self.stored: StoredCopy | None = None
+        self._pieces: list[CopiedPiece] = []
+        self._cleaned = leader.log.cleaned
+        """How far the log was compacted when the first piece was read."""
+        self._seen = self._cleaned
+        """How far the log was compacted when `_end` was chosen."""
+        self._config = leader.log.config
+        self._began: Instant = 0
+        self._end: Offset = 0
+        """The high watermark up to which the log is being copied."""
+        self._start: Offset = 0
+        """The log start when `_end` was chosen."""
+        self._slices: list[FileSlice] = []
+        """The next piece, up to the offset `_next`.  Its bytes were written or checked at `_since` or later."""
+        self._next: Offset = 0
+        self._since: Instant = 0
+        self._asked: Probe | Unchecked | None = None
+        """The last read of the log's files that was requested."""
+
+    @property
+    def is_led(self) -> bool:
+        """Whether this broker leads by its metadata too: the order of names depends on that."""
+        broker, leader = self._copies.broker, self.leader
+        decided = broker.metadata.image.partition(leader.partition)
+        if not broker.ready or decided is None or decided.leader_epoch != self.epoch or leader.failure is not None:
+            return False
+        is_served = broker.replicas.by_partition.get(leader.partition) is leader and not leader.log.quarantined
+        return is_served and leader.log.config.compaction is not None
+
+    def begin(self, now: Now) -> bool:
+        """Whether there is something to copy.  A new leader waits until it knows all that was committed."""
+        leader, log = self.leader, self.leader.log
+        if self.running or leader.high < max(1, leader.begun_at):
+            return False
+        if self._config is not log.config:  # While it was not compacted, another broker may have deleted the pieces.
+            self._config, self._pieces, self.stored = log.config, [], None
+        if self.stored is not None and self.stored.span == (log.start, leader.high) and self._cleaned is log.cleaned:
+            return False
+        self.running = True
+        self._restart(now)
+        del self._pieces[kept_pieces(self._pieces, self._copies.broker.limits.tier_part_bytes) :]
+        return True
+
+    def _restart(self, now: Now) -> None:
+        """After a pass of compaction all is copied again, so the copy is as small as the log."""
+        log = self.leader.log
+        if self._cleaned is not log.cleaned:
+            self._pieces.clear()
+        self._cleaned = self._seen = log.cleaned
+        self._began, self._start, self._end = now.mono, log.start, self.leader.high
+
+    def take_turn(self, now: Now) -> None:
+        """Upload one object."""
+        self._slices = []
+        self._since = now.mono - self._copies.broker.limits.fetch_trust_ms * MS
+        self._copies.broker.timers.set(self, now.mono + 1)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Go on with this turn."""
+        log = self.leader.log
+        if not self.is_led:
+            self._stop(now)
+            return
+        if self._seen is not log.cleaned:
+            self._compacted(now)
+        if self._start != log.start:  # A coordinator deletes records when it has restated them, perhaps after `_end`.
+            self._start, self._end = log.start, self.leader.high
+        self._pieces = [piece for piece in self._pieces if piece.next > log.start]
+        if not self._slices or self._next < log.start:
+            self._slices, self._next = [], self._reached
+        if self._gather(out):
+            return
+        if self._slices:
+            self._put_piece(now, out)
+        elif self._next >= self._end:
+            self._put_list(now, out)
+        else:
+            self._stop(now)
+
+    @property
+    def _reached(self) -> Offset:
+        return self._pieces[-1].next if self._pieces else self.leader.log.start
+
+    def _compacted(self, now: Now) -> None:
+        """The pass may have removed records in favour of ones after `_end`.  Like any consumer, a copy that takes
+        longer than `delete.retention.ms` may also have missed a tombstone."""
+        log = self.leader.log
+        assert log.config.compaction is not None
+        self._slices, self._seen, self._end = [], log.cleaned, self.leader.high
+        if now.mono - self._began >= log.config.compaction.delete_retention_ms * MS:
+            self._restart(now)
+
+    def _gather(self, out: Out) -> bool:
+        """Add slices to the next piece.  Returns whether something must be read first."""
+        broker, log = self._copies.broker, self.leader.log
+        budget = broker.limits.tier_part_bytes - sum(part.size for part in self._slices)
+        while self._next < self._end and budget > 0 and len(self._slices) < SLICES_MAX:
+            found = checked.read(log, self._next, budget, self._end, not self._slices, self._since, whole=False)
+            if not isinstance(found, Slice):
+                self._asked = found
+                out.do(Read(found.file, found.at, found.size, broker.expect_read(self)))
+                return True
+            if not found.size:
+                break
+            self._slices += found.slices
+            self._next, budget = found.next, budget - found.size
+        return False
+
+    def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
+        """The bytes were read (see `FileReader`).  Other work comes before the next read."""
+        if self._asked is not None and self.is_led:
+            self.leader.log.learn(self._asked, data, now, out)
+        self._copies.broker.timers.set(self, now.mono + 1)
+
+    def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
+        """The bytes cannot be read (see `FileReader`)."""
+        if self._asked is not None and self.is_led:
+            self.leader.log.unreadable(self._asked, why, now, out)
+        self._stop(now)
+
+    def _put_piece(self, now: Now, out: Out) -> None:
+        name = self._copies.namer(self.subject, PIECE)
+        piece = CopiedPiece(name.stamp, self._reached, self._next, sum(part.size for part in self._slices))
+        self._copies.calls.ask(
+            PutObject(name.text, tuple(self._slices), None), partial(self._piece_put, piece), now, out
+        )
+
+    def _piece_put(self, piece: CopiedPiece, event: Completion, now: Now, out: Out) -> None:
+        if isinstance(event, ObjectFailed):
+            self._stop(now)
+            return
+        self._pieces.append(piece)
+        self._copies.turn_over(self, now)
+
+    def _put_list(self, now: Now, out: Out) -> None:
+        name = self._copies.namer(self.subject, COPY)
+        copy = CopiedLog(now.wall - (now.mono - self._began) // MS, self.leader.log.start, tuple(self._pieces))
+        stored = StoredCopy(name.stamp, frozenset(piece.stamp for piece in copy.pieces), (copy.start, copy.end))
+        self._copies.calls.ask(
+            PutObject(name.text, (description.encode_copy(copy),), None), partial(self._list_put, stored), now, out
+        )
+
+    def _list_put(self, stored: StoredCopy, event: Completion, now: Now, out: Out) -> None:
+        if isinstance(event, ObjectDone):
+            self.stored = stored
+        self._stop(now)
+
+    def _stop(self, now: Now) -> None:
+        self.running = False
+        self._slices = []
+        self._copies.turn_over(self, now)
+
+
+def kept_pieces(pieces: list[CopiedPiece], bytes_max: int) -> int:
+    """How many pieces stay.  Small ones at the end are uploaded again as one, so that sizes halve towards the end: both
+    their number and the uploads of one byte grow with the logarithm of the rounds."""
+    at, tail = len(pieces) - 1, pieces[-1].size if pieces else 0
+    while at > 0 and pieces[at - 1].size <= min(2 * tail, bytes_max // 2 - tail):
+        at -= 1
+        tail += pieces[at].size
+    return at if at < len(pieces) - 1 else len(pieces)

@@ -1,0 +1,186 @@
+"""This module downloads byte ranges of objects, a few at a time, and each only once however many readers wait for it.
+
+Code that needs an object is written as if the object were there. If it is not, `Awaited` is raised, and the caller runs
+the same code again when the object has arrived.
+
+Invariant: a failed download is retried only if it is requested again, and not within `RETRY_MS`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.effects import GetObject
+from odradek.core.events import ARCHIVED, DAMAGED, MISSING, ObjectFailed
+from odradek.core.features.tiering.formats import DamagedObject
+from odradek.core.features.tiering.store_requests import Completion, StoreCalls
+from odradek.core.log.tier import ObjectWaiter
+from odradek.core.machine import Out
+from odradek.core.replica.throttle import Throttle
+from odradek.core.types import MS, Buffer, Instant, Now
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+RETRY_MS: Final = 500
+WARN_MS: Final = 60_000
+
+Range = tuple[str, int, int]
+"""The name of an object, a position in it and a size."""
+
+
+class ChunkDownload:
+    """The download of one byte range of an object, with the readers that wait for it."""
+
+    __slots__ = ("broken", "failure", "key", "owner", "take", "waiters")
+
+    def __init__(self, owner: Downloads, key: Range, take: Callable[[ChunkDownload, Buffer, Now, Out], None]) -> None:
+        self.owner = owner
+        self.key = key
+        self.take = take
+        """Receives the bytes. It must call `finish`, or raise `DamagedObject`."""
+        self.failure = ""
+        """Why the last attempt has failed; empty while one is in progress."""
+        self.broken = ""
+        """`MISSING`, `DAMAGED` or `ARCHIVED` if the store responds, but not with the bytes that were put."""
+        self.waiters: dict[ObjectWaiter, None] = {}
+
+    def finish(self, now: Now, out: Out, failure: str = "") -> None:
+        """End the attempt and wake the waiters. `failure` is empty if the attempt has succeeded."""
+        self.failure = failure
+        self.owner.finished(self, now)
+        self._wake(now, out)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """End the pause after a failure, and wake the waiters so that they can request the range again."""
+        del self.owner.known[self.key]
+        self._wake(now, out)
+
+    def _wake(self, now: Now, out: Out) -> None:
+        waiters, self.waiters = self.waiters, {}
+        for waiter in waiters:
+            waiter.arrived(now, out)
+
+
+class RejectedWaiters:
+    """The waiters of all downloads that were rejected because the queue was full.
+
+    A rejected download never begins or ends, so this timer wakes the waiters after `RETRY_MS`, and they request their
+    ranges again.
+    """
+
+    __slots__ = ("_broker", "_retry_at", "_waiters")
+
+    def __init__(self, broker: Broker) -> None:
+        self._broker = broker
+        self._waiters: dict[ObjectWaiter, None] = {}
+        self._retry_at: Instant | None = None
+        """When the waiters are woken; None until the first wake-up after a rejection, which supplies the time."""
+
+    def reject(self, download: ChunkDownload) -> None:
+        """Let the download fail.  All rejected downloads share their waiters, so nothing is kept for each range."""
+        download.failure = "too many downloads wait"
+        download.waiters = self._waiters
+        if self._retry_at is None:
+            self._broker.timers.set(self, 0)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Begin the pause, or end it."""
+        if self._retry_at is None:
+            self._retry_at = now.mono + RETRY_MS * MS
+            self._broker.timers.set(self, self._retry_at)
+            return
+        self._retry_at = None
+        waiters, self._waiters = self._waiters, {}
+        for waiter in waiters:
+            waiter.arrived(now, out)
+
+
+class Downloads:
+    """A queue of downloads, of which at most `most` are in flight or in memory at a time.
+
+    A lost object is logged and investigated, unless the downloads are `for_inspection`: an inspection reports its
+    results itself.
+    """
+
+    __slots__ = (
+        "_broker", "_calls", "_for_inspection", "_most", "_queue", "_quiet_until", "_rejected", "known", "running",
+        "throttle",
+    )  # fmt: skip
+
+    def __init__(self, broker: Broker, calls: StoreCalls, most: int, for_inspection: bool = False) -> None:
+        self._for_inspection = for_inspection
+        self._broker = broker
+        self._calls = calls
+        self._most = most
+        self._queue: dict[ChunkDownload, None] = {}
+        self._quiet_until = 0
+        self._rejected = RejectedWaiters(broker)
+        self.known: dict[Range, ChunkDownload] = {}
+        """The downloads that are queued, running, or pausing after a failure."""
+        self.running = 0
+        self.throttle = Throttle()
+
+    @property
+    def has_room(self) -> bool:
+        """Whether another download could begin without delaying any other."""
+        return self.running + len(self._queue) < self._most
+
+    def want(self, key: Range, take: Callable[[ChunkDownload, Buffer, Now, Out], None]) -> ChunkDownload:
+        """The download of a range.  A new one begins at the node's next wake-up, which is due at once."""
+        download = self.known.get(key)
+        if download is None:
+            download = ChunkDownload(self, key, take)
+            if len(self.known) >= self._broker.limits.tier_downloads_waiting:
+                self._rejected.reject(download)
+                return download
+            self.known[key] = download
+            self._queue[download] = None
+            self._schedule()
+        return download
+
+    def _schedule(self) -> None:
+        if self._queue and self.running < self._most:
+            self._broker.timers.set(self, self.throttle.free_at)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Begin the next downloads."""
+        while self._queue and self.running < self._most and not self.throttle.is_over(now.mono):
+            download = next(iter(self._queue))
+            del self._queue[download]
+            self.running += 1
+            self.throttle.record(download.key[2], now.mono)
+            self._calls.ask(GetObject(*download.key, None), partial(self._got, download), now, out)
+        self._schedule()
+
+    def _got(self, download: ChunkDownload, event: Completion, now: Now, out: Out) -> None:
+        if isinstance(event, ObjectFailed):
+            why = event.why
+            download.broken = why if why in (MISSING, ARCHIVED) else ""
+        else:
+            try:
+                download.take(download, event.value, now, out)
+            except DamagedObject as damage:
+                download.broken, why = DAMAGED, str(damage)
+            else:
+                return
+        if download.broken and not self._for_inspection:
+            self._report_loss(download, why, now, out)
+        download.finish(now, out, why)
+
+    def _report_loss(self, download: ChunkDownload, why: str, now: Now, out: Out) -> None:
+        self._broker.use_tiering().checks.read_failed(download.key)
+        if now.mono >= self._quiet_until:
+            self._quiet_until = now.mono + WARN_MS * MS
+            out.note("an object of the bucket is missing or damaged", level="warning", name=download.key[0], why=why)
+
+    def finished(self, download: ChunkDownload, now: Now) -> None:
+        """Free the slot of a download. A failed download stays in `known` for `RETRY_MS`."""
+        self.running -= 1
+        if download.failure:
+            self._broker.timers.set(download, now.mono + RETRY_MS * MS)
+        else:
+            del self.known[download.key]
+        self._schedule()

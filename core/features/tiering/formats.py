@@ -1,0 +1,162 @@
+"""This module encodes and decodes the objects of a tier: manifests, their pages, and the indexes of segments.
+
+An uploaded segment consists of an index, a snapshot of the producers at its end (`log.producer_table`), and parts. A
+part holds batches as they are in a log, in chunks of whole batches; the index has a checksum of each chunk.
+
+Invariant: `decode(encode(x)) == x`, and bytes that were changed or cut raise `DamagedObject`.
+"""
+
+import struct
+from bisect import bisect_right
+from collections.abc import Iterable
+from itertools import starmap
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from crc32c import crc32c
+
+from odradek.core.features.tiering import names
+from odradek.core.features.tiering.names import ObjectName
+from odradek.core.log.producer_txns import Aborted
+from odradek.core.types import Buffer, Offset, WallMs
+
+_CRC: Final = struct.Struct(">I")
+_MANIFEST_MAGIC: Final = b"OTM1"
+_INDEX_MAGIC: Final = b"OTI1"
+_ENTRY: Final = struct.Struct(">BqqqqqqqiqQq")
+_INDEX_HEAD: Final = struct.Struct(">qIII")
+_CHUNK: Final = struct.Struct(">qqqIqqI")
+_EPOCH: Final = struct.Struct(">iq")
+_ABORTED: Final = struct.Struct(">qqq")
+
+
+class DamagedObject(Exception):
+    """The bytes are not those that were written, or a newer release wrote them."""
+
+
+class ManifestEntry(NamedTuple):
+    """One segment (level 0), or a page with entries of the level below.  It holds the offsets from `base` to `next`."""
+
+    level: int
+    base: Offset
+    next: Offset
+    position: int
+    """Bytes of the batches that were uploaded to this tier before it."""
+    size: int
+    """Bytes of its batches."""
+    segments: int
+    max_time: WallMs
+    aged: WallMs
+    """The time from which retention counts: `max_time`, or for records without one the time of the upload."""
+    epoch: int
+    """The leader epoch of its last record."""
+    number: int
+    """The number of the decision for which the object was uploaded (see `names`)."""
+    salt: int
+    """A random number that makes the name of the object unique."""
+    stored: int
+    """Bytes of the index, or of the page."""
+
+    def name(self, folder: str, kind: str = "") -> str:
+        """The name of the page or the index; with a `kind`, of another object of the segment."""
+        if self.level:
+            return ObjectName(folder, self.next, self.number, self.salt, names.PAGE).text
+        return ObjectName(folder, self.base, self.number, self.salt, kind or names.INDEX).text
+
+
+class ChunkEntry(NamedTuple):
+    """A chunk is a run of whole batches with one checksum: `size` bytes from byte `at` of a part.
+
+    The first batch of a tier may begin before `base`.
+    """
+
+    base: Offset
+    next: Offset
+    max_time: WallMs
+    part: int
+    at: int
+    size: int
+    crc: int
+
+
+class SegmentIndex(NamedTuple):
+    """All that a reader needs of a segment, except for its batches."""
+
+    chunks: tuple[ChunkEntry, ...]
+    epochs: tuple[tuple[int, Offset], ...]
+    """The leader epochs of its records, each with its first offset in this segment."""
+    aborted: tuple[Aborted, ...]
+    """Every aborted transaction that overlaps it."""
+    producers: int
+    """Bytes of the snapshot of producers; 0 if there is none."""
+
+    def chunk_position(self, offset: Offset) -> int:
+        """The position in `chunks` of the first chunk that ends after this offset."""
+        return bisect_right(self.chunks, offset, key=attrgetter("next"))
+
+
+def encode_manifest(entries: Iterable[ManifestEntry]) -> bytes:
+    """A manifest or a page."""
+    return sealed(_MANIFEST_MAGIC, *starmap(_ENTRY.pack, entries))
+
+
+def decode_manifest(data: Buffer) -> tuple[ManifestEntry, ...]:
+    """The entries of a manifest or a page, by offset."""
+    body = opened(_MANIFEST_MAGIC, data)
+    if len(body) % _ENTRY.size:
+        raise DamagedObject(f"{len(body)} bytes are not whole entries")
+    return tuple(map(ManifestEntry._make, _ENTRY.iter_unpack(body)))
+
+
+def encode_index(index: SegmentIndex) -> bytes:
+    """The index of a segment."""
+    return sealed(
+        _INDEX_MAGIC,
+        _INDEX_HEAD.pack(index.producers, len(index.chunks), len(index.epochs), len(index.aborted)),
+        *starmap(_CHUNK.pack, index.chunks),
+        *starmap(_EPOCH.pack, index.epochs),
+        *starmap(_ABORTED.pack, index.aborted),
+    )
+
+
+def decode_index(data: Buffer) -> SegmentIndex:
+    """The index of a segment."""
+    body = opened(_INDEX_MAGIC, data)
+    if len(body) < _INDEX_HEAD.size:
+        raise DamagedObject(f"{len(body)} bytes are too few for an index")
+    producers, chunks, epochs, aborted = _INDEX_HEAD.unpack_from(body)
+    epochs_at = _INDEX_HEAD.size + chunks * _CHUNK.size
+    aborted_at = epochs_at + epochs * _EPOCH.size
+    if len(body) != aborted_at + aborted * _ABORTED.size:
+        raise DamagedObject("the counts of the index do not fit its size")
+    return SegmentIndex(
+        tuple(map(ChunkEntry._make, _CHUNK.iter_unpack(body[_INDEX_HEAD.size : epochs_at]))),
+        tuple(_EPOCH.iter_unpack(body[epochs_at:aborted_at])),
+        tuple(map(Aborted._make, _ABORTED.iter_unpack(body[aborted_at:]))),
+        producers,
+    )
+
+
+def check_chunk(chunk: ChunkEntry, data: Buffer) -> None:
+    """Raise `DamagedObject` unless these are the bytes of the chunk."""
+    if len(data) != chunk.size:
+        raise DamagedObject(f"the chunk at offset {chunk.base} has {len(data)} bytes, not {chunk.size}")
+    if crc32c(data) != chunk.crc:
+        raise DamagedObject(f"the checksum of the chunk at offset {chunk.base} is wrong")
+
+
+def sealed(*parts: bytes) -> bytes:
+    """Join the parts, of which the first is a magic number, and append a CRC."""
+    body = b"".join(parts)
+    return body + _CRC.pack(crc32c(body))
+
+
+def opened(magic: bytes, data: Buffer) -> memoryview:
+    """Check the magic number and the CRC, and return the bytes between them. Raises `DamagedObject`."""
+    view = memoryview(data)
+    end = len(view) - _CRC.size
+    if end < len(magic) or crc32c(view[:end]) != _CRC.unpack_from(view, end)[0]:
+        raise DamagedObject("the checksum is wrong")
+    if view[: len(magic)] != magic:
+        raise DamagedObject(f"the format is {bytes(view[: len(magic)])!r}, not {magic!r}")
+    return view[len(magic) : end]

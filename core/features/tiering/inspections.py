@@ -1,0 +1,288 @@
+"""The ways in which a replica looks at the objects of its tier.  `evidence.py` decides when each of them runs.
+
+An inspection trusts no cache: it downloads the manifest, the pages and the indexes that it needs, because the question
+is what the bucket has now.  It writes nothing to the disk, so it also works when the disk is full.
+
+Each inspection is written as if its objects were at hand.  If one is not, `Awaited` is raised, and the same step runs
+again when the download has ended.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.effects import ListObjects
+from odradek.core.events import ObjectFailed
+from odradek.core.features.tiering import names
+from odradek.core.features.tiering.downloads import ChunkDownload, Downloads
+from odradek.core.features.tiering.formats import ChunkEntry, ManifestEntry, SegmentIndex, check_chunk
+from odradek.core.features.tiering.losses import LostRange
+from odradek.core.features.tiering.names import ObjectName
+from odradek.core.features.tiering.pages import TierPages, folder_in
+from odradek.core.features.tiering.repair import PartRepair
+from odradek.core.features.tiering.store_requests import Completion
+from odradek.core.log.tier import Awaited, Tier
+from odradek.core.machine import Out
+from odradek.core.types import Buffer, Now, Offset
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.evidence import ReplicaEvidence
+
+CHUNKS_AT_ONCE: Final = 3
+"""An inspection has at most so many chunks in flight, and so in memory."""
+
+TURN_CHUNKS: Final = 64
+"""After reading so many chunks, an inspection lets those of other partitions run."""
+
+LISTED_MAX: Final = 250
+"""The names in one listing of an audit.  They are compared in one step."""
+
+
+class Inspection(ABC):
+    """One look at a tier, as the metadata had it when the look began."""
+
+    def __init__(self, evidence: ReplicaEvidence, tier: Tier, offset: Offset) -> None:
+        checks = evidence.checks
+        self.evidence = evidence
+        self.tier = tier
+        self.offset = offset
+        """The next offset to look at."""
+        self.failure = ""
+        """Why a request has failed, if that ended the inspection."""
+        self._folder = folder_in(tier)
+        self._pages = TierPages(checks.broker, checks.calls, for_inspection=True)
+        self._downloads = self._new_downloads()
+        self._intact: set[ChunkEntry] = set()
+        """The chunks that were read with the right checksum, and that `offset` has not passed."""
+        self._chunks_read = 0
+        self._at_stake = (tier.start, tier.end)
+        """The offsets that depend on the object which the current step needs."""
+        self._is_paused = False
+        """It waits for a listing or for a repair, whose end calls `go_on`."""
+
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether it has used up its turn."""
+        return self._chunks_read >= TURN_CHUNKS
+
+    def _new_downloads(self) -> Downloads:
+        checks = self.evidence.checks
+        return Downloads(checks.broker, checks.calls, CHUNKS_AT_ONCE, for_inspection=True)
+
+    def go_on(self, now: Now, out: Out) -> None:
+        """Take steps until one must wait, or the inspection is over."""
+        has_more = True
+        while has_more and not self.failure and self.evidence.is_current and not self._is_paused:
+            try:
+                has_more = self._step(now, out)
+            except Awaited as awaited:
+                download = awaited.download
+                assert isinstance(download, ChunkDownload)
+                if not download.failure:
+                    awaited.wait(self)
+                    return
+                has_more = self._failed(download, now, out)
+        if not self._is_paused:
+            self.evidence.inspection_ended(self, now, out)
+
+    arrived = go_on
+
+    @abstractmethod
+    def _step(self, now: Now, out: Out) -> bool:
+        """Returns whether there is more to do.  Raises `Awaited`."""
+
+    def _after_loss(self, lost: LostRange, now: Now, out: Out) -> bool:
+        """A loss was recorded.  Returns whether there is more to do."""
+        return False
+
+    def _failed(self, download: ChunkDownload, now: Now, out: Out) -> bool:
+        """Record the loss, unless the store is failing or the janitor has rightly removed the object meanwhile."""
+        current, name = self.evidence.log.tier, download.key[0]
+        assert current is not None
+        if not download.broken:
+            self.failure = download.failure
+            return False
+        first, end = max(self._at_stake[0], current.start), self._at_stake[1]
+        if first >= end or (name == self.tier.manifest and name != current.manifest):
+            return False
+        is_listing = name == self.tier.manifest or name.endswith(names.PAGE)
+        lost = LostRange(first, end, download.broken, name, is_listing)
+        self.evidence.record_loss(lost, out)
+        return self._after_loss(lost, now, out)
+
+    def _segment(self) -> ManifestEntry:
+        """The segment that holds `offset`.  Raises `Awaited`."""
+        self._at_stake = (self.tier.start, self.tier.end)
+        for entries, at in self._pages.path(self.tier, self.offset):
+            self._at_stake = (entries[at].base, entries[at].next)
+        return self._pages.segment_at(self.tier, self.offset)
+
+    def _index(self) -> tuple[ManifestEntry, SegmentIndex, int]:
+        """The segment that holds `offset`, its index, and the position of the chunk there.  Raises `Awaited`."""
+        segment = self._segment()
+        index = self._pages.index(self.tier, segment)
+        return segment, index, index.chunk_position(self.offset)
+
+    def _read_chunk(self, upto: Offset) -> None:
+        """Move `offset` past its chunk, once that was read with the right checksum.  The next chunks before `upto` are
+        requested with it.  Raises `Awaited`."""
+        segment, index, position = self._index()
+        chunk = index.chunks[position]
+        self._at_stake = (chunk.base, chunk.next)
+        if chunk not in self._intact:
+            download = self._request(segment, chunk)
+            for later in index.chunks[position + 1 : position + CHUNKS_AT_ONCE]:
+                if later.base < upto and later not in self._intact and not download.failure:
+                    self._request(segment, later)
+            raise Awaited(download)
+        self._intact.remove(chunk)
+        self._chunks_read += 1
+        self.evidence.losses.remove(chunk.base, chunk.next)
+        self.offset = chunk.next
+
+    def _request(self, segment: ManifestEntry, chunk: ChunkEntry) -> ChunkDownload:
+        part = segment.name(self._folder, names.part_kind(chunk.part))
+        return self._downloads.want((part, chunk.at, chunk.size), partial(self._check, chunk))
+
+    def _check(self, chunk: ChunkEntry, download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
+        check_chunk(chunk, data)
+        self._intact.add(chunk)
+        download.finish(now, out)
+
+
+class Confirmation(Inspection):
+    """Reads every byte of the records that the replica wants to delete from its disk."""
+
+    def _step(self, now: Now, out: Out) -> bool:
+        evidence = self.evidence
+        upto = min(evidence.wanted, self.tier.end)
+        if self.offset >= upto or self.is_unfinished:
+            return False
+        self._read_chunk(upto)
+        evidence.confirm(min(self.offset, upto), now)
+        return True
+
+
+class Recheck(Inspection):
+    """Reads the known losses again, each up to its first object that is still bad.  If the replica has the records of
+    that object on its disk, it uploads them again."""
+
+    _repaired = ""
+    """The name of the object that was repaired last.  It is not repaired twice in a row."""
+
+    def _step(self, now: Now, out: Out) -> bool:
+        losses = self.evidence.losses
+        lost = next((lost for lost in losses.ranges if lost.end > self.offset), None)
+        if lost is None or lost.first >= self.tier.end or self.is_unfinished:
+            return False
+        self.offset = max(self.offset, lost.first)
+        if lost.is_listing:
+            self._segment()
+            losses.remove(lost.first, lost.end)
+            self.evidence.audit_soon()
+        else:
+            self._read_chunk(lost.end)
+        return True
+
+    def _after_loss(self, lost: LostRange, now: Now, out: Out) -> bool:
+        name = names.parse_name(lost.name)
+        if name is not None and name.is_part and lost.name != self._repaired:
+            _, index, position = self._index()
+            chunks = [chunk for chunk in index.chunks if chunk.part == index.chunks[position].part]
+            if chunks[0].base >= self.evidence.log.start:
+                self._repaired = lost.name
+                self._is_paused = True
+                PartRepair(self.evidence, lost.name, chunks, self._repair_ended).begin(now)
+                return True
+        known = self.evidence.losses.covering(lost.first)
+        self.offset = lost.end if known is None else known.end
+        return True
+
+    def _repair_ended(self, now: Now, out: Out) -> None:
+        self._downloads = self._new_downloads()  # The old one remembers the failure.
+        self._is_paused = False
+        self.go_on(now, out)
+
+
+class Investigation(Inspection):
+    """Finds out which offsets are lost, after a reader has failed on a range of an object."""
+
+    def __init__(self, evidence: ReplicaEvidence, tier: Tier, name: ObjectName, position: int) -> None:
+        offset = name.offset - 1 if name.kind in (names.MANIFEST, names.PAGE) else name.offset
+        super().__init__(evidence, tier, min(max(offset, tier.start), tier.end - 1))
+        self._name = name
+        self._position = position
+        """The byte of the object at which the reader's range began."""
+
+    def _step(self, now: Now, out: Out) -> bool:
+        segment, index, _ = self._index()
+        for chunk in index.chunks if segment.salt == self._name.salt else []:
+            if (names.part_kind(chunk.part), chunk.at) == (self._name.kind, self._position):
+                self.offset = chunk.base
+                self._read_chunk(chunk.next)
+        return False
+
+
+class Audit(Inspection):
+    """Compares one page of the folder's listing with the manifest, to find lost objects that nobody reads.
+
+    A listing has names and sizes, so the audit finds objects that are missing or cut, and no changed bytes.  A listing
+    may also lack objects that exist, so only a failed download counts as a loss.
+    """
+
+    def __init__(self, evidence: ReplicaEvidence, tier: Tier, offset: Offset) -> None:
+        super().__init__(evidence, tier, offset)
+        self._sizes: dict[str, int] | None = None
+        """The listed objects; None before the listing has arrived."""
+        self._segment_bytes: dict[tuple[Offset, int], int] = {}
+        """The bytes of all listed parts of each segment, by its base offset and its salt."""
+        self._listed_until = tier.end
+        """The listing has all objects of the segments that begin before this offset."""
+
+    def _step(self, now: Now, out: Out) -> bool:
+        if self.offset >= min(self.tier.end, self._listed_until):
+            return False
+        if (known := self.evidence.losses.covering(self.offset)) is not None:
+            self.offset = known.end
+            return True
+        segment = self._segment()
+        if self._sizes is None:
+            self._is_paused = True
+            listing = ListObjects(self._folder.rstrip("/"), f"{self._folder}{segment.base:020}", LISTED_MAX, None)
+            self.evidence.checks.calls.ask(listing, self._listed, now, out)
+            return True
+        has_index = self._sizes.get(segment.name(self._folder)) == segment.stored
+        if has_index and self._segment_bytes.get((segment.base, segment.salt)) == segment.size:
+            self.offset = segment.next
+            return True
+        _, index, position = self._index()
+        part = index.chunks[position].part
+        last = [chunk for chunk in index.chunks if chunk.part == part][-1]
+        if self._sizes.get(segment.name(self._folder, names.part_kind(part))) == last.at + last.size:
+            self.offset = last.next
+        else:
+            self._read_chunk(last.next)
+        return True
+
+    def _after_loss(self, lost: LostRange, now: Now, out: Out) -> bool:
+        self.offset = lost.end
+        return True
+
+    def _listed(self, event: Completion, now: Now, out: Out) -> None:
+        self._is_paused = False
+        if isinstance(event, ObjectFailed):
+            self.failure = event.why
+        else:
+            self._sizes = dict(event.value)
+            last_offset = self.offset
+            for text, size in event.value:
+                if (name := names.parse_name(text)) is not None:
+                    last_offset = name.offset
+                    key = (name.offset, name.salt)
+                    self._segment_bytes[key] = self._segment_bytes.get(key, 0) + (size if name.is_part else 0)
+            if len(event.value) >= LISTED_MAX:
+                # A segment with more objects than a listing holds is read instead, a part in each audit.
+                self._listed_until = max(last_offset, self.offset + 1)
+        self.go_on(now, out)

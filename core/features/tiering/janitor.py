@@ -1,0 +1,213 @@
+"""This module removes the objects that no tier names, and never will.
+
+These are deleted segments, old manifests, the remains of failed uploads, and whole tiers that have ended. The janitor
+works with a horizon: the tiers as they were at one offset of the metadata log.
+
+An object is made for one decision, whose number is in its name, and later manifests only keep or drop it. So it is
+garbage when its tier has reached that number and does not name it. In a tier that exists, nothing is removed unless its
+manifest was read with the right checksum, so a janitor with the wrong bucket or a lost manifest keeps its records.
+
+Invariant: nothing is removed that the metadata names at the horizon or later. A janitor with old metadata is therefore
+safe, and needs no knowledge of leaders or of uploads in progress.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from odradek.core.effects import DeleteObject, ListObjects
+from odradek.core.events import ObjectFailed
+from odradek.core.features.tiering import names
+from odradek.core.features.tiering.names import ObjectName
+from odradek.core.features.tiering.store_requests import Completion
+from odradek.core.log.tier import Awaited, Tier
+from odradek.core.machine import Out
+from odradek.core.quorum.jumps import OFFSET_JUMP
+from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.service import Tiering
+
+LISTED_MAX: Final = 250
+DELETES_MAX: Final = 8
+
+REMOVING: Final = "uploaded segments that no tier names any more are removed from the bucket"
+UNKNOWN: Final = "a folder of the bucket is kept: it may hold a tier that only the lost quorum knew"
+
+
+class Horizon(NamedTuple):
+    """The tiers in the image of all metadata before the offset `applied`."""
+
+    applied: Offset
+    tiers: Mapping[TopicPartition, Tier]
+
+
+class NameRange(NamedTuple):
+    """The objects below `folder` whose names lie between `after` and `before`."""
+
+    folder: str
+    after: str = ""
+    before: str = "~"
+
+
+class Janitor:
+    """The garbage collector of the bucket. Each node has a janitor, but a cluster uses only one at a time.
+
+    It lists the names where a tier has changed, and once in `tier_scan_ms` all names.
+    """
+
+    __slots__ = (
+        "_applied", "_busy", "_listed", "_next", "_ranges", "_removed", "_scan_at", "_tiering", "_tiers", "deleted",
+        "errors",
+    )  # fmt: skip
+
+    def __init__(self, tiering: Tiering) -> None:
+        self._tiering = tiering
+        self._applied: Offset = 0
+        self._tiers: dict[str, Tier] = {}
+        """The tiers of the horizon, by their folders."""
+        self._next: Horizon | None = None
+        """The horizon to use when the current ranges have been processed."""
+        self._ranges: deque[NameRange] = deque()
+        self._listed: deque[str] = deque()
+        self._removed: dict[str, list[Offset]] = {}
+        """By folder, the base offsets of the segments of the current listing whose removal has begun."""
+        self._busy = 0
+        """The number of requests in flight."""
+        self._scan_at: Instant | None = None
+        self.deleted = 0
+        self.errors = 0
+
+    def release(self, horizon: Horizon, now: Now, out: Out) -> None:
+        """Give the janitor a new horizon. The caller guarantees that nothing needs older metadata any more."""
+        self._next = horizon
+        self.go_on(now, out)
+
+    def _plan(self, horizon: Horizon, now: Now) -> None:
+        broker = self._tiering.broker
+        incarnation, before = broker.metadata.image.incarnation, self._tiers
+        if not incarnation or horizon.applied < self._applied:
+            return
+        if horizon.applied // OFFSET_JUMP > self._applied // OFFSET_JUMP:
+            before, self._applied = {}, 0  # The quorum was recovered: a tier that it lacks has not ended.
+        is_first, self._applied = not self._applied, horizon.applied
+        self._tiers = {names.folder_of(incarnation, at, tier.generation): tier for at, tier in horizon.tiers.items()}
+        if self._scan_at is None:
+            self._scan_at = now.mono + broker.limits.tier_scan_ms * MS // 8
+        ended = [NameRange(folder) for folder in before if folder not in self._tiers]
+        if now.mono >= self._scan_at:
+            self._ranges += ended if self._applied >= OFFSET_JUMP else []  # The scan may pass over them.
+            self._scan_at = now.mono + broker.limits.tier_scan_ms * MS
+            self._ranges.append(NameRange(names.logs_of(incarnation)))
+            return
+        self._ranges += ended
+        for folder, tier in self._tiers.items():
+            old = before.get(folder, tier if is_first else Tier(tier.generation, 0, 0, 0))
+            if tier.start > old.start:
+                self._ranges.append(NameRange(folder, "", f"{folder}{tier.start + 1:020}"))
+            if tier.number > old.number:
+                self._ranges.append(NameRange(folder, f"{folder}{old.end:020}"))
+
+    def go_on(self, now: Now, out: Out) -> None:
+        """Delete what was listed and is garbage; then list more."""
+        calls = self._tiering.calls
+        if self._tiering.is_disputed:
+            self._scan_at, self._next = now.mono, None
+            self._listed.clear()
+            return
+        while self._listed and self._busy < DELETES_MAX:
+            name = names.parse_name(self._listed[0])
+            try:
+                if name is not None and self.is_garbage(name):
+                    if name.kind == names.INDEX:
+                        self._removed.setdefault(name.folder, []).append(name.offset)
+                    self._busy += 1
+                    calls.ask(DeleteObject(name.text, None), self._deleted, now, out)
+            except Awaited as awaited:
+                if not awaited.download.failure:
+                    awaited.wait(self)
+                    return
+                if not awaited.download.broken:
+                    self._give_up(now)
+                    break
+            self._listed.popleft()
+        if self._busy:
+            return
+        for folder, bases in self._removed.items():
+            out.note(REMOVING, folder=folder, count=len(bases), first_base=bases[0], last_base=bases[-1])
+        self._removed.clear()
+        if not self._ranges and self._next is not None:
+            horizon, self._next = self._next, None
+            self._plan(horizon, now)
+        if self._ranges:
+            self._busy += 1
+            folder, after, _ = self._ranges[0]
+            calls.ask(ListObjects(folder.rstrip("/"), after, LISTED_MAX, None), self._got_list, now, out)
+
+    arrived = go_on
+
+    def is_garbage(self, name: ObjectName) -> bool:
+        """Whether neither the horizon nor any later metadata names this object.  Raises `Awaited`."""
+        if self._tiering.broker.metadata.applied // OFFSET_JUMP > self._applied // OFFSET_JUMP:
+            return False  # The horizon is of a lost quorum, whose numbers are used again.
+        tier = self._tiers.get(name.folder)
+        if tier is None:
+            return name.generation < self._applied
+        if name.number > tier.number:
+            return False
+        if name.kind == names.MANIFEST:
+            self._tiering.pages.root(tier)  # If this bucket lacks the newest manifest, an older one is the only map.
+            return name.text != tier.manifest
+        is_page = name.kind == names.PAGE
+        if is_page and name.offset <= tier.start:
+            return True
+        for entries, at in self._tiering.pages.path(tier, name.offset - 1 if is_page else max(name.offset, tier.start)):
+            entry = entries[at]
+            if bool(entry.level) == is_page and entry.name(name.folder, name.kind) == name.text:
+                return False
+        return True
+
+    def _got_list(self, event: Completion, now: Now, out: Out) -> None:
+        self._busy -= 1
+        if isinstance(event, ObjectFailed):
+            self._give_up(now)
+            return
+        scanned = self._ranges.popleft()
+        self._listed += [name for name, _ in event.value if name < scanned.before]
+        if len(self._listed) >= LISTED_MAX:
+            self._ranges.appendleft(scanned._replace(after=self._listed[-1]))
+        if self._applied >= OFFSET_JUMP:
+            self._spare_unknown(scanned, out)
+        self.go_on(now, out)
+
+    def _spare_unknown(self, asked: NameRange, out: Out) -> None:
+        """A tier from before a recovery of the quorum is removed only if this janitor has seen it end."""
+        unknown = {
+            name.folder: None
+            for name in map(names.parse_name, self._listed)
+            if name is not None and name.folder != asked.folder and name.folder not in self._tiers
+            if name.generation // OFFSET_JUMP < self._applied // OFFSET_JUMP
+        }
+        self._listed = deque(text for text in self._listed if text[: text.rfind("/") + 1] not in unknown)
+        for folder in unknown:
+            if not asked.after.startswith(folder):
+                out.note(UNKNOWN, level="warning", folder=folder)
+
+    def _deleted(self, event: Completion, now: Now, out: Out) -> None:
+        """One failure does not stop the others: a store that throttles still lets some pass (inkless#715)."""
+        self._busy -= 1
+        if isinstance(event, ObjectFailed):
+            self.errors += 1
+            self._scan_at = now.mono
+        else:
+            self.deleted += 1
+        self.go_on(now, out)
+
+    def _give_up(self, now: Now) -> None:
+        """Abandon this pass because the store fails. The next horizon begins a full scan."""
+        self.errors += 1
+        self._scan_at, self._next = now.mono, None
+        self._listed.clear()
+        self._ranges.clear()

@@ -1,0 +1,229 @@
+"""This module decides, for a tiered partition that this node leads, what is due for upload and what has expired.
+
+The leader never changes its tier directly. It proposes the result of an upload, or a new log start offset, to the
+controller, and learns the decision from the metadata.
+
+Invariant: uploads begin at the tiered end, and end at or before the last stable offset. The start of a tiered log moves
+only by a decision of the quorum.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from typing import TYPE_CHECKING
+
+from odradek.core.configs import TopicConfig
+from odradek.core.features.tiering.adoption import STRANDED, Adoption
+from odradek.core.features.tiering.formats import ManifestEntry
+from odradek.core.features.tiering.upload import TierUpload
+from odradek.core.log.segment import Segment
+from odradek.core.log.tier import NO_GENERATION, Awaited, Tier, is_locally_older, untiered_bytes
+from odradek.core.machine import Out
+from odradek.core.quorum.jumps import EPOCH_JUMP
+from odradek.core.replica.leader import Leader
+from odradek.core.types import MS, Instant, Now, Offset
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.service import Tiering
+
+
+class LedTier:
+    """The state of uploads and retention at the leader of one tiered partition. Each election creates a new object."""
+
+    __slots__ = (
+        "_adoption", "_first", "_sized", "_waits_since", "leader", "log", "partition", "proposed", "start", "tiering",
+        "traffic", "upload",
+    )  # fmt: skip
+
+    def __init__(self, tiering: Tiering, leader: Leader) -> None:
+        self.tiering = tiering
+        self.leader = leader
+        self.log = leader.log
+        self.partition = leader.partition
+        self.traffic = tiering.traffic_of(leader.log)
+        self.start: Offset = 0
+        """The log start that this leader wants."""
+        self.upload: TierUpload | None = None
+        self.proposed: Tier | None = None
+        """The result of an upload, until the metadata has a tier with its number."""
+        self._waits_since: Instant | None = None
+        """Since when records wait for their upload."""
+        self._first: tuple[int, ManifestEntry] | None = None
+        """A generation, and its first segment that retention has kept.  While that stays, no object is needed."""
+        self._sized: Offset = 0
+        """A log start for which the size of the tier is known to be right."""
+        self._adoption: Adoption | None = None
+        tier = self.log.tier
+        if tier is not None and leader.epoch - tier.epoch >= EPOCH_JUMP:  # The quorum was recovered since that upload.
+            self._adoption = Adoption(self, tier)
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the leader still leads, and its topic is tiered."""
+        return self.leader.failure is None and self.tiering.led.get(self.partition) is self and not self.log.closed
+
+    @property
+    def config(self) -> TopicConfig:
+        """The topic's settings."""
+        return self.tiering.broker.topics_by_id[self.partition.topic_id].config
+
+    @property
+    def is_stranded(self) -> bool:
+        """Whether the bucket has records that do not join the log, and that no request has deleted."""
+        adoption, tier = self._adoption, self.log.tier
+        if adoption is None or tier is None or not self.is_current or adoption.found is not None:
+            return False
+        return adoption.is_over and adoption.saw and max(tier.end, self.start) < self.log.start
+
+    @property
+    def _is_held(self) -> bool:
+        return self._adoption is not None and (not self._adoption.is_over or self.is_stranded)
+
+    @property
+    def proposal(self) -> Tier | None:
+        """The tier that this leader wants and the quorum has not decided yet; None if there is nothing to propose."""
+        log, tier = self.log, self.log.tier
+        if not self.is_current:
+            return None
+        if tier is None:
+            return Tier(NO_GENERATION, 0, max(self.start, log.start), 0)
+        if self._is_held:
+            return None
+        found = None if self._adoption is None else self._adoption.found
+        if found is not None and found[:2] == (tier.generation, tier.number + 1):
+            return found._replace(start=max(self.start, found.start))
+        start = max(self.start, log.earliest)
+        if self.proposed is not None and self.proposed[:2] == (tier.generation, tier.number + 1):
+            return self.proposed._replace(start=start)
+        return tier._replace(start=start) if start > tier.start else None
+
+    def visit(self, now: Now, out: Out) -> None:
+        """Propose a change of the tier, or queue for an upload, if either is due."""
+        tier = self.log.tier
+        if not self.is_current:
+            return
+        if self._adoption is not None and not self._adopt(self._adoption, now, out):
+            return
+        resize = False
+        if tier is not None and self.log.start <= tier.end:
+            try:
+                retained = self._retained_from(tier, now)
+                if retained <= self.leader.high:  # A new leader's high watermark may lie before the tiered end.
+                    self.start = max(self.start, retained)
+                else:
+                    out.note("tiered retention waits for the high watermark", level="debug", log=self.log.name)
+                resize = self._sized < tier.start and self.tiering.live_size(tier) != (tier.size, tier.segments)
+                self._sized = self._sized if resize else tier.start
+            except Awaited as awaited:
+                if not awaited.download.failure:
+                    awaited.wait(self)
+        if self.proposal is not None:
+            self.tiering.proposals.want(self, now)
+        elif tier is not None and self.upload is None and (resize or self.due(tier.end, now) is not None):
+            self.tiering.line_up(self, now, out)
+
+    arrived = expire = visit
+
+    def _adopt(self, adoption: Adoption, now: Now, out: Out) -> bool:
+        """Go on with the search.  Returns whether the tier is as the bucket has it."""
+        tier = self.log.tier
+        if tier is None or tier[:2] != adoption.tier[:2]:
+            self._adoption = None
+            return True
+        if not adoption.is_over:
+            adoption.go_on(now, out)
+        if self.is_stranded and self not in self.tiering.stranded:
+            self.tiering.stranded[self] = None
+            out.note(STRANDED, level="error", log=self.log.name, tiered_end=tier.end, local_start=self.log.start)
+        if adoption.found is not None:
+            self.tiering.proposals.want(self, now)
+        return adoption.found is None and not self._is_held
+
+    def begin_upload(self, now: Now, out: Out) -> bool:
+        """Begin an upload in a free slot, if that is still possible. Returns whether the slot was taken."""
+        if not self.is_current or self.upload is not None or self.log.tier is None or self.proposal is not None:
+            return False
+        self.upload = TierUpload(self, self.log.tier)
+        self.tiering.broker.timers.set(self.upload, now.mono)
+        return True
+
+    def upload_ended(self, upload: TierUpload, succeeded: bool, now: Now, out: Out) -> None:
+        """Free the slot of an upload, and propose its result. After a failure the next check tries again."""
+        if self.upload is not upload:
+            return
+        self.upload = None
+        self.tiering.turn_ended(now, out)
+        if succeeded:
+            self.proposed = upload.new
+            self._waits_since = None if upload.uploaded else self._waits_since
+            self.tiering.proposals.want(self, now)
+            out.note("segments uploaded", log=self.log.name, count=upload.uploaded, end=upload.new.end)
+
+    # Uploads -----------------------------------------------------------------------------------------------------
+
+    def due(self, offset: Offset, now: Now) -> Offset | None:
+        """The end of the next segment to upload, if those before `offset` are uploaded; None if none is due."""
+        log = self.log
+        segment, stable = log.segment_of(offset), log.stable(self.leader.high)
+        if segment is None or stable <= offset or log.cleaning or self.config.remote_log_copy_disable:
+            return None
+        if self._waits_since is None:
+            self._waits_since = now.mono
+        expired = self._is_older(segment, log.config.local_retention_ms, now) or log.config.local_retention_bytes == 0
+        if not expired and not self._has_lagged(segment, now):
+            return None
+        if segment is not log.active and segment.next <= stable:
+            return segment.next
+        # A part of a segment is uploaded only by time, so that a busy topic does not make many small objects.
+        config = self.tiering.broker.config
+        ms = config.remote_log_manager_task_interval_ms if expired else config.remote_storage_upload_interval_ms
+        is_first = log.tier is not None and offset == log.tier.end
+        return min(segment.next, stable) if is_first and 0 <= ms * MS <= now.mono - self._waits_since else None
+
+    def _is_older(self, segment: Segment, ms: int, now: Now) -> bool:
+        return is_locally_older(self.log, bisect_left(self.log.bases, segment.base), ms, now.wall)
+
+    def _has_lagged(self, segment: Segment, now: Now) -> bool:
+        """Whether the delay of KIP-1241 is over."""
+        log, config = self.log, self.config
+        ms = log.config.local_retention_ms if config.remote_copy_lag_ms < 0 else config.remote_copy_lag_ms
+        size = log.config.local_retention_bytes if config.remote_copy_lag_bytes < 0 else config.remote_copy_lag_bytes
+        if ms == 0 or size == 0 or (ms < 0 and size < 0) or self._is_older(segment, ms, now):
+            return True
+        return 0 < size <= sum(later.size for later in log.segments if later.base > segment.base)
+
+    # Retention ---------------------------------------------------------------------------------------------------
+
+    def _retained_from(self, tier: Tier, now: Now) -> Offset:
+        """The log start under the retention of both tiers, by the rules of `log.retention`.  Each record counts once,
+        and only if its upload was decided (KAFKA-15479, KAFKA-17062).  Raises `Awaited`."""
+        log, config, pages = self.log, self.log.config, self.tiering.pages
+        if log.mirrored or not config.deletes or (config.retention_ms < 0 and config.retention_bytes < 0):
+            return tier.start
+        # Bytes at the end of the tier that must stay.  If negative, local segments are too many as well.
+        needed = config.retention_bytes - untiered_bytes(log) if config.retention_bytes >= 0 else 1 << 62
+        if tier.manifest and needed > 0:
+            oldest = now.wall - config.retention_ms if config.retention_ms >= 0 else -1
+            first = self._first[1] if self._first is not None and self._first[0] == tier.generation else None
+            is_first = first is not None and first.base <= tier.start < first.next
+            if first is not None and is_first and first.aged >= oldest and tier.size - first.size < needed:
+                return tier.start
+            last = pages.root(tier)[-1]
+            position = last.position + last.size - needed
+            by_size = pages.first(tier, tier.start, lambda entry: entry.position + entry.size > position)
+            assert by_size is not None
+            kept = pages.first(tier, max(tier.start, by_size.base), lambda entry: entry.aged >= oldest)
+            if kept is not None:
+                self._first = (tier.generation, kept)
+                return max(tier.start, kept.base)
+        start, stable = tier.end, log.stable(self.leader.high)
+        excess = -needed
+        for segment in log.segments:
+            if segment.next <= tier.end:
+                continue
+            too_many = excess >= segment.size
+            if segment.next > stable or not (too_many or segment.is_older(config.retention_ms, now.wall)):
+                break
+            excess -= segment.size
+            start = segment.next
+        return start

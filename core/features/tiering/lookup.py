@@ -1,0 +1,126 @@
+"""This module finds the record that a timestamp refers to, in the object store and in the local log.
+
+The search narrows by page, segment, chunk and batch, using the largest timestamp of each. It does no reading itself:
+the caller reads the files and waits for the objects.
+
+The invariant of `log.lookup` holds here too. The store is searched only for records that the local log does not have.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from typing import TYPE_CHECKING
+
+from odradek.core.log.log import Log
+from odradek.core.log.lookup import CandidateBatch, FoundRecord, TimeLookup
+from odradek.core.log.reader import Probe
+from odradek.core.log.tier import CACHE, Tier
+from odradek.core.machine import Out
+from odradek.core.records.batch import parse
+from odradek.core.types import NO_TIMESTAMP, Now, Offset, WallMs
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.service import Tiering
+
+
+class TieredLookup:
+    """One search by timestamp in both tiers. It is used like `TimeLookup`, but `next` may raise `Awaited`."""
+
+    __slots__ = ("_at", "_candidate", "_found", "_local", "_local_start", "_log", "_target", "_tiering", "_upto")
+
+    def __init__(self, tiering: Tiering, log: Log, target: WallMs | None, upto: Offset) -> None:
+        self._tiering = tiering
+        self._log = log
+        self._target = target
+        self._upto = upto
+        self._at: Offset = 0
+        """The uploaded records before this offset were searched."""
+        self._candidate: CandidateBatch | None = None
+        self._found: FoundRecord | None = None
+        """The best uploaded record so far."""
+        self._local: TimeLookup | None = None
+        self._local_start: Offset = 0
+
+    def next(self) -> Probe | CandidateBatch | FoundRecord | None:
+        """What to read or to search, or the result."""
+        log = self._log
+        if self._candidate is not None:
+            return self._candidate
+        if self._found is not None and self._found.offset < log.earliest:
+            self._at, self._found = 0, None  # It was deleted meanwhile.
+        if self._local is not None and self._local_start != log.start and log.tier is not None:
+            self._local = None  # Records have left the disk during the search.
+        if self._local is None:
+            wanted = self._found is None or self._target is None
+            if wanted and log.tier is not None and (probe := self._next_batch(log.tier)) is not None:
+                return probe
+            if self._found is not None and self._target is not None:
+                return self._found
+            self._local, self._local_start = TimeLookup(log, self._target, self._upto), log.start
+        local = self._local.next()
+        if self._found is None or isinstance(local, Probe | CandidateBatch):
+            return local
+        return local if local is not None and local.timestamp > self._found.timestamp else self._found
+
+    def _next_batch(self, tier: Tier) -> Probe | None:
+        """The next batch before the local start that may hold a better record."""
+        log, pages = self._log, self._tiering.pages
+        self._at = max(self._at, log.earliest)
+        while self._at < log.start and (time := self._sought(tier)) is not None:
+            segment = pages.first(tier, self._at, lambda entry: entry.max_time >= time and entry.base < log.start)
+            if segment is None:
+                break
+            chunks = pages.index(tier, segment).chunks
+            entry = next((item for item in chunks if item.next > self._at and item.max_time >= time), None)
+            if entry is None or entry.base >= log.start:
+                self._at = min(segment.next, log.start)
+                continue
+            chunk = self._tiering.reader.chunk_at(log, entry.base)
+            positions, ends, times, _ = chunk.table
+            at = next((at for at in range(bisect_right(ends, self._at), len(ends)) if times[at] >= time), None)
+            if at is not None:
+                size = positions[at + 1] - positions[at]
+                return Probe(chunk.file, positions[at], size, -1, -1, -1, -1, time, False)
+            self._at = min(entry.next, log.start)
+        return None
+
+    def _sought(self, tier: Tier) -> WallMs | None:
+        """The time to look for in the rest of the tier; None if no record there can be better."""
+        if self._target is not None:
+            return self._target if self._target <= tier.max_time else None
+        best = NO_TIMESTAMP if self._found is None else self._found.timestamp
+        if best >= tier.max_time:
+            return None
+        # What lies wholly in the rest has an exact largest time.  Only the entries on the way to its start do not.
+        pages, time = self._tiering.pages, NO_TIMESTAMP
+        for entries, at in pages.path(tier, self._at):
+            time = max([time, *(entry.max_time for entry in entries[at:] if entry.base >= self._at)])
+            if entries[at].base >= self._at or entries[at].max_time <= time:
+                break
+        else:
+            chunks = pages.chunk_at(tier, self._at).segment.chunks
+            _, ends, times, _ = self._tiering.reader.chunk_at(self._log, self._at).table
+            rest = times[bisect_right(ends, self._at) :]
+            time = max(time, *rest, *(chunk.max_time for chunk in chunks if chunk.base > self._at))
+        return time if time > best else None
+
+    def learn(self, probe: Probe, data: bytes, now: Now, out: Out) -> None:
+        """Take the bytes of a probe."""
+        if not probe.file.startswith(CACHE):
+            assert self._local is not None
+            self._local.learn(probe, data, now, out)
+            return
+        self._tiering.reader.learn(probe, data, now, out)
+        if self._tiering.reader.holds(probe.file):
+            assert probe.time is not None
+            self._candidate = CandidateBatch(memoryview(data), parse(data), probe.time, range(self._at, self._upto))
+
+    def searched(self, found: FoundRecord | None) -> None:
+        """Take the result of the candidate's search."""
+        candidate, self._candidate = self._candidate, None
+        if candidate is None:
+            assert self._local is not None
+            self._local.searched(found)
+            return
+        self._at = candidate.header.next_offset
+        self._found = found or self._found

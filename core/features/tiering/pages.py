@@ -1,0 +1,155 @@
+"""This module keeps the recently used manifests, pages, indexes and producer snapshots in memory, decoded, and searches
+them.
+
+A search goes from the manifest of a tier through its pages to the index of a segment, which gives the chunk that holds
+an offset. Every search raises `Awaited` if it needs an object that has not been downloaded yet, and is repeated when
+the object has arrived.
+
+Invariant: the memory is bounded, however many segments there are.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from odradek.core.events import DAMAGED
+from odradek.core.features.tiering import formats, manifest, names
+from odradek.core.features.tiering.downloads import ChunkDownload, Downloads
+from odradek.core.features.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
+from odradek.core.features.tiering.manifest import Entries
+from odradek.core.features.tiering.store_requests import StoreCalls
+from odradek.core.log import producer_table
+from odradek.core.log.producer_table import ProducerTable
+from odradek.core.log.tier import Awaited, Tier
+from odradek.core.machine import Out
+from odradek.core.types import Buffer, Now, Offset
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+KEPT_MIN: Final = 32
+"""The number of objects that are kept whatever their size, because a search needs a whole path of the tree at once."""
+DECODED_FACTOR, DECODED_EXTRA = 6, 512
+"""An estimate of the memory of an object, from its size."""
+
+
+class ChunkPlace(NamedTuple):
+    """The location of a chunk in the store: the name of its part, its entry, and the index of its segment."""
+
+    part: str
+    chunk: ChunkEntry
+    segment: SegmentIndex
+
+
+def folder_in(tier: Tier) -> str:
+    """The folder of a tier that has a manifest."""
+    return tier.manifest[: tier.manifest.rfind("/") + 1]
+
+
+class TierPages:
+    """A cache of the decoded manifests, pages and indexes of tiers, which evicts the least recently used object.
+
+    A node has one cache for its readers. Each inspection has its own, which keeps only `KEPT_MIN` objects.
+    """
+
+    __slots__ = ("_downloads", "_kept", "_most", "bytes")
+
+    def __init__(self, broker: Broker, calls: StoreCalls, for_inspection: bool = False) -> None:
+        self._downloads = Downloads(broker, calls, broker.limits.tier_downloads, for_inspection)
+        self._most = 0 if for_inspection else broker.limits.tier_memory_bytes
+        self._kept: dict[str, tuple[Any, int]] = {}
+        """The content and estimated memory of each object, by name, least recently used first."""
+        self.bytes = 0
+        """The estimated memory of all cached objects."""
+
+    def _get(self, name: str, size: int, decode: Callable[[bytes], Any]) -> Any:
+        kept = self._kept.pop(name, None)
+        if kept is None:
+            raise Awaited(self._downloads.want((name, 0, size), partial(self._take, decode)))
+        self._kept[name] = kept
+        return kept[0]
+
+    def _take(self, decode: Callable[[bytes], Any], download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
+        self.keep(download.key[0], decode(bytes(data)), len(data))
+        download.finish(now, out)
+
+    def keep(self, name: str, content: Any, size: int) -> None:
+        """Remember the content of an object of `size` bytes."""
+        self.forget(name)
+        self._kept[name] = (content, DECODED_FACTOR * size + DECODED_EXTRA)
+        self.bytes += self._kept[name][1]
+        while self.bytes > self._most and len(self._kept) > KEPT_MIN:
+            self.forget(next(iter(self._kept)))
+
+    def forget(self, name: str) -> None:
+        """Remove an object from the cache, if it is there."""
+        self.bytes -= self._kept.pop(name, (None, 0))[1]
+
+    def root(self, tier: Tier) -> Entries:
+        """The entries of the manifest."""
+        if tier.manifest and tier.manifest not in self._kept and names.parse_name(tier.manifest) is None:
+            raise self._unusable(tier, "the tier does not name a manifest")
+        return self._get(tier.manifest, tier.manifest_size, formats.decode_manifest) if tier.manifest else ()
+
+    def _unusable(self, tier: Tier, why: str) -> Awaited:
+        """Return a failed download for a tier whose metadata is inconsistent, so that callers treat it as a damaged
+        manifest."""
+        take = partial(self._take, formats.decode_manifest)
+        download = ChunkDownload(self._downloads, (tier.manifest, 0, tier.manifest_size), take)
+        download.failure, download.broken = why, DAMAGED
+        return Awaited(download)
+
+    def _page(self, tier: Tier, entry: ManifestEntry) -> Entries:
+        page: Entries = self._get(entry.name(folder_in(tier)), entry.stored, formats.decode_manifest)
+        return page
+
+    def index(self, tier: Tier, segment: ManifestEntry) -> SegmentIndex:
+        """The index of a segment."""
+        index: SegmentIndex = self._get(segment.name(folder_in(tier)), segment.stored, formats.decode_index)
+        return index
+
+    def path(self, tier: Tier, offset: Offset) -> Iterator[tuple[Entries, int]]:
+        """Yield each level of the tree on the way to the segment that holds `offset` (see `manifest.path_to`)."""
+        return manifest.path_to(self.root(tier), offset, partial(self._page, tier))
+
+    def first(
+        self, tier: Tier, offset: Offset, wanted: Callable[[ManifestEntry], bool] = lambda entry: True
+    ) -> ManifestEntry | None:
+        """The first segment that ends after `offset`, and is `wanted` (see `manifest.segments`)."""
+        pages = partial(self._page, tier)
+        return next(
+            manifest.segments(self.root(tier), lambda entry: entry.next > offset and wanted(entry), pages), None
+        )
+
+    def segment_at(self, tier: Tier, offset: Offset) -> ManifestEntry:
+        """The segment that holds an offset of the tier."""
+        segment = self.first(tier, offset)
+        if segment is None:
+            raise self._unusable(tier, f"the manifest does not list offset {offset}")
+        return segment
+
+    def chunk_at(self, tier: Tier, offset: Offset) -> ChunkPlace:
+        """The chunk that holds an offset of the tier."""
+        segment = self.segment_at(tier, offset)
+        index = self.index(tier, segment)
+        chunk = index.chunks[index.chunk_position(offset)]
+        return ChunkPlace(segment.name(folder_in(tier), names.part_kind(chunk.part)), chunk, index)
+
+    def producers(self, tier: Tier) -> ProducerTable:
+        """The producers at the tiered end.  The caller may change the table."""
+        segment = self.first(tier, tier.end - 1) if tier.producer_max >= 0 else None
+        if segment is None:
+            return ProducerTable()
+        name = segment.name(folder_in(tier), names.PRODUCERS)
+        table: ProducerTable = self._get(name, self.index(tier, segment).producers, _decode_producers)
+        self.forget(name)
+        return table
+
+
+def _decode_producers(data: bytes) -> ProducerTable:
+    snapshot = producer_table.decode(data)
+    if snapshot is None:
+        raise DamagedObject("it is not a snapshot of producers")
+    return snapshot[1]

@@ -1,0 +1,97 @@
+"""This module sends the tiers that this node's leaders propose to the controller, batched in AlterTiers requests.
+
+The controller decides by the rules in `quorum.tiers`. A leader learns the result from the metadata, not from the
+response.
+
+Invariant: at most one AlterTiers request is in flight. A proposal is repeated until the metadata has settled it.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from odradek.core.machine import Out
+from odradek.core.types import MS, Now
+from odradek.core.wire.tiers import AlterTiersRequest, TierProposal
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+    from odradek.core.features.tiering.leader import LedTier
+
+ANSWER_MS: Final = 10_000
+REPEAT_MS: Final = 300
+PROPOSALS_MAX: Final = 200
+"""The largest number of proposals in one request, which the controller handles in a single step."""
+
+
+class Repetition(NamedTuple):
+    """A timer for the proposals that were sent."""
+
+    proposals: TierProposals
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Send the proposals again that are still undecided."""
+        self.proposals.repeat(now)
+
+
+class TierProposals:
+    """The queue of the leaders on this node that have a proposal for the controller."""
+
+    __slots__ = ("_asking", "_broker", "_sent", "_waiting", "wants_incarnation")
+
+    def __init__(self, broker: Broker) -> None:
+        self._broker = broker
+        self._waiting: dict[LedTier, None] = {}
+        self._sent: dict[LedTier, None] = {}
+        self._asking = False
+        """Whether a request is in flight."""
+        self.wants_incarnation = False
+        """Whether to send even an empty request while the metadata has no incarnation."""
+
+    def want(self, led: LedTier, now: Now) -> None:
+        """A leader has a proposal."""
+        self._waiting[led] = None
+        self.go_on(now)
+
+    def repeat(self, now: Now) -> None:
+        """Queue the proposals that were sent once more."""
+        self._waiting |= self._sent
+        self._sent = {}
+        self.go_on(now)
+
+    def go_on(self, now: Now) -> None:
+        """Schedule a request, so that it also carries the other proposals of this step."""
+        if not self._asking:
+            self._broker.timers.set(self, now.mono)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Send the next request."""
+        broker, tiers = self._broker, []
+        for led in list(islice(self._waiting, PROPOSALS_MAX)):
+            del self._waiting[led]
+            if (tier := led.proposal) is not None:
+                self._sent[led] = None
+                topic_id, index = led.partition
+                epoch = led.leader.epoch
+                tiers.append(
+                    TierProposal(topic_id=topic_id, partition_index=index, leader_epoch=epoch, **tier._asdict())
+                )
+        if broker.ready and (tiers or (self.wants_incarnation and not broker.metadata.image.incarnation)):
+            self._asking = True
+            request = AlterTiersRequest(broker_id=broker.config.node_id, broker_epoch=broker.epoch, tiers=tuple(tiers))
+            broker.controllers.ask(request, ANSWER_MS, self, now, out)
+        elif self._waiting:
+            self.go_on(now)
+
+    def answered(self, body: Any, now: Now, out: Out) -> None:
+        """Handle the response, or the failure of the request (see `Asker`). Only the metadata shows what was
+        decided."""
+        self._asking = False
+        timers = self._broker.timers
+        if Repetition(self) not in timers:
+            timers.set(Repetition(self), now.mono + REPEAT_MS * MS)
+        if self._waiting:
+            self.go_on(now)
+
+    unanswered = answered

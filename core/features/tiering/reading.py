@@ -1,0 +1,184 @@
+"""This module serves the records that a log has only in the store. It implements `log.tier.RemoteRecords`.
+
+Records are returned as slices of the files in the chunk cache. Nothing here waits: if a chunk is missing, its download
+begins, the read returns no records, and the replica is woken when the chunk has arrived. The chunks that a reader will
+need next are downloaded ahead of it.
+
+Invariant: records and their aborted transactions come from the same segment (redpanda#7819).
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from crc32c import crc32c
+
+from odradek.core.effects import FileSlice
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.tiering.cache import CachedChunk
+from odradek.core.log.checked import Unchecked
+from odradek.core.log.log import Log
+from odradek.core.log.producer_txns import Aborted
+from odradek.core.log.reader import Probe, Slice
+from odradek.core.log.tier import Awaited
+from odradek.core.machine import Out
+from odradek.core.records.batch import Damage, check_all
+from odradek.core.types import FileName, Instant, Now, Offset
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.service import Tiering
+
+HOLLOW_CHUNKS_MAX: Final = 8
+"""How many chunks are searched for a batch with records. After that a reader gets an empty batch, which only advances
+its position."""
+
+
+class WaitingReaders(NamedTuple):
+    """The readers of one log, as an `ObjectWaiter`."""
+
+    tiering: Tiering
+    log: str
+
+    def arrived(self, now: Now, out: Out) -> None:
+        """Let them read again."""
+        replica = self.tiering.broker.replicas.by_log.get(self.log)
+        if replica is not None:
+            replica.poke(out)
+
+
+class RemoteReader:
+    """The reader of uploaded records, which all tiered logs of a node share."""
+
+    __slots__ = ("_tiering",)
+
+    def __init__(self, tiering: Tiering) -> None:
+        self._tiering = tiering
+
+    def chunk_at(self, log: Log, offset: Offset, ahead: int = 1) -> CachedChunk:
+        """The chunk that holds an offset.  Raises `Awaited`."""
+        assert log.tier is not None
+        tiering = self._tiering
+        return tiering.cache.get(tiering.pages.chunk_at(log.tier, offset), tiering.traffic_of(log), ahead)
+
+    def _first_batch(self, log: Log, offset: Offset) -> tuple[CachedChunk, int] | None:
+        """The chunk and the index of the first batch for a reader at `offset`; None while a download is pending."""
+        try:
+            for _ in range(HOLLOW_CHUNKS_MAX):
+                chunk = self.chunk_at(log, offset)
+                ends, hollow = chunk.table.ends, chunk.table.hollow
+                at = bisect_right(ends, offset)
+                skipped = bisect_left(hollow, at)
+                while skipped < len(hollow) and hollow[skipped] == at and at < len(ends) - 1 and ends[at] < log.start:
+                    at, skipped = at + 1, skipped + 1
+                offset = ends[at]
+                if skipped == len(hollow) or hollow[skipped] != at or offset >= log.start:
+                    break
+        except Awaited as awaited:
+            if awaited.download.failure:
+                self._tiering.traffic_of(log).fetch_errors += 1
+            if awaited.download.broken:
+                raise Refused(ErrorCode.KAFKA_STORAGE_ERROR, awaited.download.failure) from None
+            awaited.wait(WaitingReaders(self._tiering, log.name))
+            return None
+        return chunk, at
+
+    def read(self, log: Log, offset: Offset, most: int, upto: Offset, must: bool, since: Instant) -> Slice | Unchecked:
+        """Return batches from `offset`, or an `Unchecked` if the cached file must be checked first (see
+        `RemoteRecords`)."""
+        found = self._first_batch(log, offset)
+        if found is None:
+            return Slice((), 0, offset, offset)
+        chunk, first = found
+        last, hollow = bisect_right(chunk.table.ends, upto), chunk.table.hollow
+        if (after := bisect_right(hollow, first)) < len(hollow):
+            last = min(last, hollow[after])
+        piece = self._slice(log, chunk, first, last, offset, most, must)
+        if piece.size and chunk.checked < since:
+            return Unchecked(chunk.file, 0, chunk.entry.size, -1, offset, chunk.entry.next, piece.size, since)
+        return piece
+
+    def _slice(self, log: Log, chunk: CachedChunk, at: int, stop: int, offset: Offset, most: int, must: bool) -> Slice:
+        """The batches from index `at` to `stop` that fit into `most` bytes; with `must`, at least one of them."""
+        positions = chunk.table.positions
+        stop = min(stop, max(at + must, bisect_right(positions, positions[at] + most) - 1))
+        if stop <= at:
+            return Slice((), 0, offset, offset)
+        if chunk.ahead:
+            self._read_ahead(log, chunk)
+        if stop == len(chunk.table.ends):
+            self._tiering.cache.passed(chunk)
+        size = positions[stop] - positions[at]
+        return Slice((FileSlice(chunk.file, positions[at], size),), size, offset, chunk.table.ends[stop - 1])
+
+    def _read_ahead(self, log: Log, chunk: CachedChunk) -> None:
+        """Request the next chunks. Their number doubles with each chunk that a reader goes on to."""
+        tiering, tier = self._tiering, log.tier
+        assert tier is not None
+        cache, offset, size = tiering.cache, chunk.entry.next, chunk.entry.size
+        further = min(2 * chunk.ahead, tiering.broker.limits.tier_downloads)
+        for _ in range(chunk.ahead):
+            if offset >= log.start:
+                break
+            try:
+                location = tiering.pages.chunk_at(tier, offset)
+            except Awaited:
+                return
+            offset, size = location.chunk.next, size + location.chunk.size
+            if 2 * size > cache.capacity:
+                break
+            if not cache.downloads.has_room:
+                return
+            try:
+                cache.get(location, tiering.traffic_of(log), further)
+            except Awaited:
+                continue
+        chunk.ahead = 0
+
+    def is_awaited(self, log: Log, offset: Offset) -> bool:
+        """Whether a read at `offset` must wait for a download."""
+        try:
+            return log.earliest <= offset and self._first_batch(log, offset) is None
+        except Refused:
+            return False
+
+    def covering(self, log: Log, first: Offset, after: Offset, most: int, must: bool) -> Slice:
+        """See `RemoteRecords`."""
+        chunk = self.chunk_at(log, first)
+        ends = chunk.table.ends
+        return self._slice(log, chunk, bisect_right(ends, first), bisect_left(ends, after) + 1, first, most, must)
+
+    def holds(self, file: FileName) -> bool:
+        """Whether a file is still in the chunk cache."""
+        return file in self._tiering.cache.by_file
+
+    def learn(self, asked: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
+        """Check bytes that were read from a cached chunk, and drop the chunk if they are damaged."""
+        chunk = self._tiering.cache.by_file.get(asked.file)
+        if chunk is None:
+            return
+        if asked.size == chunk.entry.size and crc32c(data) == chunk.entry.crc:
+            chunk.checked = now.mono
+        elif asked.size == chunk.entry.size or len(data) != asked.size or not _is_intact(data):
+            out.note("a cached copy of uploaded records is damaged, it is downloaded again", file=asked.file)
+            self._tiering.cache.drop(chunk, out)
+
+    def aborted(self, file: FileName, first: Offset, upto: Offset) -> list[Aborted]:
+        """The aborted transactions of a cached chunk that overlap the offsets from `first` to `upto`."""
+        return [txn for txn in self._tiering.cache.by_file[file].aborted if txn.first < upto and txn.marker >= first]
+
+    def confirmed_until(self, log: Log, wanted: Offset, now: Now) -> Offset:
+        """See `RemoteRecords`."""
+        return self._tiering.checks.of(log).deletable_until(wanted, now)
+
+    def want_producers(self, log: Log) -> None:
+        """Schedule the completion of the log's producers from the store, if they are partial."""
+        self._tiering.seeder.want(log)
+
+
+def _is_intact(batches: bytes) -> bool:
+    try:
+        check_all(batches)
+    except Damage:
+        return False
+    return True

@@ -1,0 +1,73 @@
+"""This module detects that a copy of this cluster writes to the bucket under the same incarnation.
+
+Each broker regularly stores its offsets under a name with a stamp. The earlier processes of a node ended before the
+current one registered, so they had applied the metadata at most up to its broker epoch. An object of this node with a
+later stamp, which this process did not store, therefore comes from another history.
+
+A broker that finds such an object stores a mark. The mark stops the deletions of all brokers of both clusters until an
+operator removes it, because a broker cannot know which cluster is the original.
+
+Invariant: a cluster without a copy is never disputed, unless two of its processes run with one node id.
+"""
+
+from collections import deque
+from collections.abc import Iterable
+from typing import Final
+
+from odradek.core.features.tiering import description
+from odradek.core.features.tiering.bucket_health import REMIND_MS
+from odradek.core.features.tiering.description import WriterStamp
+from odradek.core.machine import Out
+from odradek.core.types import MS, Instant, Now, Offset
+
+OWN_MAX: Final = 256
+
+MARK_TEXT: Final = b"A copy of this cluster has written here. Nothing is deleted while this object exists.\n"
+DISPUTED: Final = "a copy of this cluster has written to its folder in the bucket: no object is deleted"
+UNDISPUTED: Final = "the folder in the bucket shows no other cluster any more: objects are deleted again"
+
+
+class Rivals:
+    """A detector that searches the listings of the description for objects from a copy of this cluster."""
+
+    __slots__ = ("_own", "_seen", "_since", "_subject", "_told_at", "evidence", "has_looked")
+
+    def __init__(self, node: int) -> None:
+        self._subject = description.subject_of_node(node)
+        self._since: Offset | None = None
+        self._own: deque[WriterStamp] = deque(maxlen=OWN_MAX)
+        self._seen = ""
+        self._told_at: Instant | None = None
+        self.evidence = ""
+        """The name of an object that shows another writer; empty if the last complete listing had none."""
+        self.has_looked = False
+        """Whether a listing has reached its last page since this process started."""
+
+    def begin(self, broker_epoch: int) -> None:
+        """A listing of the description begins."""
+        self._since = broker_epoch if self._since is None else self._since
+        self._seen = ""
+
+    def storing(self, stamp: WriterStamp) -> None:
+        """This process is about to store its offsets."""
+        self._own.append(stamp)
+
+    def listed(self, mark: str, texts: Iterable[str], is_last: bool, now: Now, out: Out) -> None:
+        """Check the names in one page of the listing, and log when a dispute begins, lasts or ends."""
+        self._seen = self._seen or next((text for text in texts if text == mark or self._is_foreign(text)), "")
+        self.has_looked |= is_last
+        if self._seen or is_last:
+            self.evidence = self._seen
+        if self.evidence and (self._told_at is None or now.mono - self._told_at >= REMIND_MS * MS):
+            self._told_at = now.mono
+            out.note(DISPUTED, level="error", name=self.evidence)
+        elif not self.evidence and self._told_at is not None:
+            self._told_at = None
+            out.note(UNDISPUTED, level="warning")
+
+    def _is_foreign(self, text: str) -> bool:
+        name = description.parse_name(text) if f"/{self._subject}/" in text else None
+        if name is None or self._since is None or name.stamp.applied <= self._since:
+            return False
+        is_forgotten = len(self._own) == OWN_MAX and name.stamp < self._own[0]
+        return not is_forgotten and name.stamp not in self._own

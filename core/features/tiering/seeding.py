@@ -1,0 +1,91 @@
+"""This module completes the producer state of a log from the snapshot at its tiered end.
+
+After a reset, a deep truncation or a crash, a log may be unable to rebuild the state of the producers whose records are
+only in the store. Its producers are then marked `partial` until the snapshot has been added in the background.
+
+Invariant: a log that is not `partial` recognises every retry that it would if it had all records on its disk.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
+
+from odradek.core.log.log import Log
+from odradek.core.log.producer_table import ProducerTable
+from odradek.core.log.tier import Awaited, continues
+from odradek.core.machine import Out
+from odradek.core.replica.leader import Leader
+from odradek.core.types import Now
+from odradek.core.work import Sweep
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.service import Tiering
+
+PRODUCER_WORK = 8
+
+
+class Unseeded(NamedTuple):
+    """A pending attempt to complete the producers of one log. It serves as a timer and as an `ObjectWaiter`."""
+
+    seeder: Seeder
+    log: Log
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Try to complete the producers."""
+        self.seeder.seed(self.log, now, out)
+
+    def arrived(self, now: Now, out: Out) -> None:
+        """Try again, because a download has ended."""
+        self.expire(now, out)
+
+
+class Seeder:
+    """The part of a node that adds the producers of uploaded records to the logs that lack them."""
+
+    __slots__ = ("_tiering",)
+
+    def __init__(self, tiering: Tiering) -> None:
+        self._tiering = tiering
+
+    def want(self, log: Log) -> None:
+        """Call `seed` at the node's next wake-up, if the log needs it."""
+        if log.producers.partial:
+            self._tiering.broker.timers.set(Unseeded(self, log), 0)
+
+    def seed(self, log: Log, now: Now, out: Out) -> None:
+        """Add the producers of the tier to those of the log.  After a failure it must be called again."""
+        broker, tier = self._tiering.broker, log.tier
+        replica = broker.replicas.by_log.get(log.name)
+        if replica is None or replica.log is not log or log in broker.turns.lanes or not self._is_open(log):
+            return
+        table = ProducerTable()
+        if tier is not None and log.earliest < log.start:
+            if not continues(log, tier):
+                return
+            try:
+                table = self._tiering.pages.producers(tier)
+            except Awaited as awaited:
+                if not awaited.download.failure:
+                    awaited.wait(Unseeded(self, log))
+                if not (awaited.download.broken and isinstance(replica, Leader)):
+                    return
+                out.note("uploaded producers are lost, their retries are not recognised", level="error", log=log.name)
+        visit, then = partial(self._adopt, log, log.generation, table), partial(self._seeded, log, log.generation)
+        broker.turns.run(log, Sweep(broker.turns, table, visit, then), now, out)
+
+    def _is_open(self, log: Log) -> bool:
+        return log.producers.partial and log.rebuild is None and not log.quarantined and not log.closed
+
+    def _adopt(self, log: Log, generation: int, table: ProducerTable, producer_id: int, now: Now, out: Out) -> int:
+        state = table[producer_id]
+        expired = state.timestamp < now.wall - log.config.producer_expiration_ms
+        if log.generation == generation and log.producers.partial and not expired:
+            log.producers.adopt(producer_id, state)
+        return PRODUCER_WORK
+
+    def _seeded(self, log: Log, generation: int, now: Now, out: Out) -> None:
+        if log.generation == generation and self._is_open(log) and self._tiering.broker.store.logs.get(log.name) is log:
+            log.producers.partial = False
+            log.ledger.recorder.restate(log, now)
+            out.note("producers completed from the bucket", level="debug", log=log.name)

@@ -1,0 +1,310 @@
+"""This module holds the parts of tiered storage (KIP-405) on one node, and passes changes of the metadata to them.
+
+It also checks all tiered replicas periodically, and limits how many partitions upload at a time.
+
+Invariant: every log has the tier that the committed metadata gives it. A leader's log continues its tier, which means
+that it reaches the tiered end, and has the tier's leader epoch there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.tiering.bucket_health import UploadBacklog
+from odradek.core.features.tiering.cache import ChunkCache
+from odradek.core.features.tiering.describer import Describer
+from odradek.core.features.tiering.evidence import BucketChecks
+from odradek.core.features.tiering.janitor import Horizon, Janitor
+from odradek.core.features.tiering.leader import LedTier
+from odradek.core.features.tiering.lookup import TieredLookup
+from odradek.core.features.tiering.pages import TierPages
+from odradek.core.features.tiering.proposals import TierProposals
+from odradek.core.features.tiering.reading import RemoteReader
+from odradek.core.features.tiering.seeding import Seeder
+from odradek.core.features.tiering.store_requests import StoreCalls
+from odradek.core.log.epochs import Epochs
+from odradek.core.log.log import Log
+from odradek.core.log.store import partition_of
+from odradek.core.log.tier import Awaited, Tier, continues, may_restart_at_tiered_end
+from odradek.core.machine import Out
+from odradek.core.quorum import level
+from odradek.core.replica.leader import Leader
+from odradek.core.replica.throttle import Throttle
+from odradek.core.traffic import TierTraffic
+from odradek.core.types import MS, Now, Offset, TopicId, TopicPartition, WallMs
+from odradek.core.work import Sweep
+
+if TYPE_CHECKING:
+    from odradek.core.broker import Broker
+
+VISIT_WORK: Final = 30
+WARN_MS: Final = 300_000
+
+Retry = Callable[[Now, Out], None]
+"""Gives a replica its role again."""
+
+WAITS_TO_LEAD: Final = "an elected replica leads only when it has read its records from the bucket"
+START_MOVED: Final = "retention or DeleteRecords has deleted uploaded records"
+TIER_ENDED: Final = "tiering has ended for a partition: the records that only the bucket has are given up"
+
+
+class Tiering:
+    """The tiered storage of one broker. `Broker.use_tiering` creates it if the broker has a store or a tiered topic."""
+
+    def __init__(self, broker: Broker) -> None:
+        self.broker = broker
+        self.rng = Random(broker.rng.getrandbits(64))
+        self.calls = StoreCalls(broker)
+        self.pages = TierPages(broker, self.calls)
+        self.cache = ChunkCache(broker, self.calls)
+        self.reader = RemoteReader(self)
+        self.checks = BucketChecks(broker, self.calls)
+        self.seeder = Seeder(self)
+        self.janitor = Janitor(self)
+        self.backlog = UploadBacklog(self)
+        self.describer: Describer | None = None
+        self.proposals = TierProposals(broker)
+        self.throttle = Throttle()
+        """Limits the bytes per second of uploads."""
+        self.tiered: dict[TopicPartition, None] = {}
+        """The tiered partitions with a replica here. Those that no longer qualify stay until the next check."""
+        self.led: dict[TopicPartition, LedTier] = {}
+        """The state of uploads and retention for each tiered partition that this broker leads."""
+        self.stranded: dict[LedTier, None] = {}
+        """The partitions whose records in the bucket do not join their log (`LedTier.is_stranded`)."""
+        self.waiting_to_lead: dict[TopicPartition, Retry] = {}
+        """The partitions for which this broker is elected, and for which `prepare` has returned False."""
+        self.traffic: dict[TopicId, TierTraffic] = {}
+        self.uploads = 0
+        """The number of uploads in progress."""
+        self._line: dict[LedTier, None] = {}
+        """The partitions that wait for an upload slot, in order of arrival."""
+        self._horizon: Horizon | None = None
+        self._begun = False
+        self._quiet_until = 0
+        broker.timers.set(self, 0)
+
+    @property
+    def is_disputed(self) -> bool:
+        """Whether a copy of this cluster has written to its folder (see `rivals`)."""
+        return self.describer is not None and bool(self.describer.rivals.evidence)
+
+    def traffic_of(self, log: Log) -> TierTraffic:
+        """The counters of a log's topic."""
+        partition = partition_of(log.name)
+        assert partition is not None
+        return self.traffic.get(partition.topic_id) or self.traffic.setdefault(partition.topic_id, TierTraffic())
+
+    # The metadata ------------------------------------------------------------------------------------------------
+
+    def prepare(self, partition: TopicPartition, log: Log, leads: bool, retry: Retry, now: Now, out: Out) -> bool:
+        """A replica is about to get a new role.  A new follower begins at the tiered end.  So does a leader whose log
+        does not continue the tier: otherwise it would acknowledge new records at offsets that are uploaded.
+
+        Returns False if the replica must not lead yet, because it would discard records that it has not read from its
+        bucket.  `retry` is then called whenever that may have changed.
+        """
+        tier = self._give_tier(partition, log)
+        was_waiting = partition in self.waiting_to_lead
+        self.waiting_to_lead.pop(partition, None)
+        if tier is None or log.quarantined or log.closed:
+            return True
+        if not continues(log, tier) and (leads or log.start == log.end):
+            if not may_restart_at_tiered_end(log, now):
+                self.waiting_to_lead[partition] = retry
+                if not was_waiting:
+                    out.note(WAITS_TO_LEAD, level="warning", log=log.name, end=log.end, tiered_end=tier.end)
+                return False
+            lost = "warning" if leads and log.end else "info"
+            out.note("log of a replica begins at the tiered end", level=lost, log=log.name, end=log.end, start=tier.end)
+            log.reset(tier.end, now, out)
+        if leads:
+            log.raise_start(tier.start, now, out)
+        return True
+
+    def lead_if_waiting(self, partition: TopicPartition, now: Now, out: Out) -> None:
+        """Try again to make a waiting replica the leader, because its evidence or its tier has changed."""
+        if partition in self.waiting_to_lead:
+            self.waiting_to_lead[partition](now, out)
+
+    def _give_tier(self, partition: TopicPartition, log: Log) -> Tier | None:
+        log.tier = self.broker.metadata.image.tiers.get(partition)
+        log.remote = None if log.tier is None else self.reader
+        return log.tier
+
+    def changed(self, partition: TopicPartition, now: Now, out: Out) -> None:
+        """The tier of a partition may have changed, or its settings, or the role of its replica here."""
+        broker = self.broker
+        replica, led = broker.replicas.by_partition.get(partition), self.led.get(partition)
+        if replica is None:
+            return
+        log = replica.log
+        before, tier = log.tier, self._give_tier(partition, log)
+        if log.config.tiered:
+            self.tiered[partition] = None
+        start = 0 if tier is None else tier.start
+        if led is not None and (led.leader is not replica or not log.config.tiered):
+            del self.led[partition]
+            start = max(start, led.start if led.leader is replica else 0)  # DeleteRecords may wait for it.
+        if not isinstance(replica, Leader) and tier != before and not log.closed:
+            broker.replicas.recopy_if_ready(replica, now, out)
+        if replica.failure is not None or log.closed:
+            return
+        if isinstance(replica, Leader):
+            log.raise_start(start, now, out)
+            if log.config.tiered:
+                broker.timers.set(self._led(replica), now.mono)
+        self.seeder.want(log)
+        if tier == before:
+            return
+        if before is not None and isinstance(replica, Leader):
+            _log_deletion(replica, before, out)
+        if tier is not None and before is not None and tier.end > before.end:
+            self.pages.forget(before.manifest)
+            log.retain(now, replica.high, out)
+        replica.poke(out)
+        if isinstance(replica, Leader):
+            replica.deleted(out)
+        else:
+            replica.follow_start(now, out)
+            replica.moved(out)
+            broker.replicas.following.moved(replica, now, out)
+
+    def _led(self, leader: Leader) -> LedTier:
+        led = self.led.get(leader.partition)
+        if led is None or led.leader is not leader:
+            led = self.led[leader.partition] = LedTier(self, leader)
+        return led
+
+    # Requests ----------------------------------------------------------------------------------------------------
+
+    def delete_before(self, leader: Leader, offset: Offset, stable: Offset, now: Now) -> None:
+        """Propose a new log start offset for DeleteRecords. Raises `Refused` as `Log.advance_start` does."""
+        if not 0 <= offset <= stable:
+            raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"offset {offset} is not in 0..{stable}")
+        led = self._led(leader)
+        led.start = max(led.start, offset)
+        self.proposals.want(led, now)
+
+    def lookup(self, log: Log, target: WallMs | None, upto: Offset) -> TieredLookup:
+        """As `Log.by_time`, or without a `target` as `Log.by_max_time`."""
+        return TieredLookup(self, log, target, upto)
+
+    def end_of_epoch(self, log: Log, epoch: int) -> tuple[int, Offset]:
+        """As `Log.end_of_epoch`, but also for an epoch that ends before the local start. Raises `Refused` with
+        REPLICA_NOT_AVAILABLE until the necessary objects have been downloaded."""
+        tier, local = log.tier, log.end_of_epoch(epoch)
+        if tier is None or not 0 <= epoch < tier.epoch or local[1] > log.start or log.earliest >= log.start:
+            return local
+        try:
+            segment = self.pages.first(tier, tier.start, lambda entry: entry.epoch > epoch)
+            assert segment is not None
+            epochs = self.pages.index(tier, segment).epochs
+        except Awaited:
+            raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE) from None
+        known, end = Epochs(epochs).end_offset_for(epoch, segment.next)
+        return known, max(end, tier.start)
+
+    def live_size(self, tier: Tier) -> tuple[int, int]:
+        """Bytes and number of the segments that end after the tier's start.  Raises `Awaited`."""
+        size = count = 0
+        for entries, at in self.pages.path(tier, tier.start):
+            whole = not entries[at].level or entries[at].base >= tier.start
+            for entry in entries[at if whole else at + 1 :]:
+                size, count = size + entry.size, count + entry.segments
+            if whole:
+                break
+        return size, count
+
+    # Uploads -----------------------------------------------------------------------------------------------------
+
+    def line_up(self, led: LedTier, now: Now, out: Out) -> None:
+        """Queue a partition for an upload slot."""
+        self._line[led] = None
+        self._give_turns(now, out)
+
+    def turn_ended(self, now: Now, out: Out) -> None:
+        """Free the slot of an upload that has ended, and give it to the next partition in the queue."""
+        self.uploads -= 1
+        self._give_turns(now, out)
+
+    def _give_turns(self, now: Now, out: Out) -> None:
+        while self._line and self.uploads < self.broker.limits.tier_uploads:
+            led = next(iter(self._line))
+            del self._line[led]
+            self.uploads += led.begin_upload(now, out)
+
+    # Time --------------------------------------------------------------------------------------------------------
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Begin the periodic check, which visits every tiered replica and may take several turns."""
+        broker = self.broker
+        config, image = broker.config, broker.metadata.image
+        if not broker.ready:
+            self._checked(now, out)
+            return
+        if not self._begun:
+            self._begun = True
+            self.cache.remove_leftovers(out)
+            if config.remote_storage_url and config.remote_storage_description_interval_ms:
+                self.describer = Describer(broker, self.calls, self.janitor.release, now)
+        self.throttle.limit(config.remote_log_manager_copy_max_bytes_per_second)
+        self.cache.downloads.throttle.limit(config.remote_log_manager_fetch_max_bytes_per_second)
+        self.traffic = {
+            topic_id: counts for topic_id, counts in self.traffic.items() if topic_id in broker.topics_by_id
+        }
+        self._line = {led: None for led in self._line if led.is_current}
+        self.stranded = {led: None for led in self.stranded if led.is_stranded}
+        if not config.remote_storage_url and self.tiered and now.mono >= self._quiet_until:
+            self._quiet_until = now.mono + WARN_MS * MS
+            out.note("tiered topics need remote.storage.url: this node neither uploads nor reads them", level="error")
+        if config.remote_storage_url and not image.incarnation and level.reached(image, level.TIERED_STORAGE):
+            self.proposals.wants_incarnation = True
+            self.proposals.go_on(now)
+        if self.describer is None:
+            self._release(now, out)
+        self.backlog.look(now, out)
+        self.checks.begin_check()
+        broker.turns.run(self, Sweep(broker.turns, self.tiered, self._visit, self._checked), now, out)
+
+    def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
+        self.lead_if_waiting(partition, now, out)
+        replica, led = self.broker.replicas.by_partition.get(partition), self.led.get(partition)
+        if replica is None or replica.log.tier is None:
+            self.checks.replicas.pop(partition, None)
+        else:
+            self.checks.of(replica.log).visit(now, out)
+        if replica is None or not replica.log.config.tiered:
+            self.waiting_to_lead.pop(partition, None)
+            self.tiered.pop(partition, None)
+            self.led.pop(partition, None)
+            return 1
+        self.seeder.want(replica.log)
+        if led is not None:
+            led.visit(now, out)
+        return VISIT_WORK
+
+    def _checked(self, now: Now, out: Out) -> None:
+        self.broker.timers.set(self, now.mono + self.broker.config.remote_log_manager_task_interval_ms * MS)
+
+    def _release(self, now: Now, out: Out) -> None:
+        """On one broker, let the janitor work with the tiers of the last check: readers have newer ones by now."""
+        broker, horizon = self.broker, self._horizon
+        image, self._horizon = broker.metadata.image, None
+        if broker.config.remote_storage_url and image.live_brokers()[:1] == [broker.config.node_id]:
+            self._horizon = Horizon(broker.metadata.applied, dict(image.tiers))
+            if horizon is not None:
+                self.janitor.release(horizon, now, out)
+
+
+def _log_deletion(leader: Leader, before: Tier, out: Out) -> None:
+    """Log the uploaded offsets that a change of the tier has given up."""
+    tier = leader.log.tier
+    kept_from = min(before.end, leader.log.start if tier is None else tier.start)
+    if kept_from > before.start:
+        offsets = {"first_offset": before.start, "last_offset": kept_from - 1}
+        text = TIER_ENDED if tier is None else START_MOVED
+        out.note(text, topic=leader.name, partition=leader.partition.partition, **offsets)

@@ -1,0 +1,347 @@
+"""This module makes the next manifest of a tier: it uploads the segments that are due, and leaves out deleted ones.
+
+For each segment, an upload reads the batches from the log, has the log check them, and puts them in parts. It then puts
+the snapshot of producers, the index, and any new pages. The manifest comes last. `LedTier` decides what is due, and
+proposes the result to the controller.
+
+Invariant: the bytes that are put are the bytes that were checked. A manifest is proposed only when all objects that it
+refers to are stored.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from crc32c import crc32c
+
+from odradek.core.effects import PutObject, Read
+from odradek.core.errors import Refused
+from odradek.core.events import ObjectDone
+from odradek.core.features.tiering import formats, manifest, names
+from odradek.core.features.tiering.formats import ChunkEntry, ManifestEntry, SegmentIndex
+from odradek.core.features.tiering.names import ObjectName
+from odradek.core.features.tiering.store_requests import Completion
+from odradek.core.log import checked
+from odradek.core.log.checked import Unchecked
+from odradek.core.log.producer_table import ProducerTable
+from odradek.core.log.producers import Producers
+from odradek.core.log.reader import Probe
+from odradek.core.log.tier import Awaited, Tier
+from odradek.core.machine import Out
+from odradek.core.records.batch import parse
+from odradek.core.types import MS, NO_PRODUCER, NO_TIMESTAMP, Now, Offset
+from odradek.core.work import Sliced
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.leader import LedTier
+
+SEGMENTS_MAX: Final = 32
+BYTES_ENOUGH: Final = 256 << 20
+"""An upload ends at this size or at `SEGMENTS_MAX`, since nothing leaves the disk before its manifest is decided."""
+RETRY_MS_FIRST: Final = 200
+RETRY_MS_MAX: Final = 10_000
+BATCH_WORK, PRODUCER_WORK, READ_BYTES_PER_WORK = 2, 5, 1000
+
+
+class RepeatedPut:
+    """The put of one object, which is retried until it succeeds or its upload is abandoned.
+
+    Only puts of batches may be slowed down for the sake of clients.
+    """
+
+    __slots__ = ("effect", "pause_ms", "size", "upload")
+
+    def __init__(self, upload: TierUpload, effect: PutObject, size: int) -> None:
+        self.upload = upload
+        self.effect = effect
+        self.size = size
+        self.pause_ms = RETRY_MS_FIRST
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Send the put, unless the upload has been abandoned."""
+        if self.upload.is_current:
+            led = self.upload.led
+            led.traffic.copies += 1
+            behind = self.effect.behind and led.tiering.backlog.may_yield(now)
+            led.tiering.calls.ask(self.effect._replace(behind=behind), self._ended, now, out)
+        else:
+            self.upload.put_ended(self, now, out)
+
+    def _ended(self, event: Completion, now: Now, out: Out) -> None:
+        led = self.upload.led
+        if isinstance(event, ObjectDone):
+            led.traffic.copied_bytes += self.size
+            self.upload.put_ended(self, now, out)
+            return
+        led.traffic.copy_errors += 1
+        led.tiering.broker.timers.set(self, now.mono + self.pause_ms * MS)
+        self.pause_ms = min(2 * self.pause_ms, RETRY_MS_MAX)
+
+
+class SegmentDraft:
+    """A segment that is being uploaded. It covers the offsets from `base` to `upto`; those before `next` were read."""
+
+    __slots__ = ("base", "chunk", "chunks", "next", "part", "part_size", "parts", "salt", "upto")
+
+    def __init__(self, base: Offset, upto: Offset, salt: int) -> None:
+        self.base = self.next = base
+        self.upto = upto
+        self.salt = salt
+        self.chunks: list[ChunkEntry] = []
+        self.chunk = ChunkEntry(base, base, NO_TIMESTAMP, 0, 0, 0, 0)
+        """The chunk that is being filled."""
+        self.part: list[bytes] = []
+        """The batches of the part that is being filled."""
+        self.part_size = 0
+        self.parts = 0
+        """The number of parts that are complete."""
+
+    def add(self, data: bytes, after: Offset) -> None:
+        """Append whole batches to the chunk."""
+        chunk = self.chunk
+        self.chunk = chunk._replace(next=after, size=chunk.size + len(data), crc=crc32c(data, chunk.crc))
+        self.part.append(data)
+        self.part_size += len(data)
+        self.next = after
+
+    def close_chunk(self, closes_part: bool) -> None:
+        """Begin another chunk, and perhaps another part."""
+        if self.chunk.size:
+            self.chunks.append(self.chunk)
+        if closes_part:
+            self.part, self.part_size, self.parts = [], 0, self.parts + 1
+        self.chunk = ChunkEntry(self.next, self.next, NO_TIMESTAMP, self.parts, self.part_size, 0, 0)
+
+
+class TierUpload:
+    """One upload, from the first read of the log to the put of the new manifest.
+
+    It runs as a task (see `work`). The task ends whenever the upload must wait, and is run again afterwards.
+    """
+
+    __slots__ = (
+        "_asked", "_draft", "_folder", "_over", "_producers", "_puts", "_root", "_unwalked", "_walked", "led", "new",
+        "partial", "tier", "uploaded",
+    )  # fmt: skip
+
+    def __init__(self, led: LedTier, tier: Tier) -> None:
+        self.led = led
+        self.tier = tier
+        """The decided tier on which this upload builds."""
+        self.new = tier._replace(number=tier.number + 1, manifest="")
+        """The tier to propose.  It has a manifest when nothing more is to be put."""
+        self.uploaded = 0
+        """The number of segments that this upload has added."""
+        self.partial: Sliced[Any] | None = None
+        self._folder = names.folder_of(led.tiering.broker.metadata.image.incarnation, led.partition, tier.generation)
+        self._root: list[ManifestEntry] | None = None
+        self._producers: Producers | None = None
+        self._draft: SegmentDraft | None = None
+        self._asked: Probe | Unchecked | None = None
+        """The read of the log that is in flight."""
+        self._unwalked = b""
+        """The batches that were read last, until `_walk` has processed them all."""
+        self._walked = 0
+        """The position in `_unwalked` at which `_walk` continues."""
+        self._puts: dict[RepeatedPut, None] = {}
+        self._over = False
+
+    @property
+    def is_current(self) -> bool:
+        """Whether its manifest can still be decided."""
+        tier = self.led.log.tier
+        return not self._over and self.led.is_current and tier is not None and tier[:2] == self.tier[:2]
+
+    def go_on(self, now: Now, out: Out) -> None:
+        """Continue, now or in the next turn."""
+        turns = self.led.tiering.broker.turns
+        if self not in turns.lanes:
+            turns.run(self, self, now, out)
+
+    arrived = expire = go_on
+
+    def advance(self, now: Now, out: Out) -> bool:
+        """Work until the upload must wait or is over. Returns False if the turn's budget runs out first (see
+        `Task`)."""
+        turns = self.led.tiering.broker.turns
+        try:
+            while self.is_current and self._asked is None:
+                if turns.left <= 0:
+                    return False
+                if not self._step(now, out):
+                    break
+        except Awaited as awaited:
+            self._over = bool(awaited.download.failure)
+            awaited.wait(self)
+        except Refused:
+            self._over = True  # The records were deleted, or the log is damaged.
+        if not self._puts and (self.new.manifest or not self.is_current):
+            succeeded, self._over = self.is_current, True
+            self.led.upload_ended(self, succeeded, now, out)
+        return True
+
+    def _step(self, now: Now, out: Out) -> bool:
+        """Do the next piece of work. Returns whether there is more to do at once."""
+        tiering, draft = self.led.tiering, self._draft
+        if self.new.manifest or sum(put.size for put in self._puts) > tiering.broker.limits.tier_part_bytes:
+            return False
+        if draft is None:
+            self._begin_segment(now, out)
+        elif self._unwalked:
+            self._walk(draft)
+        elif draft.next >= draft.upto:
+            self._end_segment(draft, now, out)
+        elif tiering.throttle.is_over(now.mono):
+            tiering.broker.timers.set(self, tiering.throttle.free_at)
+            return False
+        else:
+            self._read(draft, now, out)
+        return True
+
+    def _begin_segment(self, now: Now, out: Out) -> None:
+        led, tier = self.led, self.tier
+        if self._root is None:
+            self._root = [entry for entry in led.tiering.pages.root(tier) if entry.next > tier.start]
+            self.new = self.new._replace(max_time=max([NO_TIMESTAMP, *(kept.max_time for kept in self._root)]))
+        size, segments = led.tiering.live_size(tier)
+        if not self.uploaded:
+            self.new = self.new._replace(size=size, segments=segments)
+        enough = self.uploaded >= SEGMENTS_MAX or self.new.size - size >= BYTES_ENOUGH
+        upto = None if enough else led.due(self.new.end, now)
+        if upto is None:
+            self._put_manifest(now, out)
+            return
+        if self._producers is None:
+            table = self._last_producers(out)
+            self._producers = Producers(0)
+            self._producers.load(table, tier.end)
+        self._draft = SegmentDraft(self.new.end, upto, led.tiering.rng.getrandbits(64))
+
+    def _last_producers(self, out: Out) -> ProducerTable:
+        try:
+            return self.led.tiering.pages.producers(self.tier)
+        except Awaited as awaited:
+            if not awaited.download.broken:
+                raise
+            return ProducerTable()  # Better than a disk that fills.  The download has warned.
+
+    def _read(self, draft: SegmentDraft, now: Now, out: Out) -> None:
+        broker, log = self.led.tiering.broker, self.led.log
+        limits = broker.limits
+        if 4 * draft.chunk.size >= 3 * limits.tier_chunk_bytes:
+            self._close_chunk(draft, draft.part_size + limits.tier_chunk_bytes > limits.tier_part_bytes, now, out)
+            return
+        most = min(limits.recovery_read_bytes, limits.tier_chunk_bytes - draft.chunk.size)
+        found = log.read(draft.next, most, draft.upto)
+        if isinstance(found, Probe):
+            self._asked = found
+        elif found.size:
+            self._asked = Unchecked(*found.slices[0], log.generation, found.first, found.next, found.size, now.mono)
+            self.led.tiering.throttle.record(found.size, now.mono)
+        else:
+            draft.upto = draft.next
+            self._over = draft.next == draft.base
+            return
+        broker.turns.left -= self._asked.size // READ_BYTES_PER_WORK
+        out.do(Read(self._asked.file, self._asked.at, self._asked.size, broker.expect_read(self)))
+
+    def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
+        """A part of the log was read.  The log checks it."""
+        read, self._asked, log = self._asked, None, self.led.log
+        assert read is not None
+        assert self._draft is not None
+        if self.is_current:
+            log.learn(read, data, now, out)
+            if isinstance(read, Unchecked) and not log.quarantined and not checked.is_stale(log, read):
+                self._draft.add(data, read.next)
+                self._unwalked, self._walked = data, 0
+        self.go_on(now, out)
+
+    def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
+        """A part of the log cannot be read."""
+        read, self._asked = self._asked, None
+        assert read is not None
+        if self.is_current:
+            self.led.log.unreadable(read, why, now, out)
+        self.go_on(now, out)
+
+    def _walk(self, draft: SegmentDraft) -> None:
+        """Take the times and the producers of the batches that were read last, while the turn lasts."""
+        turns, producers = self.led.tiering.broker.turns, self._producers
+        assert producers is not None
+        data, at, time, left = self._unwalked, self._walked, draft.chunk.max_time, turns.left
+        while at < len(data) and left > 0:
+            header = parse(data, at)
+            end = at + header.size
+            if header.max_timestamp > time and header.count:
+                time = header.max_timestamp
+            if header.producer_id >= 0:
+                producers.replay(header, None, header.base_offset, data[at:end] if header.is_control else b"")
+                left -= PRODUCER_WORK
+            at, left = end, left - BATCH_WORK
+        draft.chunk, turns.left = draft.chunk._replace(max_time=time), left
+        self._unwalked, self._walked = (data, at) if at < len(data) else (b"", 0)
+
+    def _close_chunk(self, draft: SegmentDraft, closes_part: bool, now: Now, out: Out) -> None:
+        if closes_part and draft.part:
+            name = ObjectName(self._folder, draft.base, self.new.number, draft.salt, names.part_kind(draft.parts))
+            self._put(name.text, draft.part, now, out, behind=True)
+        draft.close_chunk(closes_part)
+
+    def _end_segment(self, draft: SegmentDraft, now: Now, out: Out) -> None:
+        log, new, root, producers = self.led.log, self.new, self._root, self._producers
+        assert root is not None
+        assert producers is not None
+        if log.rebuild is not None:
+            raise log.refusal()  # It does not know its aborted transactions.
+        self._close_chunk(draft, True, now, out)
+        producers.expire(now.wall - log.config.producer_expiration_ms)
+        snapshot = producers.table.encode(draft.next) if len(producers) else b""
+        later = [pair for pair in log.epochs.entries if draft.base < pair[1] < draft.next]
+        epochs = ((log.epochs.at(draft.base), draft.base), *later)
+        aborted = tuple(log.producers.txns.aborted(draft.base, draft.next))
+        index = formats.encode_index(SegmentIndex(tuple(draft.chunks), epochs, aborted, len(snapshot)))
+        time, size = max(chunk.max_time for chunk in draft.chunks), sum(chunk.size for chunk in draft.chunks)
+        position = root[-1].position + root[-1].size if root else 0
+        aged, epoch = time if time >= 0 else now.wall, epochs[-1][0]
+        entry = ManifestEntry(
+            0, draft.base, draft.next, position, size, 1, time, aged, epoch, new.number, draft.salt, len(index)
+        )
+        self._root, pages = manifest.grown(root, entry, self.led.tiering.broker.limits.tier_page_entries)
+        self.new = new._replace(
+            end=draft.next,
+            epoch=epoch,
+            size=new.size + size,
+            segments=new.segments + 1,
+            max_time=max(new.max_time, time),
+            producer_max=max(producers.table, default=NO_PRODUCER),
+        )
+        self._draft = None
+        self.uploaded += 1
+
+        if snapshot:
+            self._put(entry.name(self._folder, names.PRODUCERS), [snapshot], now, out)
+        for named, data in ((entry, index), *pages):
+            self._put(named.name(self._folder), [data], now, out)
+
+    def _put_manifest(self, now: Now, out: Out) -> None:
+        assert self._root is not None
+        new, tiering = self.new, self.led.tiering
+        if not self.uploaded and (new.size, new.segments) == (self.tier.size, self.tier.segments):
+            self._over = True
+            return
+        name = ObjectName(self._folder, new.end, new.number, tiering.rng.getrandbits(64), names.MANIFEST).text
+        data = formats.encode_manifest(self._root)
+        self.new = new._replace(manifest=name, manifest_size=len(data))
+        tiering.pages.keep(name, tuple(self._root), len(data))
+        self._put(name, [data], now, out)
+
+    def _put(self, name: str, data: list[bytes], now: Now, out: Out, behind: bool = False) -> None:
+        put = RepeatedPut(self, PutObject(name, tuple(data), None, behind), sum(map(len, data)))
+        self._puts[put] = None
+        put.expire(now, out)
+
+    def put_ended(self, put: RepeatedPut, now: Now, out: Out) -> None:
+        """An object is stored, or the upload was given up."""
+        del self._puts[put]
+        self.go_on(now, out)

@@ -1,0 +1,86 @@
+"""What a broker says about its bucket."""
+
+import json
+from random import Random
+
+from odradek.core import effects as ef
+from odradek.core import events as ev
+from odradek.core.features.tiering import bucket_health
+from odradek.core.requests.node_state import _state
+from odradek.io.tools.health.evidence import parse_state
+from tests.support.described import DESCRIBING
+from tests.support.tiers import fill, filled, tiered_lab
+
+
+def state(lab):
+    return parse_state(json.dumps(_state(lab.node.broker, str))).bucket
+
+
+def lines(lab):
+    texts = (bucket_health.FAILS, bucket_health.WORKS, bucket_health.BEHIND, bucket_health.CAUGHT_UP)
+    return [note.text for note in lab.notes if note.text in texts]
+
+
+def failing(why, kinds=ef.ObjectEffect, chance=lambda: True):
+    return lambda effect: why if isinstance(effect, kinds) and chance() else None
+
+
+def test_an_idle_broker_tells_of_an_outage_once_and_of_its_end():
+    lab = tiered_lab(DESCRIBING)
+    lab.fail = failing(ev.UNAVAILABLE)
+    lab.sleep(bucket_health.FAILING_MS // 2)
+    assert (state(lab).failing, lines(lab)) == ([], [])
+
+    lab.sleep(3 * bucket_health.FAILING_MS)
+    assert sorted(state(lab).failing) == [("list", "unavailable", ""), ("put", "unavailable", "")]
+
+    lab.fail = failing(None)
+    lab.sleep(2000)
+    assert (state(lab).failing, lines(lab)) == ([], [bucket_health.FAILS, bucket_health.WORKS])
+
+
+def test_one_refused_operation_counts_at_once_and_as_long_as_it_is_refused():
+    lab = tiered_lab(DESCRIBING)
+    lab.fail = failing(ev.DENIED, ef.DeleteObject)
+    lab.sleep(8000)
+
+    assert (state(lab).failing, lines(lab)) == ([("delete", "denied", "")], [bucket_health.FAILS])
+
+
+def test_single_failures_are_no_trouble():
+    lab, rng = tiered_lab(DESCRIBING), Random(1)
+    lab.fail = failing(ev.UNAVAILABLE, chance=lambda: rng.random() < 0.2)
+    lab.sleep(100_000)
+
+    assert lab.node.broker.tiering.calls.condition.requests["put", "unavailable"] > 5
+    assert lines(lab) == []
+
+
+def stalled():
+    lab, client = filled(10)
+    lab.hold = lambda effect: isinstance(effect, ef.PutObject)
+    fill(lab, client, range(10, 40))
+    lab.sleep(5000)
+    assert state(lab).behind_ms is None
+    assert state(lab).pending > 30 * 100
+    return lab
+
+
+def test_uploads_that_take_long_are_behind_until_they_are_done():
+    lab = stalled()
+    lab.sleep(bucket_health.BEHIND_MS)
+    assert state(lab).behind_ms >= bucket_health.BEHIND_MS
+
+    lab.hold = lambda effect: False
+    lab.release()
+    lab.sleep(5000)
+    assert (state(lab).behind_ms, lines(lab)) == (None, [bucket_health.BEHIND, bucket_health.CAUGHT_UP])
+
+
+def test_uploads_are_behind_sooner_if_more_waits_than_the_disk_has_free():
+    lab = stalled()
+    lab.feed(ev.SpaceMeasured(10_000, 1000))
+    lab.sleep(2000)
+
+    assert state(lab).behind_ms is not None
+    assert lines(lab) == [bucket_health.BEHIND]

@@ -1,0 +1,127 @@
+"""The cache of uploaded records."""
+
+import pytest
+
+from odradek.core import effects as ef
+from odradek.core.errors import ErrorCode
+from odradek.core.events import SpaceMeasured
+from odradek.core.features.tiering.downloads import RETRY_MS
+from odradek.core.log.tier import CACHE
+from tests.support.talk import (
+    batch,
+    fetching,
+    produce,
+    told,
+    values,
+)
+from tests.support.tiers import (
+    delete_before,
+    fails,
+    filled,
+    log_of,
+    read,
+    read_from,
+    restarted,
+    stored,
+    tiered_lab,
+    value,
+)
+
+
+@pytest.mark.parametrize("clean", [True, False])
+def test_a_restart_keeps_the_log_start_and_empties_the_cache(clean):
+    """KAFKA-16146."""
+    lab, client = filled()
+    assert delete_before(lab, client, 12).low_watermark == 12
+    read(lab, client, 12)
+    assert any(file.startswith(CACHE) for file in lab.files)
+    if clean:
+        lab.stop()
+    lab, client = restarted(lab)
+    lab.sleep(1)
+    assert not any(file.startswith(CACHE) for file in lab.files)
+    assert not lab.noted("foreign file left alone")
+    assert read(lab, client, 11).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    assert read_from(lab, client, 12) == list(map(value, range(12, 60)))
+
+
+def test_a_long_read_leaves_little_in_the_cache_unless_it_is_repeated():
+    lab, client = filled(200)
+    (traffic,) = lab.node.broker.tiering.traffic.values()
+    whole, seen = log_of(lab).tier.size, []
+    for _ in range(3):
+        assert read_from(lab, client, 0) == list(map(value, range(200)))
+        seen.append((traffic.fetched_bytes, sum(len(data) for file, data in lab.files.items() if CACHE in file)))
+
+    assert seen[0][0] == whole > 3 * seen[0][1]
+    assert seen[2][0] <= 2 * whole
+    assert seen[2][1] == whole
+
+
+def test_the_cache_is_bounded_and_filled_ahead_of_a_reader():
+    lab, client = filled(200, tiered_lab({"remote.log.index.file.cache.total.size.bytes": "5000"}))
+    gets, sizes = [], []
+    lab.hold = lambda effect: gets.append(effect) if isinstance(effect, ef.GetObject) else None
+    offset, waits = 0, 0
+    while offset < 195:
+        client.send(fetching("t", (0, offset), wait_ms=500), 12)
+        waits += not client.answers()
+        lab.sleep(1)
+        offset = told(client.take().responses[0].partitions[0])[-1].offset + 1
+        sizes.append(sum(len(data) for file, data in lab.files.items() if file.startswith(CACHE)))
+    assert waits <= 2
+    assert max(sizes) <= 5000
+    assert len({get[:3] for get in gets}) == len(gets)
+
+
+def test_damage_in_the_store_is_an_error_and_damage_in_the_cache_is_mended():
+    lab, client = filled()
+    read(lab, client, 0)
+    for file in [file for file in lab.files if file.startswith(CACHE)]:
+        lab.files[file][70] ^= 1
+    lab.sleep(2000)
+    assert values(read(lab, client, 0))[0] == value(0)
+    assert lab.noted("a cached copy of uploaded records is damaged, it is downloaded again")
+
+    part, other = (next(name.text for name in stored(lab) if name[1::3] == (at, "0.log")) for at in (30, 45))
+    lab.objects[part] = lab.objects[part][:70] + b"?" + lab.objects[part][71:]
+    del lab.objects[other]
+    assert read(lab, client, 30).error_code == read(lab, client, 45).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert lab.noted("an object of the bucket is missing or damaged")
+    assert values(read(lab, client, 35))[0] == value(35)
+
+
+def test_a_full_disk_empties_the_cache_and_reads_go_on_when_there_is_room():
+    lab, client = filled()
+    read(lab, client, 0)
+    lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) and effect.file.startswith(CACHE) else None
+    assert values(read(lab, client, 40)) == []
+    assert not any(file.startswith(CACHE) for file in lab.files)
+    lab.fail = fails(None)
+    assert values(read(lab, client, 40))[0] == value(40)
+
+
+def test_the_cache_leaves_most_of_a_small_disk_to_the_logs_and_all_of_a_full_one():
+    lab, client = filled(200)
+    lab.feed(SpaceMeasured(50_000, 9000))
+    read_from(lab, client, 0)
+    assert 0 < lab.node.broker.tiering.cache.bytes <= 3000
+    lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) and effect.file.endswith(".log") else None
+    assert produce(client, "t", batch(b"x")).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert not any(file.startswith(CACHE) for file in lab.files)
+
+
+def test_a_fetch_whose_download_is_rejected_over_the_limit_is_woken_to_try_again():
+    lab, client = filled()
+    downloads = lab.node.broker.tiering.cache.downloads
+    crowd = dict.fromkeys(("another object", at, 1) for at in range(lab.node.broker.limits.tier_downloads_waiting))
+    downloads.known.update(crowd)
+    client.send(fetching("t", (0, 0), wait_ms=20_000), 12)
+    lab.sleep(3 * RETRY_MS)
+    assert not client.answers()
+
+    downloads.known.clear()
+    lab.sleep(2 * RETRY_MS)
+
+    assert client.answers()
+    assert told(client.take().responses[0].partitions[0])[0].offset == 0

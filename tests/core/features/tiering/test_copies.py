@@ -1,0 +1,111 @@
+"""Compacted logs in the bucket."""
+
+from random import Random
+
+from odradek.core import effects as ef
+from odradek.core.events import UNAVAILABLE
+from odradek.core.features.tiering.copies import kept_pieces
+from odradek.core.features.tiering.description import CopiedPiece
+from odradek.core.quorum.image import TOPIC_RESOURCE
+from tests.support.compacting import LARGE, Compacted
+from tests.support.described import DESCRIBING, ROUND_MS, names, saved
+from tests.support.talk import alter, delete_records
+from tests.support.tiers import STORE
+
+
+def table(cleans=True, piece_bytes=1 << 20, **settings):
+    made = Compacted(STORE | DESCRIBING, cleans, **settings)
+    object.__setattr__(made.lab.node.broker.limits, "tier_part_bytes", piece_bytes)
+    return made.wait(3 * ROUND_MS + ROUND_MS // 2)
+
+
+def test_only_new_records_are_uploaded_and_an_idle_log_costs_nothing():
+    t = table(cleans=False).write("a=1", "b=1", "c=1", "d=1").wait(ROUND_MS)
+    (first,) = names(t.lab.objects, "log")
+    t.write("a=2").wait(3 * ROUND_MS)
+    stored = names(t.lab.objects, "log") + names(t.lab.objects, "copy")
+
+    assert saved(t.lab.objects) == "0:a=1 1:b=1 2:c=1 3:d=1 4:a=2"
+    assert (len(stored), stored[0]) == (3, first)
+    assert stored == names(t.wait(3 * ROUND_MS).lab.objects, "log") + names(t.lab.objects, "copy")
+
+
+def test_after_compaction_the_bucket_forgets_what_the_log_forgot():
+    t = table(delete_retention_ms="0").write("a=hush", "b=1").wait(ROUND_MS)
+    t.write("a", LARGE, LARGE).wait(5 * ROUND_MS)
+
+    assert saved(t.lab.objects) == t.read() == "1:b=1"
+    assert not any(b"hush" in data for data in t.lab.objects.values())
+
+
+def test_a_slow_copy_misses_no_tombstone():
+    t = table(piece_bytes=1, delete_retention_ms="0")
+    t.lab.hold = lambda effect: isinstance(effect, ef.PutObject) and effect.name.endswith(".log")
+    t.write("a=1", "b=1").wait(ROUND_MS)
+    t.write("a", "b=2", LARGE, LARGE).wait(2 * ROUND_MS)
+    t.lab.hold = lambda effect: False
+    t.lab.release()
+
+    assert saved(t.wait(10).lab.objects) == t.read() == "3:b=2"
+
+
+def test_a_copy_during_which_the_start_moves_has_the_records_that_replace_the_deleted_ones():
+    t = table(cleans=False, cleanup_policy="compact,delete")
+    t.lab.hold = lambda effect: isinstance(effect, ef.PutObject) and effect.name.endswith(".log")
+    t.write("a=1").wait(ROUND_MS).write("a=2")
+    delete_records(t.client, "t", 1)
+    t.lab.hold = lambda effect: False
+    t.lab.release()
+
+    assert saved(t.wait(10).lab.objects) == "1:a=2"
+
+
+def test_the_copy_is_whole_at_every_moment_while_the_store_fails():
+    t, rng, seen = table(piece_bytes=300, delete_retention_ms="500"), Random(3), 0
+    t.lab.fail = lambda effect: UNAVAILABLE if isinstance(effect, ef.ObjectEffect) and rng.random() < 0.1 else None
+    states = [{}]
+    for step in range(150):
+        key = rng.choice("abcdef")
+        word = key if rng.random() < 0.3 else f"{key}={step}"
+        states.append({k: v for k, v in (states[-1] | {key: word}).items() if "=" in v})
+        t.write(word).wait(rng.choice((1, 300, ROUND_MS)))
+        words = {one.split(":")[1][0]: one.split(":")[1] for one in saved(t.lab.objects).split()}
+        seen = states.index({k: v for k, v in words.items() if "=" in v}, seen)
+
+    assert seen > 120
+
+
+def test_damaged_bytes_are_not_copied():
+    t = table(cleans=False)
+    t.lab.fail = lambda effect: UNAVAILABLE if isinstance(effect, ef.PutObject) else None
+    t.write("a=1").wait(5 * ROUND_MS)
+    t.lab.files[t.log.segments[0].file][-2] ^= 1
+    t.lab.fail = lambda effect: None
+    t.wait(2 * ROUND_MS)
+
+    assert t.lab.noted("log quarantined")
+    assert not any(data[-2] == ord("0") for data in map(t.lab.objects.get, names(t.lab.objects, "log")))
+
+
+def test_deleted_records_are_not_restored_and_a_log_that_is_no_longer_compacted_has_no_copy():
+    t = table(cleans=False, cleanup_policy="compact,delete").write("a=1", "b=1").wait(ROUND_MS)
+    delete_records(t.client, "t", 1)
+    assert saved(t.wait(ROUND_MS).lab.objects) == "1:b=1"
+
+    alter(t.client, TOPIC_RESOURCE, "t", cleanup_policy="delete")
+    assert names(t.wait(3 * ROUND_MS).lab.objects, "log") == []
+
+    alter(t.client, TOPIC_RESOURCE, "t", cleanup_policy="compact")
+    assert saved(t.wait(2 * ROUND_MS).lab.objects) == "1:b=1"
+
+
+def test_many_rounds_leave_few_pieces_and_upload_each_byte_a_few_times():
+    pieces, uploaded = [], 0
+    for end in range(1, 2001):
+        del pieces[kept_pieces(pieces, 1 << 20) :]
+        base = pieces[-1].next if pieces else 0
+        pieces.append(CopiedPiece(None, base, end, end - base))
+        uploaded += end - base
+        assert len(pieces) <= 12
+
+    assert uploaded <= 12 * 2000

@@ -1,0 +1,136 @@
+"""A replica discards records only after it has read them from its own bucket, and health names what it cannot read."""
+
+import pytest
+
+from odradek.core import effects as ef
+from odradek.core import events as ev
+from odradek.core.features.tiering import names
+from odradek.sim.world.bucket import Objects
+from tests.support.bucket_findings import expire_locally, findings, named
+from tests.support.talk import batch, produce
+from tests.support.tiers import (
+    CHECK_MS,
+    GARBAGE_MS,
+    TieredTown,
+    fails,
+    fill,
+    filled,
+    log_of,
+    restarted,
+    stored,
+    value,
+)
+
+
+def test_keys_that_may_not_get_keep_the_records_on_the_disk():
+    lab, client = filled(30, local_retention_bytes="-1")
+    lab.fail = fails(ev.DENIED, ef.GetObject)
+    expire_locally(lab, client)
+    assert log_of(lab).start == 0
+    assert list(lab.node.broker.tiering.calls.condition.failing) == ["get"]
+    assert [row[2:5] for row in lab.node.broker.tiering.checks.unreadable()] == [(0, 25, ev.DENIED)]
+
+    lab.fail = fails(None)
+    lab.sleep(2 * CHECK_MS)
+    assert (log_of(lab).start, findings(lab)) == (25, [])
+
+
+def test_records_stay_on_the_disk_from_a_lost_index_on():
+    lab, client = filled(30, local_retention_bytes="-1")
+    index = named(lab, names.INDEX, 10)
+    content = lab.objects.pop(index)
+    expire_locally(lab, client)
+    (finding,) = findings(lab)
+    assert (log_of(lab).start, finding.kind.name) == (10, "bucket-unconfirmed")
+    assert "t:0 offsets 10 to 14" in finding.text
+
+    lab.objects[index] = content
+    lab.sleep(3 * CHECK_MS)
+    assert (log_of(lab).start, findings(lab)) == (25, [])
+
+
+def test_the_janitor_keeps_older_manifests_if_the_newest_is_lost():
+    lab, client = filled(12)
+    lab.fail = fails(ev.UNAVAILABLE, ef.DeleteObject)
+    fill(lab, client, range(12, 30))
+    lab.sleep(2 * CHECK_MS)
+    del lab.objects[log_of(lab).tier.manifest]
+    left = stored(lab)
+    lab, _ = restarted(lab)
+    lab.sleep(GARBAGE_MS // 10)
+
+    assert any(name.kind == names.MANIFEST for name in left)
+    assert stored(lab) == left
+
+
+def test_followers_keep_what_their_leader_has_uploaded_to_another_bucket():
+    town = TieredTown()
+    old, followers = town.leader, town.followers
+    town.labs[old].objects = elsewhere = Objects()
+    town.fill(30)
+    assert [town.log(node).start for node in (old, *followers)] == [25, 0, 0]
+    assert [finding.nodes for finding in findings(*(town.labs[node] for node in followers))] == [[n] for n in followers]
+
+    town.kill(old)
+    assert town.run(60_000, lambda: town.leader in followers)
+    assert town.read(town.leader) == list(map(value, range(30)))
+    town.objects.update(elsewhere)
+    town.run(3 * CHECK_MS)
+    assert [town.log(node).start for node in followers] == [25, 25]
+
+
+@pytest.mark.parametrize("is_elected", [False, True])
+def test_a_short_log_is_emptied_only_after_its_records_were_read_from_the_bucket(is_elected):
+    town = TieredTown(replicas=2, unclean_leader_election_enable="true")
+    old, (short,) = town.leader, town.followers
+    town.fill(3)
+    town.kill(short)
+    town.fill(30)
+    if is_elected:
+        town.kill(old)
+    town.up(short).objects = Objects()
+    assert town.run(400_000, lambda: town.state.leader == (short if is_elected else old))
+    town.run(10 * CHECK_MS)
+    assert (town.log(short).start, town.log(short).end, town.leader) == (0, 3, 0 if is_elected else old)
+    assert "bucket-unconfirmed" in [finding.kind.name for finding in findings(town.labs[short])]
+
+    town.labs[short].objects = town.objects
+    town.run(10 * CHECK_MS)
+    assert (town.log(short).start, town.leader) == (30, short if is_elected else old)
+    assert town.read(short)[:30] == list(map(value, range(30)))
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_damaged_log_is_emptied_only_after_its_records_were_read_from_the_bucket(restarts):
+    town = TieredTown(replicas=2, local_retention_bytes="2000")
+    (node,) = town.followers
+    town.fill(32)
+    log = town.log(node)
+    first, files = log.start, [segment.file for segment in log.segments]
+    assert 0 < first < log.tier.end
+    town.labs[node].objects = Objects()
+    town.labs[node].act(lambda now, out: log.quarantine("a test has damaged it", out))
+    town.run(2 * CHECK_MS)
+    if restarts:
+        town.up(node).objects = Objects()
+    town.run(20 * CHECK_MS)
+    assert town.log(node).quarantined
+    assert set(files) <= set(town.labs[node].files)
+    kept = [finding for finding in findings(town.labs[node]) if finding.kind.name == "bucket-unconfirmed"]
+    assert f"t:0 offsets {first} to 29" in kept[0].text
+
+    town.labs[node].objects = town.objects
+    town.settle()
+    assert town.read(node) == list(map(value, range(32)))
+
+
+@pytest.mark.parametrize("later", [0, 20])
+def test_a_timestamp_in_the_future_does_not_keep_a_segment_on_the_disk(later):
+    lab, client = filled(0, local_retention_bytes="-1", local_retention_ms="5000", remote_copy_lag_ms="2000")
+    produce(client, "t", batch(value(0), ts=lab.wall + 3_000_000))
+    fill(lab, client, range(1, 1 + later))
+    lab.sleep(2 * CHECK_MS)
+    assert log_of(lab).start == 0
+
+    lab.sleep(15 * CHECK_MS)
+    assert log_of(lab).start == 1 + later

@@ -1,0 +1,110 @@
+"""When records are uploaded, and when they expire."""
+
+import attrs
+import pytest
+
+from odradek.core import effects as ef
+from odradek.core.features.tiering import names
+from odradek.core.requests.offsets import LATEST_TIERED
+from tests.support.talk import (
+    MAX_TIMESTAMP,
+    TOPIC,
+    alter,
+    batch,
+)
+from tests.support.tiers import (
+    CHECK_MS,
+    GARBAGE_MS,
+    fill,
+    filled,
+    log_of,
+    offset_for,
+    read_from,
+    stored,
+    tiered_lab,
+    value,
+)
+
+
+def test_records_of_an_idle_topic_are_uploaded_by_time_and_its_disk_is_emptied():
+    """KAFKA-15272, KAFKA-15047, redpanda#28642."""
+    lab, client = filled(3, tiered_lab({"remote.storage.upload.interval.ms": "5000"}), local_retention_ms="20000")
+    began, log = lab.wall - 2 * CHECK_MS, log_of(lab)
+    assert (log.tier.end, offset_for(lab, client, LATEST_TIERED).offset) == (0, -1)
+    lab.sleep(5000)
+    assert (log.tier.end, log.start) == (3, 0)
+    lab.sleep(20_000)
+    assert (log.start, log.size) == (3, 0)
+    assert offset_for(lab, client, began).offset == offset_for(lab, client, MAX_TIMESTAMP).offset == 0
+    fill(lab, client, range(3, 20))
+    lab.sleep(2 * CHECK_MS)
+    assert read_from(lab, client, 0) == list(map(value, range(20)))
+
+
+def test_retention_by_size_counts_both_tiers_once():
+    """KAFKA-15479."""
+    size = len(batch(value(0)))
+    lab, client = filled(100, retention_bytes=str(42 * size))
+    lab.sleep(3 * CHECK_MS)
+    log = log_of(lab)
+    assert (log.earliest, log.tier.size, log.tier.segments) == (55, 40 * size, 8)
+    assert read_from(lab, client, 55) == list(map(value, range(55, 100)))
+    lab.sleep(GARBAGE_MS)
+    assert min(name.offset for name in stored(lab)) == 55
+    assert sum(name.kind == names.MANIFEST for name in stored(lab)) == 1
+
+
+def test_both_tiers_expire_at_the_same_millisecond_and_a_huge_retention_keeps_all():
+    """KAFKA-17995, KAFKA-20091."""
+    lab, client = filled(12, retention_ms=str(2**63 - 1))
+    lab.sleep(3 * CHECK_MS)
+    log, age = log_of(lab), 6 * CHECK_MS
+    assert log.earliest == 0
+    alter(client, TOPIC, "t", retention_ms=str(age))
+    lab.sleep(CHECK_MS)
+    assert (log.earliest, log.start) == (0, 10)
+    lab.sleep(CHECK_MS)
+    assert log.earliest == log.start == 12
+    lab.sleep(GARBAGE_MS)
+    assert not stored(lab)
+
+
+@pytest.mark.parametrize(
+    ("settings", "end"),
+    [
+        ({"remote_copy_lag_ms": "60000", "remote_copy_lag_bytes": "2000"}, 15),
+        ({"remote_copy_lag_ms": "60000"}, 0),
+        ({"remote_copy_lag_ms": "1000"}, 25),
+    ],
+)
+def test_uploads_wait_for_their_lag(settings, end):
+    lab, _ = filled(30, local_retention_bytes="-1", **settings)
+    assert log_of(lab).tier.end == end
+
+
+def test_retention_needs_no_object_while_the_oldest_segment_stays():
+    lab, _ = filled(retention_ms="600000", retention_bytes="100000")
+    lab.sleep(30 * CHECK_MS)
+    led = next(iter(lab.node.broker.tiering.led.values()))
+    lab.node.broker.tiering.pages.forget(led.log.tier.manifest)
+    lab.fail = lambda effect: pytest.fail("a get") if isinstance(effect, ef.GetObject) else None
+    for _ in range(3):
+        lab.act(led.visit)
+        lab.sleep(1)
+    assert led.log.earliest == 0
+
+
+def test_retention_waits_for_the_high_watermark_of_a_new_leader():
+    lab, _ = filled(12, local_retention_bytes="-1")
+    led = next(iter(lab.node.broker.tiering.led.values()))
+    high, led.leader.high = led.leader.high, 0
+    led.log.config = attrs.evolve(led.log.config, retention_ms=1)
+
+    lab.act(led.visit)
+    lab.sleep(1)
+    assert led.log.earliest == led.start == 0
+    assert lab.noted("tiered retention waits for the high watermark")
+
+    led.leader.high = high
+    lab.sleep(2 * CHECK_MS)
+    assert led.log.earliest == 12

@@ -1,0 +1,65 @@
+"""Searches by time in both tiers."""
+
+from random import Random
+
+import pytest
+
+from odradek.core import effects as ef
+from odradek.core.errors import ErrorCode
+from odradek.core.events import UNAVAILABLE
+from tests.support.talk import (
+    MAX_TIMESTAMP,
+    batch,
+    create,
+    listing,
+    produce,
+)
+from tests.support.tiers import (
+    CHECK_MS,
+    TIERED,
+    delete_before,
+    fails,
+    fill,
+    filled,
+    offset_for,
+    restarted,
+    tiered_lab,
+)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_search_by_time_finds_what_a_scan_would(seed):
+    rng, lab = Random(seed), tiered_lab()
+    client, times = lab.connect(), []
+    create(client, "t", **TIERED)
+    for number in range(70):
+        own = [lab.wall - 9000 + 20 * number * (seed % 2) + rng.randrange(500) for _ in range(rng.randint(1, 3))]
+        produce(client, "t", batch(*[bytes(50)] * len(own), ts=own))
+        times += own
+    lab.sleep(2 * CHECK_MS)
+    for start in (0, *sorted(rng.sample(range(len(times)), 5))):
+        assert delete_before(lab, client, start).error_code == 0
+        left = list(enumerate(times))[start:]
+        for target in (*rng.sample(times, 8), max(times) + 1):
+            expected = next((pair for pair in left if pair[1] >= target), (-1, -1))
+            found = offset_for(lab, client, target)
+            assert (found.offset, found.timestamp) == expected
+        assert offset_for(lab, client, MAX_TIMESTAMP).offset == max(left, key=lambda pair: pair[1])[0]
+
+
+def test_a_search_by_time_reads_one_path_and_times_out_alone(monkeypatch):
+    """redpanda#16479.  Audits are off, so that only the downloads of the search are counted."""
+    monkeypatch.setattr("odradek.core.features.tiering.evidence.AUDITS_PER_CHECK", 0)
+    lab, client = filled(1)
+    for offset in range(1, 300):
+        fill(lab, client, range(offset, offset + 1))
+        lab.sleep(1)
+    lab.sleep(2 * CHECK_MS)
+    target, gets = lab.wall - 2 * CHECK_MS - 100, []
+    lab, client = restarted(lab, config={"remote.list.offsets.request.timeout.ms": "1500"})
+    lab.fail = fails(UNAVAILABLE)
+    assert offset_for(lab, client, target, version=9).error_code == ErrorCode.REQUEST_TIMED_OUT
+    assert client.ask(listing("t", target + 100_000)).topics[0].partitions[0].offset == -1
+    lab.fail = lambda effect: gets.append(effect) if isinstance(effect, ef.GetObject) else None
+    assert offset_for(lab, client, target).offset == 200
+    assert len(gets) <= 7

@@ -1,0 +1,60 @@
+"""A copy of a cluster's disks that is started with the same bucket."""
+
+import json
+from copy import deepcopy
+
+import pytest
+
+from odradek.core.effects import DeleteObject
+from odradek.core.features.tiering import rivals
+from odradek.core.requests.node_state import _state
+from odradek.io.tools.health.evidence import parse_state
+from tests.support.described import DESCRIBING, ROUND_MS
+from tests.support.talk import deletion
+from tests.support.tiers import fill, filled, read_from, restarted, stored, tiered_lab, value
+
+
+def is_disputed(lab):
+    return parse_state(json.dumps(_state(lab.node.broker, str))).bucket.disputed
+
+
+def run(rounds, *labs):
+    for _ in range(4 * rounds):
+        for lab in labs:
+            lab.sleep(ROUND_MS // 4)
+
+
+@pytest.mark.parametrize("later", [0, 100])
+def test_a_copy_deletes_nothing_of_the_original_until_the_description_is_removed(later):
+    lab, client = filled(30, tiered_lab(DESCRIBING))
+    files = deepcopy(lab.files)
+    for offset in range(30, 30 + later, 10):
+        fill(lab, client, range(offset, offset + 10))
+        run(2, lab)
+    run(5, lab)
+    kept = set(stored(lab))
+    copy = tiered_lab(DESCRIBING, files=files, objects=lab.objects)
+    copy.connect().ask(deletion("t"))
+    run(20, lab, copy)
+
+    assert kept <= set(stored(lab))
+    assert [(is_disputed(one), one.noted(rivals.DISPUTED)) for one in (lab, copy)] == [(True, True)] * 2
+    assert read_from(lab, client, 0) == list(map(value, range(30 + later)))
+
+    for name in [name for name in lab.objects if "/description/" in name]:
+        del lab.objects[name]
+    lab, client = restarted(lab, config=DESCRIBING)
+    run(3, lab)
+    client.ask(deletion("t"))
+    run(20, lab)
+    assert (is_disputed(lab), stored(lab)) == (False, [])
+
+
+def test_restarts_and_old_descriptions_of_its_own_are_no_copy(monkeypatch):
+    monkeypatch.setattr(rivals, "OWN_MAX", 3)
+    lab, _ = filled(30, tiered_lab(DESCRIBING))
+    for _ in range(3):
+        lab.fail = lambda effect: "unavailable" if isinstance(effect, DeleteObject) else None
+        run(10, lab)
+        assert not lab.noted(rivals.DISPUTED)
+        lab, _ = restarted(lab, config=DESCRIBING)
