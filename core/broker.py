@@ -50,11 +50,11 @@ if TYPE_CHECKING:
     from odradek.core.coordinator.host import ShardHost
     from odradek.core.coordinator.hosts import ShardHosts
     from odradek.core.features.groups.service import GroupCoordinator
+    from odradek.core.features.mirroring.broker.replicas import MirroredReplicas
     from odradek.core.features.share_partitions.service import Shares
     from odradek.core.features.tiering.service import Tiering
     from odradek.core.features.transactions.service import Transactions
     from odradek.core.metadata.metadata_log import MetadataLog
-    from odradek.core.mirrored.replicas import MirroredReplicas
     from odradek.core.quorum.identity import Identity
 
 RETURN_WORK = 10
@@ -271,7 +271,7 @@ class Broker:
     @cached_property
     def mirrored(self) -> MirroredReplicas:
         """The replicas of mirrored topics. The module is imported with the first mirrored topic."""
-        from odradek.core.mirrored.replicas import MirroredReplicas  # noqa: PLC0415
+        from odradek.core.features.mirroring.broker.replicas import MirroredReplicas  # noqa: PLC0415
 
         return MirroredReplicas(self)
 

@@ -46,7 +46,7 @@ BANNED_NAMES = re.compile(r"(?i)(managers?|helpers?|utils?|utilit(y|ies)|commons
 NAME_WORD = re.compile(r"[A-Z]?[a-z0-9]+|[A-Z]+(?![a-z])")
 DECLARATIONS = {f"core/wire/{api.area}.py": "tests/core/wire/test_kio_parity.py" for api in APIS.values()}
 LOGINS = "tests/core/connections/test_login.py"
-MIRRORS = "tests/core/requests/test_mirrors.py"
+MIRRORS = "tests/core/features/mirroring/broker/test_handlers.py"
 PARITY = "tests/core/wire/test_interpret.py"
 COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/api.py": "tests/core/requests/test_dispatch.py",
@@ -98,14 +98,17 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/features/transactions/batching.py": "tests/core/features/transactions/test_marker_sender.py",
     "core/features/transactions/service.py": "tests/core/features/transactions/test_handlers.py",
     "core/features/transactions/markers.py": "tests/core/features/transactions/test_marker_handlers.py",
-    **{f"core/mirrored/{name}.py": MIRRORS for name in ("appending", "checkpoints", "replicas", "source_epochs")},
-    **dict.fromkeys(("core/quorum/mirror_records.py", "core/quorum/mirrors.py"), MIRRORS),
-    "core/mirror/last_batches.py": "tests/core/mirror/test_comparison.py",
+    **{
+        f"core/features/mirroring/broker/{name}.py": MIRRORS
+        for name in ("appending", "checkpoints", "replicas", "source_epochs")
+    },
+    **dict.fromkeys(("core/quorum/mirror_records.py", "core/features/mirroring/broker/controller.py"), MIRRORS),
+    "core/features/mirroring/client/last_batches.py": "tests/core/features/mirroring/client/test_comparison.py",
     "core/effects.py": "tests/test_disk_contract.py",
     **{
-        f"core/mirror/{name}.py": "tests/core/mirror/test_machine.py"
+        f"core/features/mirroring/client/{name}.py": "tests/core/features/mirroring/client/test_machine.py"
         for name in (
-            "asks",
+            "interface",
             "clusters",
             "feed",
             "flow",
@@ -503,5 +506,5 @@ def test_a_node_reads_the_batches_of_clients_only_in_slices():
         and any(alias.name in ("records", "read") for alias in node.names)
     }
 
-    users.discard("mirror/last_batches.py")  # The mirror is a client: no node imports it.
+    users.discard("features/mirroring/client/last_batches.py")  # The mirror is a client: no node imports it.
     assert users - own_batches - markers - {"records/build.py"} == set(), "use `searching` or `keys_and_values`"

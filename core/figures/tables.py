@@ -1,9 +1,10 @@
 """This module lists every table of metrics that a node has."""
 
+from odradek.core.features.mirroring.broker import metrics as mirrors
 from odradek.core.features.share_partitions import metrics as shares
 from odradek.core.features.tiering import metrics as bucket
 from odradek.core.features.transactions import metrics as transactions
-from odradek.core.figures import clients, cluster, compaction, mirrors, own, pushed, replicas
+from odradek.core.figures import clients, cluster, compaction, own, pushed, replicas
 
 TABLES = (
     *cluster.TABLES,

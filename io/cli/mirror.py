@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from contextlib import nullcontext
 from time import monotonic, sleep, time
 
-from odradek.core.mirror.comparison import DifferenceKind, Verification
-from odradek.core.mirror.promotion import Promotion, PromotionPlan, named
+from odradek.core.features.mirroring.client.comparison import DifferenceKind, Verification
+from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan, named
 from odradek.core.wire.mirrors import MIRRORING
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import plural, shown

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek.core.mirror.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.cli import profile_files, terminal

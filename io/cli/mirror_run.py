@@ -11,9 +11,9 @@ from threading import Thread
 from time import monotonic, sleep
 
 from odradek.core.config.operating import FORMATS
-from odradek.core.mirror.machine import Mirror
-from odradek.core.mirror.promotion import named
-from odradek.core.mirror.state import MirrorPlan
+from odradek.core.features.mirroring.client.machine import Mirror
+from odradek.core.features.mirroring.client.promotion import named
+from odradek.core.features.mirroring.client.state import MirrorPlan
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown, sized
 from odradek.io.broker.notes import Notes

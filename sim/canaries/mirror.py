@@ -33,7 +33,7 @@ def _bug(name: str, what: str, rules: str, edit: Edit, workload: str, *shape: An
     return Canary(name, what, tuple(rules.split()), list, partial(_only, *shape), 1, (KIND, *workload.split()), edit)
 
 
-SEALING: Final = "odradek.core.mirrored.sealing"
+SEALING: Final = "odradek.core.features.mirroring.broker.sealing"
 FORCED: Final = {"force_ms": 3500}
 
 # fmt: off
@@ -43,10 +43,10 @@ MIRROR_CANARIES: Final = (
     _bug("MI2", "a promotion leaves transactions open", "StepAllowed NothingHangs",
          Edit(SEALING, "open = log.producers.txns.open\n", "open = {}\n"), "transactions", "source", 6000, FORCED),
     _bug("MI3", "a mirror that paused takes any hole", "NoDeletionMissed CopyIsPrefix",
-         Edit("odradek.core.mirror.copies", "return kept_ms is not None and", "return False and"),
+         Edit("odradek.core.features.mirroring.client.copies", "return kept_ms is not None and", "return False and"),
          "compaction", "table-writer", 20_000, {"down_ms": 20_000}),
     _bug("MI4", "a gap is closed by moving the batch", "SameRecords",
-         Edit("odradek.core.mirrored.batches", "        fill(leader, header.base_offset, now, out)\n",
+         Edit("odradek.core.features.mirroring.broker.batches", "        fill(leader, header.base_offset, now, out)\n",
               "        header = header._replace(base_offset=log.end)\n"),
          "compaction", "table-writer", 10_000, {"down_ms": 2500, "life_ms": 300}),
 )

@@ -1,5 +1,5 @@
-"""This module drives the state machine of a mirror or of a promotion (`core/mirror`) as a process on the simulated
-network. It provides the connections, the timeouts and the clock.
+"""This module drives the state machine of a mirror or of a promotion (`core/features/mirroring/client`) as a process on
+the simulated network. It provides the connections, the timeouts and the clock.
 
 Invariant: every request of a running process ends once. The requests of a lane are sent in order, on one connection.
 """
@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-from odradek.core.mirror.asks import Ask, AskingMachine, NoResponse, Side
+from odradek.core.features.mirroring.client.interface import Ask, AskingMachine, NoResponse, Side
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.mirrors import CLIENT_IDS
 from odradek.core.wire.registry import APIS

@@ -9,11 +9,11 @@ from collections.abc import Generator
 from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
-from odradek.core.mirror.asks import AskingMachine, Side
-from odradek.core.mirror.comparison import DifferenceKind
-from odradek.core.mirror.machine import Mirror
-from odradek.core.mirror.promotion import Promotion, PromotionPlan
-from odradek.core.mirror.state import MirrorPlan, NameChoice
+from odradek.core.features.mirroring.client.comparison import DifferenceKind
+from odradek.core.features.mirroring.client.interface import AskingMachine, Side
+from odradek.core.features.mirroring.client.machine import Mirror
+from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
+from odradek.core.features.mirroring.client.state import MirrorPlan, NameChoice
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS

@@ -13,7 +13,7 @@ import attrs
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.mirror.asks import Side
+from odradek.core.features.mirroring.client.interface import Side
 from odradek.core.types import MS
 from odradek.sim.checkers.refinement.mirror import Mirrored, MirroredPartition
 from odradek.sim.clients.client import Client, Program, Sleep

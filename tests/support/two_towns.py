@@ -1,13 +1,13 @@
-"""Two clusters of sans-IO nodes with one clock, and the machines of `core/mirror` between them."""
+"""Two clusters of sans-IO nodes with one clock, and the machines of `core/features/mirroring/client` between them."""
 
 from collections import Counter, deque
 from collections.abc import Callable
 from typing import Any
 
-from odradek.core.mirror.asks import ANY, Ask, AskingMachine, Side
-from odradek.core.mirror.machine import Mirror
-from odradek.core.mirror.promotion import Promotion, PromotionPlan
-from odradek.core.mirror.state import MirrorPlan
+from odradek.core.features.mirroring.client.interface import ANY, Ask, AskingMachine, Side
+from odradek.core.features.mirroring.client.machine import Mirror
+from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
+from odradek.core.features.mirroring.client.state import MirrorPlan
 from odradek.core.records.batch import scan
 from odradek.core.records.build import records
 from odradek.core.types import Now

@@ -65,25 +65,25 @@ def _created_by_attach(broker: Broker, change: "MirrorChange", existing: int | N
 
 
 def _alter_mirrors() -> Handler:
-    from odradek.core.requests.mirrors import alter
+    from odradek.core.features.mirroring.broker.handlers import alter
 
     return alter
 
 
 def _append_mirrors() -> Handler:
-    from odradek.core.requests.mirrors import append
+    from odradek.core.features.mirroring.broker.handlers import append
 
     return append
 
 
 def _describe_mirrors() -> Handler:
-    from odradek.core.requests.mirrors import describe
+    from odradek.core.features.mirroring.broker.handlers import describe
 
     return describe
 
 
 def _checkpoint_mirrors() -> Handler:
-    from odradek.core.requests.mirrors import checkpoint
+    from odradek.core.features.mirroring.broker.handlers import checkpoint
 
     return checkpoint
 

@@ -14,10 +14,10 @@ from odradek.core.config.tiering import ENABLE
 from odradek.core.configs import ConfigError, parse_broker, topic_config, with_dynamic
 from odradek.core.errors import Refused
 from odradek.core.features.groups import schema
+from odradek.core.features.mirroring.client.settings import VITAL
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.features.tiering.description import CopiedLog, DescribedCluster, LeaderEnds
 from odradek.core.log.producer_txns import read_marker
-from odradek.core.mirror.settings import VITAL
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, TopicImage, is_true
 from odradek.core.quorum.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.records.batch import parse

@@ -16,7 +16,7 @@ from pathlib import Path
 from time import monotonic, time
 from typing import BinaryIO, NamedTuple
 
-from odradek.core.mirror.settings import VITAL
+from odradek.core.features.mirroring.client.settings import VITAL
 from odradek.core.records.batch import parse
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.groups import ListGroupsRequest

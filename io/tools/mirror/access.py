@@ -6,7 +6,7 @@ process saw it disappear at the source.
 
 from contextlib import suppress
 
-from odradek.core.mirror.promotion import named
+from odradek.core.features.mirroring.client.promotion import named
 from odradek.core.security.acl import Acl, AclFilter
 from odradek.core.security.quota import Entity
 from odradek.core.types import batched

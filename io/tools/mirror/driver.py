@@ -1,4 +1,5 @@
-"""This module runs a machine of `core/mirror` against two real clusters, with threads, connections and the clock.
+"""This module runs a machine of `core/features/mirroring/client` against two real clusters, with threads, connections
+and the clock.
 
 Each lane has its own connection and thread, so a broker that hangs delays only its own requests.
 
@@ -12,7 +13,7 @@ from queue import Empty, SimpleQueue
 from threading import Thread
 from time import monotonic_ns, time_ns
 
-from odradek.core.mirror.asks import Ask, AskingMachine, Side
+from odradek.core.features.mirroring.client.interface import Ask, AskingMachine, Side
 from odradek.core.types import MS, Now
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError, Unreachable, Unsupported

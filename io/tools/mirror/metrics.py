@@ -5,8 +5,8 @@ Invariant: a `Figures` shares nothing with the machine, so another thread may re
 
 from typing import NamedTuple
 
-from odradek.core.mirror.clusters import NamedPartition
-from odradek.core.mirror.machine import Mirror
+from odradek.core.features.mirroring.client.clusters import NamedPartition
+from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.io.tools.prometheus import family, labels
 
 PREFIX = "odradek_mirror_run_"

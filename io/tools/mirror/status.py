@@ -8,8 +8,8 @@ Invariant: `standings` is pure. A partition counts as caught up only if its repo
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from odradek.core.mirror.asks import error_text
-from odradek.core.mirror.clusters import is_restore
+from odradek.core.features.mirroring.client.clusters import is_restore
+from odradek.core.features.mirroring.client.interface import error_text
 from odradek.core.wire.mirrors import MIRRORING, PROMOTED, STATE_NAMES, DescribeMirrorsRequest, MirrorStatus
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import MirroredTopic, describe_mirrors

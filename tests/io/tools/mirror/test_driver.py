@@ -8,9 +8,9 @@ from time import monotonic, sleep
 
 import attrs
 
-from odradek.core.mirror import flow
-from odradek.core.mirror.machine import Mirror
-from odradek.core.mirror.state import MirrorPlan, NameChoice
+from odradek.core.features.mirroring.client import flow
+from odradek.core.features.mirroring.client.machine import Mirror
+from odradek.core.features.mirroring.client.state import MirrorPlan, NameChoice
 from odradek.io.client import Client
 from odradek.io.testing import Broker
 from odradek.io.tools.mirror.driver import drive

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple, TypeVar
 
 from odradek.core.config.address import Address
-from odradek.core.mirror.asks import ANY, Ask, MirrorSetback, Script, Side, one
+from odradek.core.features.mirroring.client.interface import ANY, Ask, MirrorSetback, Script, Side, one
 from odradek.core.types import NO_EPOCH, NO_TOPIC_ID, TopicId
 from odradek.core.wire.metadata import MetadataRequest, MetadataResponse, MetadataResponseTopic
 

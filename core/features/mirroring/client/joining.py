@@ -9,14 +9,14 @@ necessary. A range that the source no longer has is never bridged.
 
 from collections.abc import Sequence
 
-from odradek.core.mirror.asks import MirrorSetback, Script, each, error_text, trouble
-from odradek.core.mirror.clusters import NO_LEADER, per_topic
-from odradek.core.mirror.copies import PartitionCopy
-from odradek.core.mirror.flow import DIFFERS, append_request, positions, refusal, report
-from odradek.core.mirror.last_batches import differing_ends
-from odradek.core.mirror.positions import SourceLog, read_logs
-from odradek.core.mirror.state import RETRY_MS_FIRST, MirrorNews, MirrorState
-from odradek.core.mirror.topics import TOPICS_AT_ONCE
+from odradek.core.features.mirroring.client.clusters import NO_LEADER, per_topic
+from odradek.core.features.mirroring.client.copies import PartitionCopy
+from odradek.core.features.mirroring.client.flow import DIFFERS, append_request, positions, refusal, report
+from odradek.core.features.mirroring.client.interface import MirrorSetback, Script, each, error_text, trouble
+from odradek.core.features.mirroring.client.last_batches import differing_ends
+from odradek.core.features.mirroring.client.positions import SourceLog, read_logs
+from odradek.core.features.mirroring.client.state import RETRY_MS_FIRST, MirrorNews, MirrorState
+from odradek.core.features.mirroring.client.topics import TOPICS_AT_ONCE
 from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, batched
 from odradek.core.wire.mirrors import PARTITIONS_MAX, RESET, AlterMirrorsRequest, MirrorChange, MirrorStart
 

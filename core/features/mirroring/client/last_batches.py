@@ -9,9 +9,9 @@ from collections.abc import Callable, Mapping
 from typing import TypeVar
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.mirror.asks import MirrorSetback, Script, error_text, one
-from odradek.core.mirror.clusters import NamedPartition, SeenCluster, per_topic
-from odradek.core.mirror.feed import BY_NAME, WAIT_MS
+from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster, per_topic
+from odradek.core.features.mirroring.client.feed import BY_NAME, WAIT_MS
+from odradek.core.features.mirroring.client.interface import MirrorSetback, Script, error_text, one
 from odradek.core.records.batch import parse, scan
 from odradek.core.records.read import records
 from odradek.core.types import Offset

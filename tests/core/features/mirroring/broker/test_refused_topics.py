@@ -1,6 +1,6 @@
 """A mirror's reports about topics that it cannot create."""
 
-from odradek.core.mirrored.refused_topics import KEEP_MS, RefusedTopics
+from odradek.core.features.mirroring.broker.refused_topics import KEEP_MS, RefusedTopics
 from odradek.core.wire.mirrors import PARTITIONS_MAX, DescribeMirrorsRequest
 from tests.support.talk import create
 from tests.support.two_towns import TwoTowns

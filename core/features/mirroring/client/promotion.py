@@ -18,15 +18,22 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
-from odradek.core.mirror import settings
-from odradek.core.mirror.asks import MirrorSetback, Script, error_text, one
-from odradek.core.mirror.clusters import NamedPartition, is_restore
-from odradek.core.mirror.comparison import CATCH_UP_MS, LANE, RETRY_MS, ComparingMachine, Difference, DifferenceKind
-from odradek.core.mirror.comparison import named as named  # noqa: PLC0414 - programs import it from here
-from odradek.core.mirror.groups import GroupMark, SeenGroup, read_groups, write_groups
-from odradek.core.mirror.machine import report_interval_ms
-from odradek.core.mirror.state import NameChoice
-from odradek.core.mirror.topics import TOPICS_AT_ONCE, describe_at
+from odradek.core.features.mirroring.client import settings
+from odradek.core.features.mirroring.client.clusters import NamedPartition, is_restore
+from odradek.core.features.mirroring.client.comparison import (
+    CATCH_UP_MS,
+    LANE,
+    RETRY_MS,
+    ComparingMachine,
+    Difference,
+    DifferenceKind,
+)
+from odradek.core.features.mirroring.client.comparison import named as named  # noqa: PLC0414 - programs import it from here
+from odradek.core.features.mirroring.client.groups import GroupMark, SeenGroup, read_groups, write_groups
+from odradek.core.features.mirroring.client.interface import MirrorSetback, Script, error_text, one
+from odradek.core.features.mirroring.client.machine import report_interval_ms
+from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.topics import TOPICS_AT_ONCE, describe_at
 from odradek.core.types import MS, NO_EPOCH, Instant, Offset, batched
 from odradek.core.wire import mirrors as wire
 

@@ -1,6 +1,6 @@
 """The figures of mirrored partitions."""
 
-from odradek.core.figures.mirrors import TABLES
+from odradek.core.features.mirroring.broker.metrics import TABLES
 from odradek.core.wire.mirrors import ANY
 from tests.support.mirrored import ScriptedMirror, source_batch
 from tests.support.readings import readings

@@ -9,12 +9,19 @@ Invariant: a topic of the target that is not a copy of this source is never chan
 from collections.abc import Mapping, Sequence
 
 from odradek.core.errors import ErrorCode
-from odradek.core.mirror import settings
-from odradek.core.mirror.asks import MirrorSetback, Script, error_text, one
-from odradek.core.mirror.clusters import SeenCluster, SeenTopic
-from odradek.core.mirror.copies import PartitionCopy, TopicCopy
-from odradek.core.mirror.flow import DIFFERS
-from odradek.core.mirror.state import JOINS, RETRY_MS_FIRST, SETTINGS_EVERY, MirrorNews, MirrorState, NameChoice
+from odradek.core.features.mirroring.client import settings
+from odradek.core.features.mirroring.client.clusters import SeenCluster, SeenTopic
+from odradek.core.features.mirroring.client.copies import PartitionCopy, TopicCopy
+from odradek.core.features.mirroring.client.flow import DIFFERS
+from odradek.core.features.mirroring.client.interface import MirrorSetback, Script, error_text, one
+from odradek.core.features.mirroring.client.state import (
+    JOINS,
+    RETRY_MS_FIRST,
+    SETTINGS_EVERY,
+    MirrorNews,
+    MirrorState,
+    NameChoice,
+)
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.types import MS, NO_TOPIC_ID, TopicId, batched
 from odradek.core.wire import mirrors as wire

@@ -13,11 +13,11 @@ Invariant: batches are never decompressed or copied here.
 from functools import partial
 
 from odradek.core.errors import ErrorCode
-from odradek.core.mirror.asks import TIMEOUT_MS, Ask, NoResponse, error_text, trouble
-from odradek.core.mirror.clusters import per_topic
-from odradek.core.mirror.copies import CopyPiece, FetchedFrame, PartitionCopy, span_of
-from odradek.core.mirror.feed import SourceFeed
-from odradek.core.mirror.state import MirrorNews, MirrorState, TargetQueue
+from odradek.core.features.mirroring.client.clusters import per_topic
+from odradek.core.features.mirroring.client.copies import CopyPiece, FetchedFrame, PartitionCopy, span_of
+from odradek.core.features.mirroring.client.feed import SourceFeed
+from odradek.core.features.mirroring.client.interface import TIMEOUT_MS, Ask, NoResponse, error_text, trouble
+from odradek.core.features.mirroring.client.state import MirrorNews, MirrorState, TargetQueue
 from odradek.core.types import MS, NO_OFFSET, Instant, Offset
 from odradek.core.wire.fetch import FetchResponse, PartitionData
 from odradek.core.wire.mirrors import (

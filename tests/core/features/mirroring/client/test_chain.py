@@ -1,6 +1,6 @@
 """A copy of a copy: three clusters of sans-IO nodes, and a mirror between each two."""
 
-from odradek.core.mirror.asks import Side
+from odradek.core.features.mirroring.client.interface import Side
 from tests.support import talk
 from tests.support.compacting import EAGER, keyed
 from tests.support.talk import batch, create, produce

@@ -11,7 +11,7 @@ from collections import deque
 from struct import Struct
 from typing import NamedTuple
 
-from odradek.core.mirror.clusters import NO_LEADER, NamedPartition
+from odradek.core.features.mirroring.client.clusters import NO_LEADER, NamedPartition
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, LENGTH_OVERHEAD, MAGIC
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP, Instant, Offset, TopicId, WallMs
 

@@ -13,10 +13,10 @@ from enum import Enum
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.mirroring.broker import batches, source_epochs
 from odradek.core.log import following
 from odradek.core.log.producer_txns import ALL_PRODUCERS
 from odradek.core.machine import Out
-from odradek.core.mirrored import batches, source_epochs
 from odradek.core.records.batch import Header
 from odradek.core.records.thin import FILLER_OFFSETS_MAX
 from odradek.core.replica.leader import Leader

@@ -13,12 +13,12 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.mirroring.broker import source_epochs
+from odradek.core.features.mirroring.broker.checkpoints import MirrorCheckpoints
+from odradek.core.features.mirroring.broker.refused_topics import RefusedTopics
+from odradek.core.features.mirroring.broker.sealing import LogSeal
 from odradek.core.log.log import Log
 from odradek.core.machine import Out
-from odradek.core.mirrored import source_epochs
-from odradek.core.mirrored.checkpoints import MirrorCheckpoints
-from odradek.core.mirrored.refused_topics import RefusedTopics
-from odradek.core.mirrored.sealing import LogSeal
 from odradek.core.quorum.mirror_records import MirrorPartitionRecord, epochs_as
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

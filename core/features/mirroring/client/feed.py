@@ -8,8 +8,8 @@ next fetch names every partition.
 
 from collections.abc import Iterator
 
-from odradek.core.mirror.clusters import per_topic
-from odradek.core.mirror.copies import PartitionCopy
+from odradek.core.features.mirroring.client.clusters import per_topic
+from odradek.core.features.mirroring.client.copies import PartitionCopy
 from odradek.core.types import NO_TIMESTAMP, NO_TOPIC_ID, Instant, Offset, TopicId, WallMs
 from odradek.core.wire.fetch import (
     FetchPartition,

@@ -10,15 +10,15 @@ from collections.abc import Iterator, Mapping
 from enum import Enum
 from typing import NamedTuple
 
-from odradek.core.mirror import settings
-from odradek.core.mirror.asks import AskingMachine, MirrorSetback, Script, Side
-from odradek.core.mirror.clusters import NamedPartition, SeenCluster
-from odradek.core.mirror.flow import DIFFERS
-from odradek.core.mirror.groups import SeenGroup, due, next_offset, read_groups
-from odradek.core.mirror.last_batches import differing_ends
-from odradek.core.mirror.positions import SourceLog, read_logs
-from odradek.core.mirror.state import NameChoice
-from odradek.core.mirror.topics import describe_at, is_internal, mismatch
+from odradek.core.features.mirroring.client import settings
+from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster
+from odradek.core.features.mirroring.client.flow import DIFFERS
+from odradek.core.features.mirroring.client.groups import SeenGroup, due, next_offset, read_groups
+from odradek.core.features.mirroring.client.interface import AskingMachine, MirrorSetback, Script, Side
+from odradek.core.features.mirroring.client.last_batches import differing_ends
+from odradek.core.features.mirroring.client.positions import SourceLog, read_logs
+from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.features.mirroring.client.topics import describe_at, is_internal, mismatch
 from odradek.core.types import MS, Offset, batched
 from odradek.core.wire import mirrors as wire
 

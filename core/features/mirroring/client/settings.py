@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from odradek.core.config.tiering import SAME_AS_TOTAL
 from odradek.core.config.topic import SMALL_SEGMENTS, TOPIC
-from odradek.core.mirror.asks import Script, each, error_text, trouble
-from odradek.core.mirror.clusters import SeenCluster
+from odradek.core.features.mirroring.client.clusters import SeenCluster
+from odradek.core.features.mirroring.client.interface import Script, each, error_text, trouble
 from odradek.core.types import batched
 from odradek.core.wire import configs as wire
 

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.mirror.state import NameChoice
+from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.wire import share_offsets
 from odradek.core.wire.mirrors import AlterMirrorsRequest
 from tests.support import talk

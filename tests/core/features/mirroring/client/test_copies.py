@@ -2,7 +2,7 @@
 
 from random import Random
 
-from odradek.core.mirror.copies import span_of
+from odradek.core.features.mirroring.client.copies import span_of
 from tests.support.mirrored import source_batch
 
 

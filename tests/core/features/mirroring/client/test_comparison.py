@@ -2,9 +2,9 @@
 
 import pytest
 
-from odradek.core.mirror.comparison import DifferenceKind, Verification
-from odradek.core.mirror.groups import GroupMark, next_offset
-from odradek.core.mirror.state import NameChoice
+from odradek.core.features.mirroring.client.comparison import DifferenceKind, Verification
+from odradek.core.features.mirroring.client.groups import GroupMark, next_offset
+from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.wire import share_offsets
 from odradek.core.wire.membership import LeaveGroupRequest
 from tests.support import sharing, talk

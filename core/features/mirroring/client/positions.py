@@ -6,8 +6,8 @@ It uses ListOffsets and OffsetForLeaderEpoch as a consumer does to detect trunca
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from odradek.core.mirror.asks import Ask, NoResponse, Script, error_text, trouble
-from odradek.core.mirror.clusters import NamedPartition, SeenCluster, per_topic
+from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster, per_topic
+from odradek.core.features.mirroring.client.interface import Ask, NoResponse, Script, error_text, trouble
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset
 from odradek.core.wire import offsets as wire
 

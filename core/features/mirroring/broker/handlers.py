@@ -13,9 +13,9 @@ from typing import Any, Final
 from odradek.core.broker import Broker, Topic
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
+from odradek.core.features.mirroring.broker import controller as mirrors
+from odradek.core.features.mirroring.broker.appending import AppendStep, PartitionAppend
 from odradek.core.machine import Out
-from odradek.core.mirrored.appending import AppendStep, PartitionAppend
-from odradek.core.quorum import mirrors
 from odradek.core.replica.leader import Wait
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.security.acl import Operation, ResourceType

@@ -11,10 +11,10 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
-from odradek.core.mirror.asks import AskingMachine, Side
-from odradek.core.mirror.clusters import SeenCluster
-from odradek.core.mirror.copies import CopyPiece, PartitionCopy, TopicCopy
-from odradek.core.mirror.feed import SourceFeed
+from odradek.core.features.mirroring.client.clusters import SeenCluster
+from odradek.core.features.mirroring.client.copies import CopyPiece, PartitionCopy, TopicCopy
+from odradek.core.features.mirroring.client.feed import SourceFeed
+from odradek.core.features.mirroring.client.interface import AskingMachine, Side
 from odradek.core.types import MS, NO_TIMESTAMP
 
 TOPICS, JOINS = "topics", "joins"

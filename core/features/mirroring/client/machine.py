@@ -7,12 +7,12 @@ reports, and fences the old one.
 
 from itertools import islice
 
-from odradek.core.mirror import flow
-from odradek.core.mirror.asks import MirrorSetback, Script
-from odradek.core.mirror.groups import read_groups, write_groups
-from odradek.core.mirror.joining import keep_joining
-from odradek.core.mirror.state import JOINS, TOPICS, MirrorPlan, MirrorState
-from odradek.core.mirror.topics import TopicFollower
+from odradek.core.features.mirroring.client import flow
+from odradek.core.features.mirroring.client.groups import read_groups, write_groups
+from odradek.core.features.mirroring.client.interface import MirrorSetback, Script
+from odradek.core.features.mirroring.client.joining import keep_joining
+from odradek.core.features.mirroring.client.state import JOINS, TOPICS, MirrorPlan, MirrorState
+from odradek.core.features.mirroring.client.topics import TopicFollower
 from odradek.core.types import Instant
 from odradek.core.wire.mirrors import NOT_CREATED, PARTITIONS_MAX, AppendMirrorsRequest, MirrorAppend, MirrorAppendTopic
 

@@ -3,9 +3,9 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.mirror.asks import Side
-from odradek.core.mirror.state import NameChoice
-from odradek.core.quorum.mirrors import TOPICS_MAX
+from odradek.core.features.mirroring.broker.controller import TOPICS_MAX
+from odradek.core.features.mirroring.client.interface import Side
+from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.core.wire.fetch import FetchRequest
 from odradek.core.wire.mirrors import AppendMirrorsRequest

@@ -13,8 +13,17 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
-from odradek.core.mirror.asks import Ask, MirrorSetback, NoResponse, Script, each, error_text, one, trouble
-from odradek.core.mirror.clusters import NamedPartition, SeenCluster, per_topic
+from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster, per_topic
+from odradek.core.features.mirroring.client.interface import (
+    Ask,
+    MirrorSetback,
+    NoResponse,
+    Script,
+    each,
+    error_text,
+    one,
+    trouble,
+)
 from odradek.core.types import NO_EPOCH, Offset, batched
 from odradek.core.wire import commits, share_offsets
 from odradek.core.wire.groups import ListedGroup, ListGroupsRequest
