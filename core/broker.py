@@ -46,12 +46,12 @@ if TYPE_CHECKING:
     from odradek.core.cluster.controllers import Controllers
     from odradek.core.cluster.producer_ids import ProducerIds
     from odradek.core.connections.authenticator import Authenticator
-    from odradek.core.connections.telemetry import Telemetry
     from odradek.core.coordinator.host import ShardHost
     from odradek.core.coordinator.hosts import ShardHosts
     from odradek.core.features.groups.service import GroupCoordinator
     from odradek.core.features.mirroring.broker.replicas import MirroredReplicas
     from odradek.core.features.share_partitions.service import Shares
+    from odradek.core.features.telemetry.service import Telemetry
     from odradek.core.features.tiering.service import Tiering
     from odradek.core.features.transactions.service import Transactions
     from odradek.core.metadata.metadata_log import MetadataLog

@@ -2,9 +2,10 @@
 
 from odradek.core.features.mirroring.broker import metrics as mirrors
 from odradek.core.features.share_partitions import metrics as shares
+from odradek.core.features.telemetry import metrics as pushed
 from odradek.core.features.tiering import metrics as bucket
 from odradek.core.features.transactions import metrics as transactions
-from odradek.core.figures import clients, cluster, compaction, own, pushed, replicas
+from odradek.core.figures import clients, cluster, compaction, own, replicas
 
 TABLES = (
     *cluster.TABLES,

@@ -21,13 +21,13 @@ def _wants_metrics(broker: Broker) -> bool:
 
 
 def _subscribe() -> Handler:
-    from odradek.core.requests.telemetry import subscribe
+    from odradek.core.features.telemetry.handlers import subscribe
 
     return subscribe
 
 
 def _push() -> Handler:
-    from odradek.core.requests.telemetry import push
+    from odradek.core.features.telemetry.handlers import push
 
     return push
 

@@ -8,8 +8,8 @@ Invariant: any broker responds to both requests at once.
 
 from odradek.core.broker import Broker
 from odradek.core.connections.session import Call
-from odradek.core.connections.telemetry import CODECS, Telemetry
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.telemetry.service import CODECS, Telemetry
 from odradek.core.machine import Out
 from odradek.core.types import Now
 from odradek.core.wire.telemetry import GetTelemetrySubscriptionsResponse, PushTelemetryResponse

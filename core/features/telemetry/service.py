@@ -12,9 +12,9 @@ from typing import Final
 
 from odradek.core.config.client_metrics import ALL, INTERVAL_MS, SELECTORS, MetricsSubscription, subscription
 from odradek.core.config.pattern import Matcher, OutOfSteps
-from odradek.core.connections.readings import Readings
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.telemetry.readings import Readings
 from odradek.core.quorum import subscriptions
 from odradek.core.quorum.image import CLIENT_METRICS_RESOURCE, Image
 from odradek.core.records.compress import unpack

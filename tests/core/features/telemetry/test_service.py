@@ -2,9 +2,10 @@
 
 import pytest
 
-from odradek.core.connections import readings, telemetry
 from odradek.core.errors import ErrorCode
-from odradek.core.figures import pushed
+from odradek.core.features.telemetry import metrics as pushed
+from odradek.core.features.telemetry import readings
+from odradek.core.features.telemetry import service as telemetry
 from odradek.core.records.compress import pack
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.io.broker.metrics.exposition import Exposition
