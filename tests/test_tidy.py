@@ -84,7 +84,7 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/features/share_partitions/coordinator_shard.py": (
         "tests/core/features/share_partitions/test_state_handlers.py"
     ),
-    "core/features/share_partitions/metrics.py": "tests/core/figures/test_survey.py",
+    "core/features/share_partitions/metrics.py": "tests/core/metrics/test_survey.py",
     "core/config/broker.py": "tests/core/test_configs.py",
     "core/config/client_metrics.py": "tests/core/quorum/test_subscriptions.py",
     "core/features/telemetry/readings.py": "tests/core/features/telemetry/test_service.py",

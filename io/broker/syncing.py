@@ -15,7 +15,7 @@ from time import monotonic_ns
 from typing import Any, NamedTuple
 
 from odradek.core.errors import Broken
-from odradek.core.figures.durations import Durations
+from odradek.core.metrics.durations import Durations
 from odradek.core.types import FileName
 from odradek.io.base.system import system
 from odradek.io.broker.files import Files, OpenFile, temporary

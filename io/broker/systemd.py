@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 
 import trio
 
-from odradek.core.figures.readiness import why_not_ready
 from odradek.core.life import Stage
+from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.node import Node
 
 REPORT_S_MAX = 1.0

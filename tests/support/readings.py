@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
-from odradek.core.figures.figure import Key, Table
-from odradek.core.figures.survey import Family, survey
+from odradek.core.metrics.metric import Key, Table
+from odradek.core.metrics.survey import Family, survey
 from odradek.core.node import Node
 from tests.support.lab import Lab
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.config.node import BROKER_ROLE
-from odradek.core.figures.figure import Figure, Kind, Source, Table
+from odradek.core.metrics.metric import Figure, Kind, Source, Table
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 
 if TYPE_CHECKING:

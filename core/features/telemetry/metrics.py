@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from operator import attrgetter
 
-from odradek.core.figures.figure import Figure, Kind, NamedReading, Source, Table
+from odradek.core.metrics.metric import Figure, Kind, NamedReading, Source, Table
 
 
 def _pushed(source: Source) -> Iterator[NamedReading]:

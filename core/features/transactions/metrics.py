@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from odradek.core.config.node import BROKER_ROLE
-from odradek.core.figures.figure import Figure, Kind, Source, Table
-from odradek.core.figures.replicas import KEY, PARTITION, leaders
+from odradek.core.metrics.metric import Figure, Kind, Source, Table
+from odradek.core.metrics.replicas import KEY, PARTITION, leaders
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 

@@ -10,9 +10,9 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from odradek.core.figures.durations import Durations
-from odradek.core.figures.figure import Key, Kind, Table
-from odradek.core.figures.survey import Family, survey
+from odradek.core.metrics.durations import Durations
+from odradek.core.metrics.metric import Key, Kind, Table
+from odradek.core.metrics.survey import Family, survey
 from odradek.core.types import Instant
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"

@@ -13,9 +13,9 @@ from typing import Any
 import trio
 
 from odradek.core.connections.session import TIMED_MAX
-from odradek.core.figures.durations import Durations
-from odradek.core.figures.figure import Figure, Kind, Table
-from odradek.core.figures.own import MEMORY, Held
+from odradek.core.metrics.durations import Durations
+from odradek.core.metrics.metric import Figure, Kind, Table
+from odradek.core.metrics.own import MEMORY, Held
 from odradek.core.node import Node
 from odradek.core.requests.replication import BY_CLIENTS, BY_REPLICAS
 from odradek.core.types import Instant

@@ -9,8 +9,8 @@ from time import monotonic_ns
 
 import trio
 
-from odradek.core.figures import tables
-from odradek.core.figures.readiness import why_not_ready
+from odradek.core.metrics import tables
+from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.node import Node
 from odradek.io.broker.driver import ROUNDS_PER_TURN, Hub
 from odradek.io.broker.metrics import meter, process

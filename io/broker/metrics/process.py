@@ -10,7 +10,7 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 
-from odradek.core.figures.figure import Figure, Kind, Table
+from odradek.core.metrics.metric import Figure, Kind, Table
 
 PROC = "/proc/self"
 STARTED = time.time()

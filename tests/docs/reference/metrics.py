@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from odradek.core.figures.figure import Figure, Kind
+from odradek.core.metrics.metric import Figure, Kind
 from odradek.io.broker.metrics.pages import TABLES
 from tests.docs.markdown import code, plain, table
 

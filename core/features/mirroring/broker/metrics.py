@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from odradek.core.figures.figure import Figure, Source, Table
+from odradek.core.metrics.metric import Figure, Source, Table
 
 if TYPE_CHECKING:
     from odradek.core.wire.mirrors import MirrorStatus

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.figures.durations import Durations
-from odradek.core.figures.figure import Figure, Kind, Table
+from odradek.core.metrics.durations import Durations
+from odradek.core.metrics.metric import Figure, Kind, Table
 from odradek.io.broker.metrics import process
 from odradek.io.broker.metrics.exposition import LINES_AT_ONCE, SECOND, Exposition
 from tests.support.scraping import parsed

@@ -1,8 +1,8 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.figures.cluster import TABLES
 from odradek.core.limits import Limits
+from odradek.core.metrics.cluster import TABLES
 from tests.support import consumers
 from tests.support.consumers import Consumer, Scene
 from tests.support.readings import readings

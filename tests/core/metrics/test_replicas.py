@@ -1,6 +1,6 @@
 """Figures of partitions and their logs."""
 
-from odradek.core.figures.replicas import TABLES
+from odradek.core.metrics.replicas import TABLES
 from tests.support.readings import readings
 from tests.support.talk import batch, booted, create, delete_records, produce
 from tests.support.town import Town

@@ -1,6 +1,6 @@
 """Figures of compaction."""
 
-from odradek.core.figures.compaction import TABLES
+from odradek.core.metrics.compaction import TABLES
 from tests.support.compacting import LARGE, Compacted
 from tests.support.readings import readings
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.figures.durations import BOUNDS, BUCKETS, Durations, bucket_of, edge
+from odradek.core.metrics.durations import BOUNDS, BUCKETS, Durations, bucket_of, edge
 from odradek.core.types import MS
 
 

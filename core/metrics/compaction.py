@@ -5,7 +5,7 @@ A node has these metrics once it has had a compacted topic.
 
 from operator import attrgetter
 
-from odradek.core.figures.figure import Figure, Kind, Table
+from odradek.core.metrics.metric import Figure, Kind, Table
 
 PASS, CHOICE, OWN = "kafka_log_logcleaner", "kafka_log_logcleanermanager", "odradek_compaction"
 

@@ -8,7 +8,7 @@ from operator import attrgetter
 
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.errors import ErrorCode
-from odradek.core.figures.figure import Figure, Kind, Source, Table
+from odradek.core.metrics.metric import Figure, Kind, Source, Table
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.member import ReplicaContext

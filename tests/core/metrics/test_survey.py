@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from odradek.core.figures.figure import Figure, Table
-from odradek.core.figures.survey import GROUPS_MAX, ITEMS_AT_ONCE, survey
+from odradek.core.metrics.metric import Figure, Table
+from odradek.core.metrics.survey import GROUPS_MAX, ITEMS_AT_ONCE, survey
 
 
 def surveyed(source: Any, *tables: Table) -> tuple[dict[str, dict[str, Any]], int]:

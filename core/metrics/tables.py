@@ -5,7 +5,7 @@ from odradek.core.features.share_partitions import metrics as shares
 from odradek.core.features.telemetry import metrics as pushed
 from odradek.core.features.tiering import metrics as bucket
 from odradek.core.features.transactions import metrics as transactions
-from odradek.core.figures import clients, cluster, compaction, own, replicas
+from odradek.core.metrics import clients, cluster, compaction, own, replicas
 
 TABLES = (
     *cluster.TABLES,

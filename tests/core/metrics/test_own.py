@@ -2,7 +2,7 @@
 
 from odradek.core import events as ev
 from odradek.core.connections.session import LOGGED_IN
-from odradek.core.figures.own import NOTED, TABLES
+from odradek.core.metrics.own import NOTED, TABLES
 from odradek.core.wire.topics import (
     CreatableReplicaAssignment,
     CreatableTopic,

@@ -1,7 +1,7 @@
 """Figures of the node itself, the controller, the quorum and consumer groups."""
 
 from odradek.core import events as ev
-from odradek.core.figures.cluster import TABLES
+from odradek.core.metrics.cluster import TABLES
 from odradek.core.types import Now
 from tests.support.lab import Lab
 from tests.support.readings import readings

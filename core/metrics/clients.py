@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from odradek.core.broker import Broker, Topic
 from odradek.core.connections.session import Session
-from odradek.core.figures.figure import Figure, Kind, Labels, Source, Table
+from odradek.core.metrics.metric import Figure, Kind, Labels, Source, Table
 from odradek.core.requests.replication import BY_CLIENTS, BY_REPLICAS
 from odradek.core.traffic import Traffic
 from odradek.core.wire.registry import APIS

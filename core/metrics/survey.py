@@ -10,7 +10,7 @@ from collections.abc import Callable, Generator, Iterable
 from itertools import islice
 from typing import Any, Final
 
-from odradek.core.figures.figure import Figure, Key, Labels, Table
+from odradek.core.metrics.metric import Figure, Key, Labels, Table
 
 ITEMS_AT_ONCE: Final = 64
 

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.figures.clients import TABLES
+from odradek.core.metrics.clients import TABLES
 from odradek.core.wire.versions import ApiVersionsRequest
 from tests.support.lab import Lab
 from tests.support.readings import readings
