@@ -14,7 +14,9 @@ from random import Random
 from typing import Any
 
 from odradek.core import events as ev
-from odradek.core.broker import Broker, ReadFor
+from odradek.core.base.facts import HighMoved, IsrWanted, ReplicaDamaged, Returned
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Chore
 from odradek.core.cluster.controllers import Controllers
 from odradek.core.cluster.damaged_replicas import DamagedReplicas
 from odradek.core.cluster.isr_changes import IsrChanges
@@ -25,26 +27,24 @@ from odradek.core.connections.accept import Acceptor
 from odradek.core.connections.session import Call, ItsTurn
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
-from odradek.core.facts import HighMoved, IsrWanted, ReplicaDamaged, Returned
 from odradek.core.features.groups.service import group_coordinator
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
-from odradek.core.life import Life, Stage
+from odradek.core.kernel.broker import Broker, ReadFor
+from odradek.core.kernel.lifecycle import Life, Stage
+from odradek.core.kernel.machine_settings import group_config
 from odradek.core.limits import Limits, bounded_by
 from odradek.core.log import facts as log_facts
 from odradek.core.log.store import Store
 from odradek.core.log.tier import CACHE
 from odradek.core.log.tokens import Appended, Copied, ProducersRead
-from odradek.core.machine import Out
-from odradek.core.machine_settings import group_config
+from odradek.core.maintenance.scrub import SCRUB_FILE
 from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_metadata
 from odradek.core.quorum.identity import Identity
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import repeated
 from odradek.core.requests.dispatch import receive
 from odradek.core.requests.serving import for_clients, for_controllers, for_own_requests, serve_own_request
-from odradek.core.scrub import SCRUB_FILE
 from odradek.core.types import Instant, Now
-from odradek.core.work import Chore
 
 SCANNED_BYTES_PER_WORK = 100
 """Scanning this many bytes of a log for producer state counts as one unit of work (see `work`)."""

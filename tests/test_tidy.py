@@ -49,7 +49,7 @@ LOGINS = "tests/core/connections/test_login.py"
 MIRRORS = "tests/core/features/mirroring/broker/test_handlers.py"
 PARITY = "tests/core/wire/test_interpret.py"
 COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
-    "core/api.py": "tests/core/requests/test_dispatch.py",
+    "core/requests/declaration.py": "tests/core/requests/test_dispatch.py",
     "core/requests/apis.py": "tests/core/requests/test_dispatch.py",
     **{
         str(path.relative_to(ROOT)): "tests/core/requests/test_dispatch.py"
@@ -470,7 +470,11 @@ BAD = {
     imports_from_the_root: ["import core.types", "from core import types", "from io.disk import Disk"],
 }
 GOOD = {
-    banned_imports: ["from random import Random", "from uuid import UUID", "from odradek.core.timers import Timers"],
+    banned_imports: [
+        "from random import Random",
+        "from uuid import UUID",
+        "from odradek.core.base.timers import Timers",
+    ],
     banned_calls: ["self.id()", "Random(seed)"],
     sets_iterated: ["for x in sorted({1, 2}): pass", "x in {1, 2}", "a = set()\nlen(a)", "for k in {1: 2}: pass"],
     empty_names: ["class Commonality: pass", "class CommitLedger: pass"],

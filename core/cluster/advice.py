@@ -12,17 +12,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.internal_topics import FACTOR_SETTINGS, ReplicaShortfall, shortfalls
 from odradek.core.cluster.totals import of_cluster
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.configs import BROKER, BrokerConfig
-from odradek.core.machine import Out
 from odradek.core.quorum.image import BROKER_RESOURCE, Image
 from odradek.core.quorum.placement import machine_count
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 TOO_FEW_REPLICAS: Final = "an internal topic has too few replicas: its clients stop when one broker does"
 NOT_READ: Final = "a setting has no effect on a node with this role"

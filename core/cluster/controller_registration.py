@@ -8,9 +8,9 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING, Final, Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.quorum.brokers import UNWELCOME, unwelcome
 from odradek.core.quorum.features import supported
 from odradek.core.types import MS, NodeId, Now
@@ -22,7 +22,7 @@ from odradek.core.wire.brokers import (
 )
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 RETRY_MS: Final = 1_000
 

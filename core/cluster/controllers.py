@@ -11,17 +11,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.core.base.facts import Returned
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Asker, Unanswered
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Chunks
-from odradek.core.facts import Returned
-from odradek.core.machine import Out
 from odradek.core.types import ConnId, Now
 from odradek.core.wire.frames import decode_response, payload
 from odradek.core.wire.registry import APIS
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 LANE: Final = "control"
 """The lane (see `links`) for requests whose response comes at once, or when their decision is committed."""

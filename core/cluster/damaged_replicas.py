@@ -16,11 +16,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.facts import ReplicaDamaged
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.errors import ErrorCode
-from odradek.core.facts import ReplicaDamaged
 from odradek.core.log.store import log_name
-from odradek.core.machine import Out
 from odradek.core.quorum.damage import LOST, can_do_without
 from odradek.core.replica.follower import Follower
 from odradek.core.types import MS, NodeId, Now, TopicId, TopicPartition
@@ -33,7 +33,7 @@ from odradek.core.wire.log_dirs import (
 )
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 COPIED: Final = "a replica is damaged: it serves nothing until it is copied again from another broker; check this disk"
 ALONE: Final = (

@@ -11,10 +11,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.facts import IsrWanted
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.errors import ErrorCode
-from odradek.core.facts import IsrWanted
-from odradek.core.machine import Out
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
 from odradek.core.wire.placement import (
@@ -26,7 +26,7 @@ from odradek.core.wire.placement import (
 )
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 ANSWER_MS: Final = 10_000
 RETRY_MS: Final = 50

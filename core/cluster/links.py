@@ -21,14 +21,14 @@ from enum import Enum
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from odradek.core.base.machine import Out
+from odradek.core.base.timers import Timers
 from odradek.core.configs import BrokerConfig
 from odradek.core.effects import Close, Dial, Send
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.machine import Out
 from odradek.core.security.repeats import Repeats
 from odradek.core.security.sasl.exchange import LoginFailed
-from odradek.core.timers import Timers
 from odradek.core.types import MS, VERSION, ConnId, Instant, Now, made
 from odradek.core.wire.frames import API_VERSIONS, decode_response, encode_request
 from odradek.core.wire.primitives import EncodeError, WireError

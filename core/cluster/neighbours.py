@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from odradek.core.base.facts import Returned
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Asker, Unanswered
-from odradek.core.facts import Returned
-from odradek.core.machine import Out
 from odradek.core.quorum.image import ListenerAddress
 from odradek.core.types import NodeId, Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 
 class Neighbour:

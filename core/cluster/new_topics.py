@@ -10,7 +10,7 @@ from odradek.core.quorum.topics import default_shape, internal_settings
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 CREATE_MS: Final = 5_000
 """The timeout of an automatic creation. The response then comes even if not every broker knows of the topic."""

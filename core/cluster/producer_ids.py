@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
-from odradek.core.machine import Out
 from odradek.core.quorum.controller import ProducerIdBlock
 from odradek.core.types import Now
 from odradek.core.wire.producers import AllocateProducerIdsRequest, AllocateProducerIdsResponse
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 ALLOCATE_MS = 5_000
 """How long a request waits for a new block."""

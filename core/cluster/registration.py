@@ -16,10 +16,10 @@ from enum import Enum
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.quorum.brokers import EMPTY_DIRECTORY, UNWELCOME, unwelcome
 from odradek.core.quorum.features import supported
 from odradek.core.quorum.placement import machine_feature
@@ -35,7 +35,7 @@ from odradek.core.wire.brokers import (
 )
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 RETRY_MS: Final = 100
 """A request without a result is repeated after this time, or at once when a new controller is known."""

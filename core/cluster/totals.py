@@ -10,7 +10,7 @@ from odradek.core.quorum.image import Image
 from odradek.core.quorum.names import SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 
 class Total(NamedTuple):

@@ -9,16 +9,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from odradek.core import events as ev
+from odradek.core.base.machine import Out
 from odradek.core.config.connections import limits_by_address
 from odradek.core.connections.rate import ConnectionRate
 from odradek.core.connections.session import Handlers, Session
 from odradek.core.effects import Close
-from odradek.core.machine import Out
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.types import MS, Instant, Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 
 class Acceptor:

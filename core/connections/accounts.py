@@ -18,7 +18,7 @@ from odradek.core.security.sasl.records import UserRecord, UserScramCredentialRe
 from odradek.core.security.sasl.scram import ITERATIONS_MIN, Account, Scram, ScramKeys
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 
 class Accounts:

@@ -11,6 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from odradek.core import events as ev
+from odradek.core.base.machine import Out
 from odradek.core.config.authentication import OAUTHBEARER, PLAIN, ListenerSettings
 from odradek.core.config.jaas import plain_users
 from odradek.core.config.principal_rules import RULES, rules_of, user_of
@@ -18,7 +19,6 @@ from odradek.core.config.secured import accepting, mechanisms, own_logins
 from odradek.core.connections.accounts import Accounts
 from odradek.core.connections.login import Login
 from odradek.core.connections.session import Session
-from odradek.core.machine import Out
 from odradek.core.quorum.tokens import SECRET, TokenRules
 from odradek.core.security.repeats import Repeats
 from odradek.core.security.sasl.bearer import KEY_WANTED, BearerVerifier, UnknownKey
@@ -30,7 +30,7 @@ from odradek.core.security.sasl.scram import SCRAMS, ScramVerifier
 from odradek.core.types import Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 
 class SaslListener:

@@ -13,8 +13,8 @@ when that changes.
 from random import Random
 from typing import Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
 from odradek.core.types import Instant, TopicId, TopicPartition
 from odradek.core.wire.fetch import FetchPartition, FetchRequest
 

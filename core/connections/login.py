@@ -14,11 +14,11 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.config.setting import INT_MAX, shown
 from odradek.core.connections.session import LOGGED_IN, Call, Session
 from odradek.core.effects import Send
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.security.sasl.exchange import LoginFailed, Proven, Verifier
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.frames import API_VERSIONS

@@ -10,8 +10,8 @@ Invariant: the table of senders is bounded. A sender that was evicted from it is
 from collections import OrderedDict
 from collections.abc import Hashable
 
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.machine import Out
 from odradek.core.types import ConnId
 
 ID_CHARS_MAX = 255

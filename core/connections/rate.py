@@ -13,16 +13,16 @@ from collections.abc import Callable
 from math import floor
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.config.access import connection_rates
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.session import Session
-from odradek.core.machine import Out
 from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.security.throttling import SECOND, Allowance
 from odradek.core.types import Instant, Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 NODE: Final = ""
 """The key of the rate of the whole node, in place of the name of a listener."""

@@ -9,9 +9,9 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.connections.served import ServedApi
 from odradek.core.effects import Chunks, Close, Pause, Resume, Send
-from odradek.core.machine import Out
 from odradek.core.security.throttling import Account
 from odradek.core.types import ConnId, Instant, made
 

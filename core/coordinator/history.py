@@ -13,18 +13,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.coordinator.checkpoint import ShardCheckpoint, checkpoint_batch
 from odradek.core.coordinator.out import Budget, Record, work_of
 from odradek.core.errors import Refused
-from odradek.core.machine import Out
 from odradek.core.quorum import level
 from odradek.core.records.batch import parse
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now, Offset
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
     from odradek.core.coordinator.host import HostedShard
+    from odradek.core.kernel.broker import Broker
 
 BATCH_BYTES: Final = 512 * 1024
 """Largest batch of a restatement, unless one record is larger: a size that every reader accepts."""

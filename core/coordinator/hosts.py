@@ -10,15 +10,15 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING, Generic
 
+from odradek.core.base.machine import Out
 from odradek.core.coordinator.host import S, ShardHost, ShardKind
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.memory_budget import Room
-from odradek.core.machine import Out
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 
 class ShardHosts(Generic[S]):

@@ -10,18 +10,18 @@ from collections import deque
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.coordinator.checkpoint import ShardCheckpoint, checkpoint_in
 from odradek.core.coordinator.out import Budget, work_of
 from odradek.core.coordinator.replay import Replay
 from odradek.core.errors import Refused
-from odradek.core.machine import Out
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record, records
 from odradek.core.types import Now, Offset
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
     from odradek.core.coordinator.host import ShardHost
+    from odradek.core.kernel.broker import Broker
 
 READ_BYTES: Final = 64 * 1024
 

@@ -6,9 +6,9 @@ events, so disk completions that follow at once share that budget too.  Jobs run
 
 from typing import Any, Final, Protocol
 
+from odradek.core.base.machine import Out
+from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Budget
-from odradek.core.machine import Out
-from odradek.core.timers import Timers
 from odradek.core.types import MS, Instant, Now
 
 FREED_PER_WORK: Final = 10

@@ -11,15 +11,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log, Probe
-from odradek.core.machine import Out
 from odradek.core.records.batch import Header, check_crc, scan
 from odradek.core.types import MS, Now, Offset
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 WRITE_POLL_MS: Final = 2
 """How often a replay checks whether the records that it needs next have reached their file."""

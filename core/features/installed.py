@@ -2,7 +2,6 @@
 
 from typing import Final
 
-from odradek.core.api import Listeners, by_key
 from odradek.core.features.groups import apis as groups
 from odradek.core.features.mirroring import apis as mirroring
 from odradek.core.features.share_partitions import apis as share_partitions
@@ -10,6 +9,7 @@ from odradek.core.features.telemetry import apis as telemetry
 from odradek.core.features.tiering import apis as tiering
 from odradek.core.features.transactions import apis as transactions
 from odradek.core.requests import apis as kernel
+from odradek.core.requests.declaration import Listeners, by_key
 
 ALL_APIS: Final = (
     *kernel.APIS,

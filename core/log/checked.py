@@ -12,11 +12,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import FileSlice
 from odradek.core.log import reader
 from odradek.core.log.epochs import BEHIND_ALL
 from odradek.core.log.reader import Probe, Slice
-from odradek.core.machine import Out
 from odradek.core.records.batch import Damage, check_all
 from odradek.core.types import MS, NO_EPOCH, FileName, Instant, Now, Offset
 

@@ -12,13 +12,13 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Remove, Sync
 from odradek.core.limits import MIB
 from odradek.core.log.journal import JournalEntry
 from odradek.core.log.recorder import Recorder, described
 from odradek.core.log.rounds import FlushedBehind
 from odradek.core.log.tokens import Dropped
-from odradek.core.machine import Out
 from odradek.core.types import FileName
 
 if TYPE_CHECKING:

@@ -19,6 +19,7 @@ from itertools import count
 from random import Random
 from typing import Final
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Remove, Replace, Sync, Truncate
 from odradek.core.limits import Limits
 from odradek.core.log import journal, state
@@ -45,7 +46,6 @@ from odradek.core.log.rounds import (
 )
 from odradek.core.log.segment import Mark
 from odradek.core.log.tokens import Appended, Dropped, Removed, Rolled
-from odradek.core.machine import Out
 from odradek.core.types import MS, FileName, Instant, Now, Offset, made
 
 INDEX_STORED_ENTRIES: Final = 64

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.work import Sliced
 from odradek.core.effects import Chunks, FileSlice
 from odradek.core.errors import Refused
 from odradek.core.log import checked, reader
@@ -19,7 +20,6 @@ from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, parse, scan
 from odradek.core.records.read import searching
 from odradek.core.types import Instant, Offset
-from odradek.core.work import Sliced
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log

@@ -17,6 +17,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import TYPE_CHECKING
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Effect, Remove, Sync, Truncate
 from odradek.core.log import reader
 from odradek.core.log.rebuild import Rebuild
@@ -24,7 +25,6 @@ from odradek.core.log.segment import Mark, Segment
 from odradek.core.log.state import UNCLEANED
 from odradek.core.log.tokens import Dropped, Removed, Rolled
 from odradek.core.log.window import Window
-from odradek.core.machine import Out
 from odradek.core.types import FileName, Now, Offset
 
 if TYPE_CHECKING:

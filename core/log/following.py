@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 
 from crc32c import crc32c
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import SYNC
 from odradek.core.log.tokens import AppendInfo
-from odradek.core.machine import Out
 from odradek.core.records.batch import (
     ATTRIBUTES_AT,
     HEADER_BYTES,

@@ -9,12 +9,12 @@ space.
 
 from typing import Final
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Remove, Truncate
 from odradek.core.limits import MIB, Limits
 from odradek.core.log.facts import SpaceChanged
 from odradek.core.log.rounds import ReserveTaken
 from odradek.core.log.tokens import Dropped
-from odradek.core.machine import Out
 from odradek.core.types import MS, Buffer, FileName, Instant, Now
 
 RESERVE: Final[FileName] = "reserve"

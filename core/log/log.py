@@ -13,6 +13,8 @@ from collections.abc import Iterator
 from random import Random
 from typing import TYPE_CHECKING, Final, Protocol
 
+from odradek.core.base.machine import Out
+from odradek.core.base.traffic import Traffic
 from odradek.core.effects import Append, Replace, Sync, Truncate
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
@@ -34,9 +36,7 @@ from odradek.core.log.state import UNCLEANED
 from odradek.core.log.tier import CACHE, RemoteRecords, Tier, hold_back
 from odradek.core.log.tokens import Appended, AppendInfo, Dropped, ProducersRead, Rolled, Stored
 from odradek.core.log.window import Window
-from odradek.core.machine import Out
 from odradek.core.records.batch import CONTROL_BIT, Header, parse, place, stamp
-from odradek.core.traffic import Traffic
 from odradek.core.types import MS, NO_TIMESTAMP, Instant, Now, Offset, WallMs, made
 
 if TYPE_CHECKING:

@@ -10,14 +10,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sliced
 from odradek.core.log import reader
 from odradek.core.log.reader import Probe
 from odradek.core.log.segment import Segment
-from odradek.core.machine import Out
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.records.read import searching
 from odradek.core.types import NO_TIMESTAMP, Now, Offset, WallMs
-from odradek.core.work import Sliced
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log

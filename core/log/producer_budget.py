@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from odradek.core.machine import Out
+from odradek.core.base.machine import Out
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log

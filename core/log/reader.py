@@ -12,13 +12,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import FileSlice
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log import index as index_rules
 from odradek.core.log.index_cache import Landmark
 from odradek.core.log.segment import Segment
 from odradek.core.log.window import Window
-from odradek.core.machine import Out
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, parse
 from odradek.core.types import FileName, Offset, WallMs, made
 

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.log.facts import LogMoved
 from odradek.core.log.producer_txns import MARKER_BYTES_MAX
 from odradek.core.log.producers import Producers
 from odradek.core.log.segment import Segment
 from odradek.core.log.tokens import ProducersRead
-from odradek.core.machine import Out
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, check_crc, parse
 from odradek.core.types import Now, Offset
 

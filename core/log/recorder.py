@@ -14,6 +14,7 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Effect, Remove, Sync
 from odradek.core.limits import Limits
 from odradek.core.log import journal, state
@@ -22,7 +23,6 @@ from odradek.core.log.journal import JournalEntry
 from odradek.core.log.rounds import FrameSynced, FrameWritten
 from odradek.core.log.segment import Segment
 from odradek.core.log.tokens import Removed
-from odradek.core.machine import Out
 from odradek.core.types import MS, FileName, Instant, Now, Offset, made
 
 if TYPE_CHECKING:

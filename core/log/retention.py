@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.tier import continues, is_locally_older
-from odradek.core.machine import Out
 from odradek.core.types import MS, Now, Offset
 
 if TYPE_CHECKING:

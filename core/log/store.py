@@ -14,6 +14,7 @@ from collections.abc import Callable, Generator
 from random import Random
 from typing import Any, Final, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Effect, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.limits import Limits
 from odradek.core.log.commit import Committer, files_of
@@ -36,7 +37,6 @@ from odradek.core.log.rounds import (
 )
 from odradek.core.log.segment import Segment
 from odradek.core.log.tokens import Appended, Dropped, ProducersRead, Removed, Rolled, Stored
-from odradek.core.machine import Out
 from odradek.core.types import FileName, Instant, Now, TopicPartition
 
 

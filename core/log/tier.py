@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, NO_TIMESTAMP, FileName, Instant, Now, Offset, WallMs
 
 if TYPE_CHECKING:

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import Refused
+from odradek.core.kernel.broker import Broker
 from odradek.core.log import checked
 from odradek.core.log.log import Log, Probe, Slice, Unchecked
-from odradek.core.machine import Out
 from odradek.core.metadata.snapshots import Snapshots
 from odradek.core.metadata.tail import Tail, read
 from odradek.core.raft.ports import SnapshotId

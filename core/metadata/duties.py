@@ -15,9 +15,9 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.metadata.process_probe import ProcessProbe
 from odradek.core.quorum.liveness import Liveness
 from odradek.core.raft.leader import RaftLeader

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.raft.voters import Endpoint
 from odradek.core.types import MS, Instant, Now
 

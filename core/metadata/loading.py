@@ -10,12 +10,12 @@ from typing import Protocol
 
 import attrs
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.coordinator.replay import Replay
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.kernel.broker import Broker
 from odradek.core.log.log import Log
-from odradek.core.machine import Out
 from odradek.core.metadata.snapshots import Content, decode, file_of, snapshot_in
 from odradek.core.metadata.tail import TailBatch, read
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election

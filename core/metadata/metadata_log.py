@@ -18,15 +18,16 @@ from functools import partial
 from random import Random
 from typing import Any, Final, Protocol
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Computation
 from odradek.core.cluster.advice import Advice
 from odradek.core.cluster.links import Unanswered
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.machine_settings import raft_config
 from odradek.core.log.log import Log
 from odradek.core.log.store import log_name
-from odradek.core.machine import Out
-from odradek.core.machine_settings import raft_config
 from odradek.core.metadata.addresses import address_of
 from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.duties import ControllerDuties
@@ -53,7 +54,6 @@ from odradek.core.raft.voters import Endpoint, Voter
 from odradek.core.records.build import Record, build
 from odradek.core.types import ConnId, FileName, Instant, NodeId, Now, Offset, TopicId, TopicPartition
 from odradek.core.wire.narrowing import narrowed
-from odradek.core.work import Computation
 
 METADATA_LOG: Final = log_name(TopicPartition(TOPIC_ID, PARTITION))
 

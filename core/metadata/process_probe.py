@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.cluster.neighbours import Neighbour
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.versions import ApiVersionsRequest
 

@@ -16,9 +16,10 @@ from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sliced, finished
 from odradek.core.effects import FileSlice, Remove, Replace
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
 from odradek.core.quorum import records as r
 from odradek.core.quorum.records import Metadata
 from odradek.core.raft.control import VotersRecord, voters_of, voters_record
@@ -28,7 +29,6 @@ from odradek.core.types import Buffer, FileName, Now
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.schema import Records
 from odradek.core.wire.structs import decode_versioned, encode_versioned
-from odradek.core.work import Sliced, finished
 
 SLICE_RECORDS: Final = 200
 RECORD_WORK: Final = 3

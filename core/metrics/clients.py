@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from operator import attrgetter
 from typing import NamedTuple
 
-from odradek.core.broker import Broker, Topic
+from odradek.core.base.traffic import Traffic
 from odradek.core.connections.session import Session
+from odradek.core.kernel.broker import Broker, Topic
 from odradek.core.metrics.metric import Figure, Kind, Labels, Source, Table
 from odradek.core.requests.replication import BY_CLIENTS, BY_REPLICAS
-from odradek.core.traffic import Traffic
 from odradek.core.wire.registry import APIS
 
 COUNTER = Kind.COUNTER

@@ -8,7 +8,7 @@ from typing import Final
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.kinds import CLASSIC, AnyGroup
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.metrics.metric import Figure, Kind, Labels, Source, Table
 from odradek.core.node import Node

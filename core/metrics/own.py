@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from odradek.core.cluster.totals import Total, of_broker, of_cluster
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.metrics.metric import Figure, Kind, Source, Table
 from odradek.core.types import VERSION
 

@@ -5,7 +5,7 @@ not remove all brokers because the controllers are down.
 """
 
 from odradek.core.config.node import BROKER_ROLE
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.node import Node
 from odradek.core.types import NodeId
 

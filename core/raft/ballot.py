@@ -16,9 +16,9 @@ from typing import Any, Final, NamedTuple
 
 from crc32c import crc32c
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Replace
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
 from odradek.core.raft.voters import NO_NODE, ReplicaKey
 from odradek.core.types import FileName, NodeId
 

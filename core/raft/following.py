@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import Broken, ErrorCode, Refused
-from odradek.core.machine import Out
 from odradek.core.raft import messages as m
 from odradek.core.raft.ports import LogCut, RaftLog, SnapshotId, Token
 from odradek.core.raft.roles import Download, Prospective, RaftFollower, Unattached

@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.raft import messages as m
 from odradek.core.raft import reconfig
 from odradek.core.raft.control import Control, KRaftVersionRecord, leader_change, voters_record

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Protocol
 
 import attrs
 
-from odradek.core.machine import Out
+from odradek.core.base.machine import Out
 from odradek.core.raft.voters import Endpoints, VoterSet
 from odradek.core.types import NodeId, Now, Offset
 from odradek.core.wire.schema import Records

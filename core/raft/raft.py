@@ -17,9 +17,9 @@ from __future__ import annotations
 from random import Random
 from typing import Any, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import Broken, ErrorCode, Refused
 from odradek.core.limits import Limits
-from odradek.core.machine import Out
 from odradek.core.raft import following, leading, reconfig, voting
 from odradek.core.raft.ballot import Ballot, ElectionStored, VoteState
 from odradek.core.raft.history import VoterHistory

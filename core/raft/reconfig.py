@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
 from odradek.core.raft.control import Control, build_control, read_control, voters_record
 from odradek.core.raft.leader import RaftLeader, VoterChange
 from odradek.core.raft.messages import change_response, update_voter_response

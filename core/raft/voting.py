@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.raft import messages as m
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.ports import SendAnswer, Token

@@ -16,10 +16,10 @@ from collections.abc import Callable
 from struct import Struct
 from typing import Any, Final
 
+from odradek.core.base.work import Sliced, finished
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records.batch import CODEC_NAMES, GZIP, LZ4, NONE, SNAPPY, ZSTD
 from odradek.core.types import Buffer
-from odradek.core.work import Sliced, finished
 
 PIECE_BYTES: Final = 64 * 1024
 """Input is passed on in pieces of this size, and the output buffer begins with about the same size."""

@@ -15,12 +15,12 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from typing import Final, NamedTuple
 
+from odradek.core.base.work import Sliced
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records import compress
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, LOG_APPEND_BIT, MAGIC, Header, parse
 from odradek.core.records.varint import get_varint
 from odradek.core.types import Buffer, Offset, WallMs, made
-from odradek.core.work import Sliced
 
 RECORD_BYTES_MIN: Final = 7
 """The shortest record: one byte for each of its seven parts."""

@@ -20,6 +20,7 @@ from typing import Final, NamedTuple
 import attrs
 from crc32c import crc32c
 
+from odradek.core.base.work import Sliced, finished
 from odradek.core.errors import ErrorCode, InvalidRecords, RecordError, Refused
 from odradek.core.records import compress
 from odradek.core.records.batch import (
@@ -54,7 +55,6 @@ from odradek.core.records.read import (
 )
 from odradek.core.records.walk import Walked, walking
 from odradek.core.types import NO_PRODUCER, NO_TIMESTAMP, Buffer, WallMs, made
-from odradek.core.work import Sliced, finished
 
 RECORD_ERRORS_MAX: Final = 100
 """The most errors of single records that one rejection lists. Its message gives their total number."""

@@ -17,11 +17,11 @@ from collections.abc import Callable
 from struct import Struct
 from typing import Final, NamedTuple
 
+from odradek.core.base.work import Sliced, finished
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records.read import HEADERS_DEFAULT, RECORD_BYTES_MIN, SLICE_ITEMS, malformed
 from odradek.core.records.varint import get_varint
 from odradek.core.types import Buffer, made
-from odradek.core.work import Sliced, finished
 
 RUN_MIN: Final = 12
 """The fewest records for which `_alike` is used. For fewer, comparing columns costs more than it saves."""

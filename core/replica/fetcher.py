@@ -10,12 +10,12 @@ while that is true.
 from collections import deque
 from typing import Any, Protocol
 
+from odradek.core.base.machine import Out
+from odradek.core.base.timers import Timers
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.subscription import BEGIN, NO_SESSION, PartitionRequest, Subscription
-from odradek.core.timers import Timers
 from odradek.core.types import MS, Instant, Now, TopicPartition, made
 from odradek.core.wire.fetch import FetchResponse, PartitionData
 

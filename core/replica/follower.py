@@ -10,12 +10,12 @@ diverge, this log is truncated before anything else from the leader is applied (
 from collections.abc import Callable
 from typing import Any, Protocol
 
+from odradek.core.base.facts import ReplicaDamaged
+from odradek.core.base.machine import FileReader, Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.facts import ReplicaDamaged
 from odradek.core.log.log import Log, Probe
 from odradek.core.log.tier import continues, may_restart_at, may_restart_at_tiered_end
-from odradek.core.machine import FileReader, Out
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, parse
 from odradek.core.replica import compacted

@@ -8,9 +8,9 @@ Invariant: the high watermark waits for every replica that the controller may el
 
 from typing import Protocol
 
+from odradek.core.base.facts import InSync
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.facts import InSync
-from odradek.core.machine import Out
 from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.progress import NEVER, Progress
 from odradek.core.replica.view import ReadListener

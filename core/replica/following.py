@@ -5,7 +5,7 @@ Invariant: a partition is followed on one leader at a time.
 
 from collections.abc import Callable
 
-from odradek.core.machine import Out
+from odradek.core.base.machine import Out
 from odradek.core.replica.fetcher import Fetcher, NodeLink
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.member import ReplicaContext

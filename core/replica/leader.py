@@ -11,12 +11,12 @@ durability, a power failure loses none of them.
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
+from odradek.core.base.facts import HighMoved, IsrWanted
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.facts import HighMoved, IsrWanted
 from odradek.core.log.config import SYNC
 from odradek.core.log.log import Log
 from odradek.core.log.tier import is_out_of_reach
-from odradek.core.machine import Out
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.core.replica.followers import Followers, PartitionState

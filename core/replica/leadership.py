@@ -16,8 +16,8 @@ led in a later epoch at that moment, and the leader has every record that was ac
 from collections.abc import Callable, Iterable
 from typing import Final, Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.replica.fetcher import NodeLink
 from odradek.core.replica.leader import Leader, Waiter
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, TopicPartition

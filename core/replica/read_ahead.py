@@ -11,14 +11,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.log import checked
 from odradek.core.log.log import Log, Unchecked
-from odradek.core.machine import Out
 from odradek.core.types import MS, Instant, Now, Offset
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 LOGS_MAX: Final = 256
 """The largest number of logs that wait for a check. With the defaults of clients, a response has large slices of no

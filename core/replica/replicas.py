@@ -12,9 +12,9 @@ from collections.abc import Callable
 from itertools import islice
 from typing import TYPE_CHECKING, Final, Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.log.log import Log
-from odradek.core.machine import Out
 from odradek.core.replica.fetcher import NodeLink
 from odradek.core.replica.follower import Follower, Reads
 from odradek.core.replica.followers import PartitionState

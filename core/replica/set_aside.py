@@ -16,17 +16,17 @@ from collections.abc import Callable, Collection
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Read, Remove, Replace, Sync
 from odradek.core.errors import Refused
 from odradek.core.limits import MIB
 from odradek.core.log.log import Probe, Slice
 from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER, UNKNOWN_END, Loss, LossList, decode
 from odradek.core.log.tokens import Dropped
-from odradek.core.machine import Out
 from odradek.core.types import MS, Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
     from odradek.core.replica.follower import Follower
     from odradek.core.replica.leader import Leader
 

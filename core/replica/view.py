@@ -7,9 +7,9 @@ Invariant: no reader gets a record at or above `high`.
 
 from typing import Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log
-from odradek.core.machine import Out
 from odradek.core.types import NO_EPOCH, Offset, TopicPartition
 
 

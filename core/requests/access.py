@@ -10,10 +10,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.quorum import acls, quotas
 from odradek.core.quorum.view import Decision, View
 from odradek.core.requests.decisions import SPREAD_MS, respond

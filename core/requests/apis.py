@@ -1,13 +1,33 @@
 """The declarations of the kernel's APIs: records, topics, settings, security, the cluster and its quorum.
 
-`core/api.py` explains the fields.  The handlers that every node needs are imported here; the others are `Lazy`.
+`core/requests/declaration.py` explains the fields.  The handlers that every node needs are imported here; the others
+are `Lazy`.
 """
 
 # ruff: noqa: PLC0415 - a handler is imported with its first request
 
 from typing import Final
 
-from odradek.core.api import (
+from odradek.core.errors import ErrorCode
+from odradek.core.kernel.broker import Handler
+from odradek.core.quorum import level
+from odradek.core.quorum.image import TOPIC_RESOURCE
+from odradek.core.requests import (
+    brokers,
+    configs,
+    forward,
+    metadata,
+    mutations,
+    offsets,
+    placement,
+    produce,
+    producers,
+    quorum,
+    replication,
+    topics,
+    versions,
+)
+from odradek.core.requests.declaration import (
     ACTIVE_CONTROLLER,
     BETWEEN_NODES,
     CLUSTER_SIZE,
@@ -30,25 +50,6 @@ from odradek.core.api import (
     Listeners,
     Order,
     PartitionQuota,
-)
-from odradek.core.broker import Handler
-from odradek.core.errors import ErrorCode
-from odradek.core.quorum import level
-from odradek.core.quorum.image import TOPIC_RESOURCE
-from odradek.core.requests import (
-    brokers,
-    configs,
-    forward,
-    metadata,
-    mutations,
-    offsets,
-    placement,
-    produce,
-    producers,
-    quorum,
-    replication,
-    topics,
-    versions,
 )
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import (

@@ -7,11 +7,11 @@ Invariant: each accepted registration or heartbeat restarts the session timeout 
 controller's own process has no session timeout.
 """
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import INSIDE
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum import level
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.image import Image

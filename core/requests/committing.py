@@ -12,10 +12,10 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import Final
 
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call, ItsTurn
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.replica.leader import Leader, Wait
 from odradek.core.types import MS, Now, Offset, TopicPartition
 

@@ -8,11 +8,11 @@ Invariant: a change is reported as successful only after it is committed and in 
 
 from collections.abc import Sequence
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker.guard import GUARDED_SETTINGS, REFUSAL, is_closed_to
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.group_settings import configured
 from odradek.core.quorum.image import BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, TOPIC_RESOURCE

@@ -10,10 +10,10 @@ Invariant: a success is reported only after its records are committed and publis
 from collections.abc import Callable
 from typing import Any, Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.view import Decision
 from odradek.core.types import Now

@@ -10,10 +10,10 @@ Invariant: after a success no client can read the deleted records, except on a b
 from functools import partial
 from typing import NamedTuple
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Leader, Wait
 from odradek.core.requests.committing import COMMIT_WAIT_MS, MARKER_WAIT_MS, when_committed, when_stable
 from odradek.core.types import MS, NO_OFFSET, Instant, Now, Offset

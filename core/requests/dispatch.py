@@ -8,11 +8,11 @@ Invariant: for any bytes, either one request is served or the connection is clos
 
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call, HeldCall, Session
 from odradek.core.errors import ErrorCode
+from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
-from odradek.core.machine import Out
 from odradek.core.requests import repeated, replication, versions
 from odradek.core.types import Now
 from odradek.core.wire.frames import API_VERSIONS, UnsupportedApi, decode_request

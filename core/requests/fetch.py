@@ -18,18 +18,19 @@ from functools import partial
 from operator import attrgetter
 from typing import NamedTuple, Protocol
 
-from odradek.core.broker import Broker, ReadFor
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Computation, Task
 from odradek.core.config.broker import RACK_AWARE
 from odradek.core.connections.fetch_sessions import FetchSession, Key, Wanted, Watched
 from odradek.core.connections.session import Call
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.kernel.broker import Broker, ReadFor
 from odradek.core.limits import MIB
 from odradek.core.log import checked
 from odradek.core.log.compacted_read import CompactedRead, Sifted, reaching
 from odradek.core.log.log import Log, Probe, Slice, Unchecked
 from odradek.core.log.tier import is_out_of_reach
-from odradek.core.machine import Out
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.nearest import nearest
@@ -50,7 +51,6 @@ from odradek.core.wire.fetch import (
     PartitionData,
 )
 from odradek.core.wire.schema import maker
-from odradek.core.work import Computation, Task
 
 Replica = Leader | Follower
 ByTopic = dict[tuple[str, bytes], list[PartitionData]]

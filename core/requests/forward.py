@@ -9,12 +9,12 @@ no active controller, its call waits at most `FORWARD_MS`.
 
 from typing import Any, Final
 
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.envelope import DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse
 from odradek.core.wire.frames import UnsupportedApi, decode_request, decode_response, encode_request, payload

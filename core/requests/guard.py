@@ -13,11 +13,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from odradek.core.api import Api
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import NO_ANSWER, Call
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Handler
+from odradek.core.requests.declaration import Api
 from odradek.core.requests.precedence import Precedence, once_each
 from odradek.core.security.acl import CLUSTER_NAME, ResourceType
 from odradek.core.security.authorizer import right

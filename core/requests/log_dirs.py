@@ -8,10 +8,10 @@ Invariant: no replica moves to another directory, because there is only one.
 from functools import partial
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.requests.splicing import ListedResponse, reply_listed
 from odradek.core.types import Now, TopicPartition
 from odradek.core.wire.log_dirs import (

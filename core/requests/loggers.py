@@ -8,10 +8,10 @@ Invariant: the level belongs to this process.  It is not stored, and changing it
 from collections.abc import Sequence
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.config.setting import shown
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.settings import SET, Altered, ResourceChange
 from odradek.core.wire.configs import DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult
 

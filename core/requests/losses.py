@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.replica.set_aside import EffectFailed
 from odradek.core.types import Now
 from odradek.core.wire.losses import DismissLossesRequest, DismissLossesResponse

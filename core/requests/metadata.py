@@ -13,11 +13,11 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
-from odradek.core.broker import Broker, Topic
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.routing import shard_of, txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Topic
 from odradek.core.quorum import level
 from odradek.core.quorum.features import SHARE_VERSION
 from odradek.core.quorum.image import NO_LEADER

@@ -10,11 +10,11 @@ from copy import copy
 from functools import partial
 from typing import Any, Final
 
-from odradek.core.api import PartitionQuota
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Handler
+from odradek.core.requests.declaration import PartitionQuota
 from odradek.core.requests.forward import DecidedSession, EnvelopeSession
 from odradek.core.security.quota import MUTATION_RATE
 from odradek.core.security.throttling import Allowance, delay_ms

@@ -7,9 +7,9 @@ Invariant: a leader is named only with an address that this client can reach.
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from odradek.core.broker import Broker, Topic
 from odradek.core.connections.session import Session
 from odradek.core.errors import ErrorCode
+from odradek.core.kernel.broker import Broker, Topic
 
 
 def name_leaders(

@@ -18,10 +18,10 @@ from heapq import nsmallest
 from itertools import islice
 from typing import Final
 
-from odradek.core.broker import Broker
 from odradek.core.config.address import Address
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.connections.session import Session
+from odradek.core.kernel.broker import Broker
 from odradek.core.log.losses import Loss
 from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER
 from odradek.core.quorum.names import INTERNAL_TOPICS

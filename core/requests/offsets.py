@@ -11,14 +11,15 @@ Invariant: no offset above the high watermark is returned, and no end below one 
 from collections import deque
 from typing import Any, Protocol
 
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Interrupted, Sliced
 from odradek.core.connections.session import Call
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.log.log import Log, Probe
 from odradek.core.log.lookup import CandidateBatch, FoundRecord
 from odradek.core.log.tier import Awaited
-from odradek.core.machine import Out
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import check
 from odradek.core.requests.committing import COMMIT_WAIT_MS, MARKER_WAIT_MS, after_markers, when_committed
@@ -37,7 +38,6 @@ from odradek.core.wire.offsets import (
     OffsetForLeaderTopicResult,
 )
 from odradek.core.wire.schema import maker
-from odradek.core.work import Interrupted, Sliced
 
 LATEST = -1
 EARLIEST = -2

@@ -16,12 +16,13 @@ from functools import partial
 from operator import attrgetter
 from typing import Any, Final
 
-from odradek.core.api import Api, PartitionQuota
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sliced
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Handler
+from odradek.core.requests.declaration import Api, PartitionQuota
 from odradek.core.requests.mutations import changed_partitions
 from odradek.core.requests.splicing import SplicedResponse
 from odradek.core.security.quota import entity_of
@@ -29,7 +30,6 @@ from odradek.core.types import Now
 from odradek.core.wire.frames import decode_response, payload
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.refusal import Answered, lists_of, refusal
-from odradek.core.work import Sliced
 
 PIECE_WORK: Final = 7_500
 """The work of one piece, in the units of `work.py`."""

@@ -4,10 +4,10 @@ These are AlterPartition, AssignReplicasToDirs, ElectLeaders, AlterPartitionReas
 ListPartitionReassignments.  Each handler passes its request to the active controller, whose rules are in `quorum`.
 """
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.core.requests.decisions import SPREAD_MS, controller_of, respond, settle
 from odradek.core.types import Now

@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import Any, Final
 
-from odradek.core.broker import Broker
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.names import why_invalid
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import NO_TOPIC_ID

@@ -12,10 +12,11 @@ request takes several turns.
 from collections.abc import Iterator
 from typing import Any, Final, Protocol
 
-from odradek.core.broker import Broker, Topic
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Interrupted, Sliced
 from odradek.core.connections.session import NO_ANSWER, Call
 from odradek.core.errors import ErrorCode, InvalidRecords, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Topic
 from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
 from odradek.core.records.validate import ZSTD_PRODUCE_VERSION, Accepted, accepting, check_header, walk_needed
 from odradek.core.replica.leader import Leader, Wait
@@ -32,7 +33,6 @@ from odradek.core.wire.produce import (
     TopicProduceResponse,
 )
 from odradek.core.wire.schema import Records, maker
-from odradek.core.work import Interrupted, Sliced
 
 ACKS = (-1, 0, 1)
 NEW_LEADERS_SINCE = 10

@@ -9,11 +9,11 @@ success before the last record of the run is as safe as their common `acks` requ
 
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
+from odradek.core.kernel.broker import Broker
 from odradek.core.log.producers import Duplicate
-from odradek.core.machine import Out
 from odradek.core.replica.leader import Leader, Wait
 from odradek.core.requests.produce import ProduceCall
 from odradek.core.types import MS, Now, Offset, made

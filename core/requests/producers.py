@@ -5,10 +5,10 @@ An InitProducerId with a transactional id is passed to `txns.py`.  Retried batch
 Invariant: two producers never get the same id.
 """
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.requests.committing import MARKER_WAIT_MS, after_markers
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_PRODUCER, Now
 from odradek.core.wire.producers import (

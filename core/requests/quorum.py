@@ -8,10 +8,10 @@ Invariant: the quorum responds to each call exactly once, at once or later, by e
 from collections.abc import Callable
 from typing import Any, Final
 
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.raft.describe import describe
 from odradek.core.raft.raft import Raft
 from odradek.core.types import NodeId, Now

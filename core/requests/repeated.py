@@ -13,12 +13,13 @@ quotas are looked up in each step.
 
 from typing import Final
 
-from odradek.core.broker import Broker, Topic
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Interrupted
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Taken
 from odradek.core.errors import Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Topic
 from odradek.core.records.batch import TRANSACTIONAL_BIT
 from odradek.core.records.validate import accepting, check_header, walk_needed
 from odradek.core.replica.leader import Leader
@@ -28,7 +29,6 @@ from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import ConnId, Now, made
 from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.produce_form import FORM_SINCE, PRODUCE, ProduceForm
-from odradek.core.work import Interrupted
 
 LEARN_EVERY: Final = 64
 """A connection learns a form at its first produce, and again after every this many that took the general path."""

@@ -10,11 +10,11 @@ rejected.
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.fetch_sessions import NO_SESSION, FetchSession, Key, Watched
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.replica.follower import reports_loss
 from odradek.core.replica.followers import Followers
 from odradek.core.replica.leader import Leader

@@ -4,10 +4,10 @@
 Invariant: on a listener without SASL both get ILLEGAL_SASL_STATE, so that a client can show its user what is wrong.
 """
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.registry import APIS
 

@@ -1,22 +1,22 @@
 """Builds what a node serves from the declarations of its APIs: each handler behind the rules that its API declares.
 
 This happens once, when the node is made.  A rule that an API does not need adds no wrapper, so a Produce on a node
-without an authorizer goes straight to its handler.  `core/api.py` shows the order of the rules.
+without an authorizer goes straight to its handler.  `core/requests/declaration.py` shows the order of the rules.
 """
 
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from odradek.core.api import Api, InPieces, Lazy, Level, PartitionQuota
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.session import Call, Handlers
 from odradek.core.errors import Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.quorum import level
 from odradek.core.requests import forward, mutations, pieces
+from odradek.core.requests.declaration import Api, InPieces, Lazy, Level, PartitionQuota
 from odradek.core.requests.versions import served_range
 from odradek.core.security.throttling import Exempt, Meter, Quota
 from odradek.core.types import Now

@@ -12,15 +12,15 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sliced, Turns
 from odradek.core.connections.session import Call
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.frames import encode_response, payload
 from odradek.core.wire.primitives import uvarint
 from odradek.core.wire.refusal import entries
 from odradek.core.wire.registry import APIS
-from odradek.core.work import Sliced, Turns
 
 SHORT_WORK: Final = 50
 """A response of so little work never waits for a turn."""

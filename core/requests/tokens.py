@@ -7,10 +7,10 @@ Invariant: a client that has not authenticated, or has authenticated with a toke
 
 from typing import Any
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import ANONYMOUS, Call, Session
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.tokens import TokenRules, may_change
 from odradek.core.quorum.view import Decision, View
 from odradek.core.requests.decisions import SPREAD_MS, respond

@@ -8,13 +8,13 @@ Invariant: a success is sent when every live broker knows of the change, or afte
 
 from collections.abc import Callable
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.cluster.new_topics import CREATE_MS, wanted_topic
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker.guard import REFUSAL, is_closed_to
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.view import Decision
 from odradek.core.requests.decisions import settle

@@ -7,10 +7,10 @@ Invariant: a response has mechanisms and iterations, never a salt or a key.
 
 from collections import Counter
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum import users
 from odradek.core.requests.decisions import settle
 from odradek.core.security.sasl.scram import BY_CODE

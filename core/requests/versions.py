@@ -10,11 +10,11 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import LANE as CONTROL
 from odradek.core.connections.session import Call, Handlers
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.features import levels, supported
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.core.raft.voters import QUORUM_VERSIONS

@@ -12,10 +12,10 @@ and rights are looked up again before the response is built.
 from collections.abc import Collection
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.fetch_sessions import FINAL_EPOCH, NO_SESSION, FetchSession, Key, Wanted
 from odradek.core.connections.session import Call
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import fetch
 from odradek.core.requests.fetch import ANYWHERE, AT_LEADERS, NO_RECORDS, READ_COMMITTED, ByTopic, ClientView, FetchCall

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.configs import BrokerConfig
 from odradek.core.limits import Limits
-from odradek.core.machine import Out
 from odradek.core.security.access import AccessRules
 from odradek.core.security.acl import (
     APPLICABLE,

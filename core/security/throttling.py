@@ -15,15 +15,15 @@ from enum import Enum
 from math import floor
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from odradek.core.base.machine import Out
+from odradek.core.base.timers import Timers
 from odradek.core.configs import BrokerConfig
 from odradek.core.effects import FileSlice
 from odradek.core.limits import Limits
-from odradek.core.machine import Out
 from odradek.core.security import quota
 from odradek.core.security.access import AccessRules
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.security.authorizer import Authorizer
-from odradek.core.timers import Timers
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.keys import ApiKey
 

@@ -1,6 +1,7 @@
 """All APIs that this code can encode and decode, as a table.  It is cheap to import: declarations load on first use.
 
-Clients and brokers share this table.  How a broker serves an API is declared elsewhere (`core/api.py`).
+Clients and brokers share this table.  How a broker serves an API is declared elsewhere
+(`core/requests/declaration.py`).
 Invariant: a row agrees with the declared classes (a test compares them).
 """
 

@@ -15,10 +15,10 @@ import time
 from queue import SimpleQueue
 from threading import Thread
 
-from odradek.core.compaction.copying import clean
-from odradek.core.compaction.job import CleaningJob, CleaningResult
-from odradek.core.compaction.streams import DamagedInput
 from odradek.core.limits import MIB
+from odradek.core.maintenance.compaction.copying import clean
+from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
+from odradek.core.maintenance.compaction.streams import DamagedInput
 from odradek.core.types import Buffer, FileName
 from odradek.io.base.system import system
 from odradek.io.broker.cleaning import unfinished

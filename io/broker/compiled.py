@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 MODULES: Final = (
-    *("core.node", "core.machine", "core.timers", "core.connections.session", "core.connections.served"),
+    *("core.node", "core.base.machine", "core.base.timers", "core.connections.session", "core.connections.served"),
     *("core.requests.dispatch", "core.requests.repeated", "core.wire.produce_form", "core.replica.leader"),
     *("core.records.batch", "core.records.validate", "core.requests.produce_run"),
     *("core.log.log", "core.log.segment", "core.log.store", "core.log.window"),

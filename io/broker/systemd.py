@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 
 import trio
 
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.node import Node
 

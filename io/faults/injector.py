@@ -10,10 +10,10 @@ from collections import Counter
 from functools import partial
 from typing import Any
 
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import NO_ANSWER, Call, Session
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.loggers import BROKER_LOGGER
 from odradek.core.types import MS, Now
 from odradek.core.wire.configs import DescribeConfigsResourceResult

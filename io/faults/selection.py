@@ -7,10 +7,10 @@ from copy import copy
 from functools import partial
 from typing import Any
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.wire.commits import (
     OffsetFetchRequestGroup,
     OffsetFetchResponseGroup,

@@ -5,11 +5,11 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.compaction import choice
-from odradek.core.compaction.copying import CleaningPass
 from odradek.core.log import swap
 from odradek.core.log.log import Log
 from odradek.core.log.replay import LogPicture
+from odradek.core.maintenance.compaction import choice
+from odradek.core.maintenance.compaction.copying import CleaningPass
 from odradek.core.records.batch import Header
 from odradek.core.replica import compacted
 from odradek.sim.canaries.planted import Canary, Patch

@@ -35,7 +35,7 @@ def _without(module: str, old: str, new: str, *rules: str) -> Relapse:
 
 def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
     """As `_without`, and followers empty their logs without waiting for the controller."""
-    edit = Edit("odradek.core.catalog", "announces_emptying = True", "announces_emptying = False")
+    edit = Edit("odradek.core.kernel.catalog", "announces_emptying = True", "announces_emptying = False")
     return _without(module, old, new, *rules)._replace(later_fixes=(edit,))
 
 
@@ -157,7 +157,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.quorum.partitions", "changes.renew(topic, number)", "pass", "QuorumSuperset"
     ),
     "ready-while-stopping": _without(
-        "core.life", "if self.stage is Stage.STOPPING and not broker.ready:", "if False:", "StepAllowed"
+        "core.kernel.lifecycle", "if self.stage is Stage.STOPPING and not broker.ready:", "if False:", "StepAllowed"
     ),
     "regex-never-resolved": _without(
         "core.features.groups.consumer.regexes", "max(budget.left, 1)", "budget.left", "EveryoneFinishes"

@@ -19,9 +19,9 @@ from typing import Any, Final, NamedTuple, cast
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.compaction.job import CleaningResult
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.log.segment import Segment
+from odradek.core.maintenance.compaction.job import CleaningResult
 from odradek.core.node import Node
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.fullness import FULL, RESERVE
 from odradek.core.log.log import Log
 from odradek.core.log.segment import Segment

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.tokens import Appended
 from odradek.core.node import Node
 from odradek.core.quorum.names import OFFSETS_TOPIC

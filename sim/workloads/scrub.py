@@ -14,7 +14,7 @@ import attrs
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.scrub import FINISHED
+from odradek.core.maintenance.scrub import FINISHED
 from odradek.core.types import Instant
 from odradek.sim.plans.plan import FaultPlan, Life, Plan
 from odradek.sim.world import Violation, World

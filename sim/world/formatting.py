@@ -8,8 +8,8 @@ Invariant: every initial voter starts with the same snapshot, which names these 
 from collections.abc import Sequence
 from typing import Final
 
+from odradek.core.kernel.machine_settings import DYNAMIC_VOTERS
 from odradek.core.limits import Limits
-from odradek.core.machine_settings import DYNAMIC_VOTERS
 from odradek.core.metadata.snapshots import encode, file_of
 from odradek.core.quorum import features
 from odradek.core.quorum.image import Image

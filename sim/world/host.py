@@ -15,7 +15,7 @@ import attrs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.configs import parse_broker
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits
 from odradek.core.log.tokens import Appended
 from odradek.core.node import Node

@@ -7,11 +7,11 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from odradek.core.compaction import copying
-from odradek.core.compaction.job import CleaningResult
-from odradek.core.compaction.streams import DamagedInput
 from odradek.core.effects import Clean
 from odradek.core.events import Done, Failed
+from odradek.core.maintenance.compaction import copying
+from odradek.core.maintenance.compaction.job import CleaningResult
+from odradek.core.maintenance.compaction.streams import DamagedInput
 from odradek.core.types import MS, Buffer, FileName
 from odradek.sim.world.chance import skewed
 from odradek.sim.world.disk_timing import TimedDisk

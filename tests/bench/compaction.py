@@ -12,12 +12,12 @@ from threading import Semaphore
 
 from confluent_kafka import Producer
 
-from odradek.core.compaction.job import CleaningJob
 from odradek.core.configs import parse_broker
 from odradek.core.effects import Clean
 from odradek.core.events import Done
 from odradek.core.log.producer_table import ProducerTable
 from odradek.core.log.segment import Segment
+from odradek.core.maintenance.compaction.job import CleaningJob
 from odradek.core.records.batch import place, seal
 from odradek.core.records.build import Record, build
 from odradek.io.broker.cleaning import Cleaning

@@ -11,9 +11,9 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.compaction import choice
 from odradek.core.limits import KIB, Limits
 from odradek.core.log.log import Log
+from odradek.core.maintenance.compaction import choice
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS
 from odradek.core.wire.topics import (

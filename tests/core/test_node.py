@@ -2,10 +2,10 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.base.machine import Out
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.facts import LogMoved
-from odradek.core.machine import Out
 from odradek.core.types import ConnId, Now
 from tests.support.lab import Lab
 from tests.support.talk import batch, booted, create, fetch, fetching, produce, production, read_all, values

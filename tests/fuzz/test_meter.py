@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from odradek.core import work
+from odradek.core.base import work
 from odradek.core.records import validate
 from odradek.core.wire.frames import encode_request, payload
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData

@@ -15,7 +15,7 @@ from odradek.core import effects as do
 from odradek.core import events as ev
 from odradek.core.configs import parse_broker
 from odradek.core.features.share_partitions.partition import SharePartition
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import KIB, MIB, Limits
 from odradek.core.node import Node
 from odradek.core.quorum.identity import Identity

@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from odradek.core.log import commit
-from odradek.core.scrub import Scrub
+from odradek.core.maintenance.scrub import Scrub
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads.scrub import JUDGED

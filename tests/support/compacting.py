@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 from typing import Any
 
-from odradek.core.compaction.copying import clean
-from odradek.core.compaction.job import CleaningJob, CleaningResult
 from odradek.core.log.producer_table import ProducerTable
 from odradek.core.log.segment import Segment, log_file
+from odradek.core.maintenance.compaction.copying import clean
+from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
 from odradek.core.records.batch import Header, parse, place, scan
 from odradek.core.records.build import Record, build, records
 from tests.support.lab import Lab, MemoryFiles

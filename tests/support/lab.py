@@ -11,11 +11,11 @@ from typing import Any, NamedTuple
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.compaction.copying import clean
+from odradek.core.base.machine import Out
 from odradek.core.configs import parse_broker
 from odradek.core.limits import Limits
 from odradek.core.log.fullness import RESERVE
-from odradek.core.machine import Out
+from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.node import Node
 from odradek.core.quorum.identity import Identity
 from odradek.core.types import MS, ConnId, Now

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.host import ShardAsker, ShardHost
@@ -22,7 +22,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.classic.member import Client
 from odradek.core.features.groups.responses import join_error, sync_error
 from odradek.core.features.groups.shard import Shard
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import HISTORY_QUERY, Now
 from odradek.core.wire.groups import (

@@ -13,14 +13,14 @@ from functools import partial
 from itertools import compress
 from typing import Any, Protocol
 
-from odradek.core.broker import Broker, Topic
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.commits import asked_groups, commit_refused, fetch_response
 from odradek.core.features.groups.handlers import GatheredCall, ShardQuestions, ask_shard
 from odradek.core.features.groups.shard import Shard
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Topic
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
 from odradek.core.wire.commits import (
     OffsetCommitRequest,

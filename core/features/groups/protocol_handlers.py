@@ -10,13 +10,13 @@ from functools import partial
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers import GatheredPart, ask_each
 from odradek.core.features.groups.shard import Shard
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum import level
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import Now

@@ -6,19 +6,19 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.features.groups.config import GroupConfig
 from odradek.core.features.groups.memory_budget import Room
-from odradek.core.machine import Out
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
     from odradek.core.features.groups.shard import Shard
+    from odradek.core.kernel.broker import Broker
 
 GroupCoordinator = ShardHosts["Shard"]
 

@@ -20,6 +20,7 @@ from itertools import filterfalse, islice
 from random import Random
 from typing import Any, cast
 
+from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Budget, Record, ShardAppend, ShardOut, Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import commits, expiry, responses
@@ -48,7 +49,6 @@ from odradek.core.limits import Limits
 from odradek.core.log.producer_txns import outcome_in
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record as LogRecord
-from odradek.core.timers import Timers
 from odradek.core.types import Instant, Now, Offset
 from odradek.core.wire.commits import (
     OffsetCommitRequest,

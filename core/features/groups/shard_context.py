@@ -8,6 +8,7 @@ Invariant: a record is both applied to the ledger and added to the batch to appe
 from random import Random
 from typing import Any, Final, NamedTuple, cast
 
+from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Record, ShardOut, Ticket
 from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.config import GroupConfig
@@ -20,7 +21,6 @@ from odradek.core.features.groups.state_records import RowKey
 from odradek.core.features.groups.table import GroupTable
 from odradek.core.features.groups.uncommitted import UncommittedChanges, Undo
 from odradek.core.limits import Limits
-from odradek.core.timers import Timers
 from odradek.core.types import MS, Now
 
 BATCH_OVERHEAD: Final = 61

@@ -4,7 +4,11 @@
 
 from typing import TYPE_CHECKING, Final
 
-from odradek.core.api import (
+from odradek.core.errors import ErrorCode
+from odradek.core.kernel.broker import Broker, Handler
+from odradek.core.quorum import level
+from odradek.core.requests import mutations
+from odradek.core.requests.declaration import (
     ACTIVE_CONTROLLER,
     BETWEEN_NODES,
     IN_ORDER,
@@ -20,10 +24,6 @@ from odradek.core.api import (
     Listeners,
     PartitionQuota,
 )
-from odradek.core.broker import Broker, Handler
-from odradek.core.errors import ErrorCode
-from odradek.core.quorum import level
-from odradek.core.requests import mutations
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import (
     When,

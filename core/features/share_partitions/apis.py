@@ -4,7 +4,10 @@
 
 from typing import Final
 
-from odradek.core.api import (
+from odradek.core.errors import ErrorCode
+from odradek.core.kernel.broker import Handler
+from odradek.core.quorum import level
+from odradek.core.requests.declaration import (
     FETCHED_BYTES,
     IN_ORDER,
     OWN_TURNS,
@@ -17,9 +20,6 @@ from odradek.core.api import (
     Listeners,
     Order,
 )
-from odradek.core.broker import Handler
-from odradek.core.errors import ErrorCode
-from odradek.core.quorum import level
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import (
     Need,

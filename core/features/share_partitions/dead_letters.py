@@ -14,19 +14,19 @@ from bisect import bisect_left
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Computation, Sliced
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.share_partitions.in_flight import REJECTED
 from odradek.core.features.share_partitions.reading import ShareReading
 from odradek.core.features.share_partitions.states import ARCHIVING, StateRange
 from odradek.core.log.log import Unchecked
-from odradek.core.machine import Out
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.batch import HEADER_BYTES, scan
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values
 from odradek.core.types import MS, Now, Offset
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
-from odradek.core.work import Computation, Sliced
 
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.partition import SharePartition

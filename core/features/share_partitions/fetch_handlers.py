@@ -21,7 +21,8 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Any, Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sliced, Task
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.consumer.schema import Place
@@ -31,14 +32,13 @@ from odradek.core.features.groups.share.heartbeats import MEMBER_ID_CHARS_MAX
 from odradek.core.features.share_partitions.in_flight import GAP, REJECT, RENEW
 from odradek.core.features.share_partitions.partition import SharePartition, ShareWish
 from odradek.core.features.share_partitions.sessions import CLOSING, OPENING, ShareSession
+from odradek.core.kernel.broker import Broker
 from odradek.core.log.log import Slice
-from odradek.core.machine import Out
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, Instant, Now, Offset, TopicId
 from odradek.core.wire import share as wire
 from odradek.core.wire.schema import maker
-from odradek.core.work import Sliced, Task
 
 SHARE_FETCH: Final = 78
 RECORD_LIMIT: Final = 1

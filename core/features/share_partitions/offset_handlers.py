@@ -7,7 +7,7 @@ Invariant: only the coordinator of a group serves these requests. A client sees 
 from functools import partial
 from typing import Any, Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.consumer.schema import Place, by_topic
@@ -16,7 +16,7 @@ from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.provision import Provision
 from odradek.core.features.share_partitions.start_offsets import LATEST
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, NodeId, Now, TopicId
 from odradek.core.wire import share_offsets as wire

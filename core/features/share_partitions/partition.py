@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.config.shares import duration_ms
 from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode, Refused
@@ -24,7 +25,6 @@ from odradek.core.features.share_partitions.in_flight import RENEW, Flight, Flig
 from odradek.core.features.share_partitions.start_offsets import StartLookup
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE, ShareKey, StateRange
 from odradek.core.log.log import Unchecked
-from odradek.core.machine import Out
 from odradek.core.quorum import level
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, NO_OFFSET, Instant, Now, Offset, TopicPartition

@@ -8,19 +8,19 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import InternalSession
 from odradek.core.cluster.links import Asker
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.cluster.new_topics import CREATE_MS, wanted_topic
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.types import MS, Instant, NodeId, Now
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.topics import CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 ANSWER_MS: Final = 8_000
 """The timeout of a request to another broker."""

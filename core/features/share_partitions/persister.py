@@ -13,18 +13,18 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.core.base.facts import Returned
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Chore
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
-from odradek.core.facts import Returned
 from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.share_partitions.coordinator_shard import StateResult
 from odradek.core.features.share_partitions.states import ShareKey
-from odradek.core.machine import Out
 from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.types import MS, Instant, NodeId, Now, TopicId
 from odradek.core.wire import share_state as wire
-from odradek.core.work import Chore
 
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.peers import SharePeers

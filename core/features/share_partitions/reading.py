@@ -9,18 +9,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log import checked
 from odradek.core.log.log import Log, Probe, Slice, Unchecked
 from odradek.core.log.state import UNCLEANED
 from odradek.core.log.tier import Awaited, RemoteRecords
-from odradek.core.machine import Out
 from odradek.core.records.batch import scan
 from odradek.core.types import Instant, Now, Offset
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 CHECKED_BYTES_MIN: Final = 256 * 1024
 """A check reads ahead by this many bytes, because the next fetches will need what follows."""

@@ -32,7 +32,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import Offset, TopicId
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 SETTINGS_KEPT: Final = 1_000
 """The cache of group settings is cleared when it has more entries than this."""

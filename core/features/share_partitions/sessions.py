@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sweep, Task
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.share_partitions.partition import SharePartition
-from odradek.core.machine import Out
 from odradek.core.types import ConnId, Now
-from odradek.core.work import Sweep, Task
 
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.service import Shares

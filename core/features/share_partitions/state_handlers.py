@@ -11,7 +11,7 @@ from functools import partial
 from hashlib import blake2b
 from typing import Any, Final, NamedTuple
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import INSIDE
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
@@ -23,7 +23,7 @@ from odradek.core.features.share_partitions import coordinator_shard, states
 from odradek.core.features.share_partitions.coordinator_shard import StateResult, StateRule
 from odradek.core.features.share_partitions.service import StateWritten
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.registry import APIS

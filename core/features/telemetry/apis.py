@@ -4,8 +4,17 @@
 
 from typing import Final
 
-from odradek.core.api import IN_ORDER, REQUEST_TIME, STORES_NOTHING, THIS_NODE, Api, BoundedBy, Lazy, Listeners
-from odradek.core.broker import Broker, Handler
+from odradek.core.kernel.broker import Broker, Handler
+from odradek.core.requests.declaration import (
+    IN_ORDER,
+    REQUEST_TIME,
+    STORES_NOTHING,
+    THIS_NODE,
+    Api,
+    BoundedBy,
+    Lazy,
+    Listeners,
+)
 from odradek.core.security.rights import (
     NoRights,
 )

@@ -6,11 +6,11 @@ The rules are in `connections.telemetry`.
 Invariant: any broker responds to both requests at once.
 """
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.telemetry.service import CODECS, Telemetry
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.telemetry import GetTelemetrySubscriptionsResponse, PushTelemetryResponse
 

@@ -9,8 +9,8 @@ from collections.abc import Hashable, Iterable
 from math import isfinite
 from typing import Final, NamedTuple
 
-from odradek.core.machine import Out
-from odradek.core.timers import Timers
+from odradek.core.base.machine import Out
+from odradek.core.base.timers import Timers
 from odradek.core.types import Instant, Now
 from odradek.core.wire.otlp import Point
 

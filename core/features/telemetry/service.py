@@ -10,6 +10,7 @@ from base64 import urlsafe_b64encode
 from collections import OrderedDict
 from typing import Final
 
+from odradek.core.base.timers import Timers
 from odradek.core.config.client_metrics import ALL, INTERVAL_MS, SELECTORS, MetricsSubscription, subscription
 from odradek.core.config.pattern import Matcher, OutOfSteps
 from odradek.core.connections.session import Call
@@ -18,7 +19,6 @@ from odradek.core.features.telemetry.readings import Readings
 from odradek.core.quorum import subscriptions
 from odradek.core.quorum.image import CLIENT_METRICS_RESOURCE, Image
 from odradek.core.records.compress import unpack
-from odradek.core.timers import Timers
 from odradek.core.types import MS, Instant
 from odradek.core.wire.otlp import MetricsReader, Point, TooManyFields
 from odradek.core.wire.primitives import WireError

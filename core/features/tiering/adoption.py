@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import ListObjects
 from odradek.core.events import ObjectFailed
 from odradek.core.features.tiering import names
@@ -19,7 +20,6 @@ from odradek.core.features.tiering.downloads import ChunkDownload, Downloads
 from odradek.core.features.tiering.names import ObjectName
 from odradek.core.features.tiering.store_requests import Completion
 from odradek.core.log.tier import Awaited, Tier, continues
-from odradek.core.machine import Out
 from odradek.core.types import NO_PRODUCER, Buffer, Now, Offset
 
 if TYPE_CHECKING:

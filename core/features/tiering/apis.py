@@ -4,7 +4,9 @@
 
 from typing import Final
 
-from odradek.core.api import (
+from odradek.core.kernel.broker import Handler
+from odradek.core.quorum import level
+from odradek.core.requests.declaration import (
     BETWEEN_NODES,
     IN_ORDER,
     OWN_TURNS,
@@ -17,8 +19,6 @@ from odradek.core.api import (
     Level,
     Listeners,
 )
-from odradek.core.broker import Handler
-from odradek.core.quorum import level
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import checked_by_handler, on_cluster
 from odradek.core.wire.keys import ApiKey

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sweep
 from odradek.core.effects import DeleteObject, GetObject, ListObjects, PutObject
 from odradek.core.events import ARCHIVED, DAMAGED, DENIED, LOCAL, MISSING, ObjectDone, ObjectFailed
 from odradek.core.log.tier import untiered_bytes
-from odradek.core.machine import Out
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
-from odradek.core.work import Sweep
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.service import Tiering

@@ -16,20 +16,20 @@ from array import array
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
+from odradek.core.base.traffic import TierTraffic
+from odradek.core.base.work import Computation, Sliced
 from odradek.core.effects import Append, Remove
 from odradek.core.features.tiering.downloads import ChunkDownload, Downloads, Range
 from odradek.core.features.tiering.formats import check_chunk
 from odradek.core.features.tiering.pages import ChunkPlace
 from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.log.tier import CACHE, Awaited
-from odradek.core.machine import Out
 from odradek.core.records.batch import LENGTH_OVERHEAD, header_fields
-from odradek.core.traffic import TierTraffic
 from odradek.core.types import Buffer, FileName, Instant, Now
-from odradek.core.work import Computation, Sliced
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 BATCHES_PER_SLICE: Final = 500
 WRITTEN_BYTES_PER_WORK: Final = 1000

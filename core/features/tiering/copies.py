@@ -14,6 +14,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import FileSlice, PutObject, Read
 from odradek.core.events import ObjectDone, ObjectFailed
 from odradek.core.features.tiering import description
@@ -21,13 +22,12 @@ from odradek.core.features.tiering.description import COPY, PIECE, CopiedLog, Co
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log import checked
 from odradek.core.log.log import Probe, Slice, Unchecked
-from odradek.core.machine import Out
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 COPIES_AT_ONCE: Final = 4
 SLICES_MAX: Final = 100

@@ -18,6 +18,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Computation, Sweep
 from odradek.core.effects import DeleteObject, ListObjects, PutObject
 from odradek.core.events import ObjectDone, ObjectFailed
 from odradek.core.features.tiering import description
@@ -26,14 +28,12 @@ from odradek.core.features.tiering.description import CLUSTER, ENDS, DescribedCl
 from odradek.core.features.tiering.janitor import Horizon
 from odradek.core.features.tiering.rivals import MARK_TEXT, Rivals
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
-from odradek.core.machine import Out
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Now, Offset, TopicId, TopicPartition, WallMs
-from odradek.core.work import Computation, Sweep
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 FIRST_MS_MAX: Final = 5_000
 """The first round comes early: it also shows whether the bucket can be used."""

@@ -18,6 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import starmap
 from typing import Any, Final, NamedTuple
 
+from odradek.core.base.work import Sliced
 from odradek.core.config.broker import BROKER
 from odradek.core.features.tiering.formats import DamagedObject, opened, sealed
 from odradek.core.quorum import records
@@ -26,7 +27,6 @@ from odradek.core.quorum.records import ConfigRecord, Metadata
 from odradek.core.security.sasl.records import DelegationTokenRecord
 from odradek.core.types import Buffer, Offset, TopicPartition, WallMs
 from odradek.core.wire.primitives import WireError
-from odradek.core.work import Sliced
 
 CLUSTER: Final = "cluster"
 ENDS: Final = "ends"

@@ -12,17 +12,17 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import GetObject
 from odradek.core.events import ARCHIVED, DAMAGED, MISSING, ObjectFailed
 from odradek.core.features.tiering.formats import DamagedObject
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log.tier import ObjectWaiter
-from odradek.core.machine import Out
 from odradek.core.replica.throttle import Throttle
 from odradek.core.types import MS, Buffer, Instant, Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 RETRY_MS: Final = 500
 WARN_MS: Final = 60_000

@@ -22,6 +22,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.bucket_health import FAILING_MS
 from odradek.core.features.tiering.downloads import RETRY_MS, Range
@@ -32,12 +33,11 @@ from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.log.log import Log
 from odradek.core.log.store import partition_of
 from odradek.core.log.tier import Tier, local_range
-from odradek.core.machine import Out
 from odradek.core.replica.follower import Follower
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 RUNNING_MAX: Final[dict[type[Inspection], int]] = {Investigation: 2, Recheck: 2, Confirmation: 4, Audit: 1}
 """How many inspections of each kind may run at a time. Each kind has its own queue, so that none starves another."""

@@ -7,10 +7,10 @@ With AlterTiers, leaders propose to the controller which parts of their logs are
 from functools import partial
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.features.tiering import controller as tiers
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.requests.decisions import respond
 from odradek.core.requests.splicing import ListedResponse, reply_listed
 from odradek.core.security.acl import Operation, ResourceType

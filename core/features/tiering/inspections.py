@@ -13,6 +13,7 @@ from abc import ABC, abstractmethod
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import ListObjects
 from odradek.core.events import ObjectFailed
 from odradek.core.features.tiering import names
@@ -24,7 +25,6 @@ from odradek.core.features.tiering.pages import TierPages, folder_in
 from odradek.core.features.tiering.repair import PartRepair
 from odradek.core.features.tiering.store_requests import Completion
 from odradek.core.log.tier import Awaited, Tier
-from odradek.core.machine import Out
 from odradek.core.types import Buffer, Now, Offset
 
 if TYPE_CHECKING:

@@ -17,13 +17,13 @@ from collections import deque
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import DeleteObject, ListObjects
 from odradek.core.events import ObjectFailed
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.names import ObjectName
 from odradek.core.features.tiering.store_requests import Completion
 from odradek.core.log.tier import Awaited, Tier
-from odradek.core.machine import Out
 from odradek.core.quorum.jumps import OFFSET_JUMP
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 

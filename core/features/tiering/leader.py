@@ -12,13 +12,13 @@ from __future__ import annotations
 from bisect import bisect_left
 from typing import TYPE_CHECKING
 
+from odradek.core.base.machine import Out
 from odradek.core.configs import TopicConfig
 from odradek.core.features.tiering.adoption import STRANDED, Adoption
 from odradek.core.features.tiering.formats import ManifestEntry
 from odradek.core.features.tiering.upload import TierUpload
 from odradek.core.log.segment import Segment
 from odradek.core.log.tier import NO_GENERATION, Awaited, Tier, is_locally_older, untiered_bytes
-from odradek.core.machine import Out
 from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset

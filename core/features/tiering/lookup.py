@@ -11,11 +11,11 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import TYPE_CHECKING
 
+from odradek.core.base.machine import Out
 from odradek.core.log.log import Log
 from odradek.core.log.lookup import CandidateBatch, FoundRecord, TimeLookup
 from odradek.core.log.reader import Probe
 from odradek.core.log.tier import CACHE, Tier
-from odradek.core.machine import Out
 from odradek.core.records.batch import parse
 from odradek.core.types import NO_TIMESTAMP, Now, Offset, WallMs
 

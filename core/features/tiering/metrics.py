@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, NamedTuple
 
+from odradek.core.base.traffic import TierTraffic
 from odradek.core.log.log import Log
 from odradek.core.log.tier import untiered_bytes
 from odradek.core.metrics.metric import Figure, Kind, Source, Table
-from odradek.core.traffic import TierTraffic
 from odradek.core.types import TopicId
 
 if TYPE_CHECKING:

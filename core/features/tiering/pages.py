@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.events import DAMAGED
 from odradek.core.features.tiering import formats, manifest, names
 from odradek.core.features.tiering.downloads import ChunkDownload, Downloads
@@ -23,11 +24,10 @@ from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.log import producer_table
 from odradek.core.log.producer_table import ProducerTable
 from odradek.core.log.tier import Awaited, Tier
-from odradek.core.machine import Out
 from odradek.core.types import Buffer, Now, Offset
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 KEPT_MIN: Final = 32
 """The number of objects that are kept whatever their size, because a search needs a whole path of the tree at once."""

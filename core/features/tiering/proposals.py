@@ -11,13 +11,13 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from odradek.core.machine import Out
+from odradek.core.base.machine import Out
 from odradek.core.types import MS, Now
 from odradek.core.wire.tiers import AlterTiersRequest, TierProposal
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
     from odradek.core.features.tiering.leader import LedTier
+    from odradek.core.kernel.broker import Broker
 
 ANSWER_MS: Final = 10_000
 REPEAT_MS: Final = 300

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from crc32c import crc32c
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import FileSlice
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.tiering.cache import CachedChunk
@@ -22,7 +23,6 @@ from odradek.core.log.log import Log
 from odradek.core.log.producer_txns import Aborted
 from odradek.core.log.reader import Probe, Slice
 from odradek.core.log.tier import Awaited
-from odradek.core.machine import Out
 from odradek.core.records.batch import Damage, check_all
 from odradek.core.types import FileName, Instant, Now, Offset
 

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Final
 
 from crc32c import crc32c
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import PutObject, Read
 from odradek.core.errors import Refused
 from odradek.core.events import ObjectDone
 from odradek.core.features.tiering.formats import ChunkEntry
 from odradek.core.features.tiering.store_requests import Completion
 from odradek.core.log.reader import Probe
-from odradek.core.machine import Out
 from odradek.core.types import Now
 
 if TYPE_CHECKING:

@@ -14,10 +14,10 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Final
 
+from odradek.core.base.machine import Out
 from odradek.core.features.tiering import description
 from odradek.core.features.tiering.bucket_health import REMIND_MS
 from odradek.core.features.tiering.description import WriterStamp
-from odradek.core.machine import Out
 from odradek.core.types import MS, Instant, Now, Offset
 
 OWN_MAX: Final = 256

@@ -11,13 +11,13 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sweep
 from odradek.core.log.log import Log
 from odradek.core.log.producer_table import ProducerTable
 from odradek.core.log.tier import Awaited, continues
-from odradek.core.machine import Out
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now
-from odradek.core.work import Sweep
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.service import Tiering

@@ -12,6 +12,9 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
+from odradek.core.base.traffic import TierTraffic
+from odradek.core.base.work import Sweep
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.tiering.bucket_health import UploadBacklog
 from odradek.core.features.tiering.cache import ChunkCache
@@ -29,16 +32,13 @@ from odradek.core.log.epochs import Epochs
 from odradek.core.log.log import Log
 from odradek.core.log.store import partition_of
 from odradek.core.log.tier import Awaited, Tier, continues, may_restart_at_tiered_end
-from odradek.core.machine import Out
 from odradek.core.quorum import level
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.throttle import Throttle
-from odradek.core.traffic import TierTraffic
 from odradek.core.types import MS, Now, Offset, TopicId, TopicPartition, WallMs
-from odradek.core.work import Sweep
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 VISIT_WORK: Final = 30
 WARN_MS: Final = 300_000

@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import ObjectEffect
 from odradek.core.events import UNAVAILABLE, ObjectDone, ObjectFailed
 from odradek.core.features.tiering.bucket_health import OPERATIONS, StoreCondition
-from odradek.core.machine import Out
 from odradek.core.types import Instant, Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 Completion = ObjectDone | ObjectFailed
 Continuation = Callable[[Completion, Now, Out], None]

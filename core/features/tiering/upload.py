@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from crc32c import crc32c
 
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sliced
 from odradek.core.effects import PutObject, Read
 from odradek.core.errors import Refused
 from odradek.core.events import ObjectDone
@@ -27,10 +29,8 @@ from odradek.core.log.producer_table import ProducerTable
 from odradek.core.log.producers import Producers
 from odradek.core.log.reader import Probe
 from odradek.core.log.tier import Awaited, Tier
-from odradek.core.machine import Out
 from odradek.core.records.batch import parse
 from odradek.core.types import MS, NO_PRODUCER, NO_TIMESTAMP, Now, Offset
-from odradek.core.work import Sliced
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.leader import LedTier

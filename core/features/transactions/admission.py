@@ -14,16 +14,16 @@ from collections import OrderedDict, deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.facts import Returned
+from odradek.core.base.machine import Out
 from odradek.core.connections.newest import sender_of
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.facts import Returned
 from odradek.core.features.transactions.batching import Batcher
 from odradek.core.features.transactions.rules import AddAsk, TxnAnswer
 from odradek.core.features.transactions.schema import TxnPartition, by_topic
 from odradek.core.log.producer_txns import TxnMarker
-from odradek.core.machine import Out
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NO_OFFSET, ConnId, Now
@@ -35,7 +35,7 @@ from odradek.core.wire.transactions import (
 )
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 LANE: Final = "transactions"
 

@@ -7,7 +7,7 @@ Invariant: only committed states are shown.
 from functools import partial
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.host import ShardAsker, ShardHost
 from odradek.core.coordinator.out import ShardOut
@@ -18,7 +18,7 @@ from odradek.core.features.transactions.marker_waits import MarkerWait
 from odradek.core.features.transactions.rules import TxnAnswer
 from odradek.core.features.transactions.schema import STATE_NAMES, TxnEntry, by_topic
 from odradek.core.features.transactions.shard import TxnShard
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.frames import encode_response

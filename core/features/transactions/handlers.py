@@ -10,7 +10,7 @@ Invariant: a client gets no error code that its version lacks (KAFKA-9911).
 
 from typing import Any, Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.newest import drop_delayed, sender_of
 from odradek.core.connections.session import Call, ItsTurn
 from odradek.core.coordinator.routing import shard_of
@@ -19,7 +19,7 @@ from odradek.core.features.groups.handlers import GatheredCall, GatheredPart
 from odradek.core.features.transactions.rules import AddAsk, EndAsk, InitAsk, TxnAnswer, TxnAsk
 from odradek.core.features.transactions.schema import TxnPartition, by_topic
 from odradek.core.features.transactions.service import PATIENCE_MS
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum import level
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.requests.topics import create_missing

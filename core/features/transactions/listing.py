@@ -13,12 +13,12 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.config.pattern import Matcher, OutOfSteps, Pattern
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.transactions.schema import STATE_NAMES
 from odradek.core.features.transactions.shard import SLICE_IDS, TxnShard, next_slice
-from odradek.core.machine import Out
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import Now
 from odradek.core.wire.rows import encode_rows
@@ -26,7 +26,7 @@ from odradek.core.wire.schema import maker
 from odradek.core.wire.transactions import ListTransactionsResponse, ListTransactionsResponseTransactionState
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 LOADING: Final = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 """The only error after which clients retry at the same broker."""

@@ -10,14 +10,14 @@ not served, because it could end the producer's next transaction.
 import re
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.newest import drop_delayed
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.features.transactions.markers import write_marker
 from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
+from odradek.core.kernel.broker import Broker
 from odradek.core.log.producer_txns import TxnMarker
-from odradek.core.machine import Out
 from odradek.core.quorum import level
 from odradek.core.types import MS, Now
 from odradek.core.wire.refusal import refusal

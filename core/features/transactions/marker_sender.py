@@ -10,14 +10,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.facts import Returned
+from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode
-from odradek.core.facts import Returned
 from odradek.core.features.transactions.batching import Batcher
 from odradek.core.features.transactions.markers import write_marker
 from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
 from odradek.core.features.transactions.shard import Marking
-from odradek.core.machine import Out
 from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.transactions import (
     WritableTxnMarker,
@@ -27,7 +27,7 @@ from odradek.core.wire.transactions import (
 )
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 LANE: Final = "markers"
 RETRY_MS_FIRST, RETRY_MS_MAX = 10, 500

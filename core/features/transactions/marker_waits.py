@@ -10,14 +10,14 @@ Invariant: a read does not wait for a transaction that is known to be open, and 
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
-from odradek.core.broker import Broker, Handler
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Call, ItsTurn
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.features.transactions.schema import PREPARED, STATE_NAMES
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.requests.committing import COMMIT_WAIT_MS
 from odradek.core.types import MS, NodeId, Now

@@ -9,19 +9,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.transactions.schema import TxnPartition
 from odradek.core.log.producer_txns import TxnMarker, marker_batch
 from odradek.core.log.producers import check_marker
-from odradek.core.machine import Out
 from odradek.core.quorum.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.records.batch import parse
 from odradek.core.replica.leader import Leader, Wait, Waiter
 from odradek.core.types import Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 
 def write_marker(

@@ -11,7 +11,7 @@ Invariant: offsets are written only into a partition that the transaction's coor
 from itertools import compress
 from typing import Final
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
@@ -19,7 +19,7 @@ from odradek.core.features.groups.commits import commit_refused
 from odradek.core.features.groups.offset_handlers import PartitionOutcomes
 from odradek.core.features.groups.shard import GROUP_ID_MISSING_SINCE
 from odradek.core.features.transactions.admission import Admission
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
 from odradek.core.wire.transactions import (

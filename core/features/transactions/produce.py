@@ -8,11 +8,11 @@ Invariant: a later batch is never appended in place of a first batch that has to
 
 from typing import Final, NamedTuple
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.transactions.admission import Admission
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import HEADER_BYTES, Header, parse
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import produce

@@ -6,6 +6,7 @@ from collections import Counter
 from random import Random
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.config.totals import NEARLY_FULL, TXN_IDS
 from odradek.core.connections.newest import NewestConnections
 from odradek.core.coordinator.host import ShardAsker, ShardHost, ShardKind
@@ -21,13 +22,12 @@ from odradek.core.features.transactions.marker_sender import MarkerSender
 from odradek.core.features.transactions.rules import TxnAnswer, TxnAsk
 from odradek.core.features.transactions.schema import entry_record
 from odradek.core.features.transactions.shard import TxnContext, TxnShard, next_slice
-from odradek.core.machine import Out
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 PATIENCE_MS: Final = 3_000
 """How long a request waits for the markers of the last transaction.  After CONCURRENT_TRANSACTIONS clients pause for

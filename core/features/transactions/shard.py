@@ -12,9 +12,10 @@ its record is committed.
 from collections import Counter
 from typing import Any, Final, NamedTuple
 
+from odradek.core.base.facts import Returned
+from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Budget, Record, Reply, ShardAppend, ShardOut, Ticket
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.facts import Returned
 from odradek.core.features.groups.memory_budget import Room, family_of
 from odradek.core.features.groups.responses import coordinator_error
 from odradek.core.features.transactions import rules
@@ -33,7 +34,6 @@ from odradek.core.limits import Limits
 from odradek.core.log.producer_txns import TxnMarker
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record as LogRecord
-from odradek.core.timers import Timers
 from odradek.core.types import MS, Instant, Now, WallMs
 
 COMPLETE_MS: Final = 20

@@ -7,9 +7,9 @@ Invariant: the bytes of records in a journal are never shown: they may be those 
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from odradek.core import scrub
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log import index, journal, marker, state
+from odradek.core.maintenance import scrub
 from odradek.core.metadata import snapshots
 from odradek.core.raft.ballot import ELECTION_FILE, decode_election
 from odradek.core.raft.control import voters_record

@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.configs import BrokerConfig
 from odradek.core.errors import Refused
-from odradek.core.machine_settings import DYNAMIC_VOTERS, first_voters, own_voter
+from odradek.core.kernel.machine_settings import DYNAMIC_VOTERS, first_voters, own_voter
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum import records as r

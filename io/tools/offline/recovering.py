@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Protocol
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Effect, Note
 from odradek.core.limits import MIB
 from odradek.core.log import checked
 from odradek.core.log.log import Log, Slice, Unchecked
 from odradek.core.log.store import Store
-from odradek.core.machine import Out
 from odradek.core.types import FileName, Now
 from odradek.io.broker.datadir import LOCK
 from odradek.io.tools.offline.batches import disk_fault

@@ -17,6 +17,7 @@ from random import Random
 from time import gmtime, strftime
 from typing import NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.log import journal, state
 from odradek.core.log.commit import Committer
 from odradek.core.log.config import LogConfig
@@ -24,7 +25,6 @@ from odradek.core.log.log import Log
 from odradek.core.log.recovery import Directory, open_log
 from odradek.core.log.store import partition_of
 from odradek.core.log.tier import Tier
-from odradek.core.machine import Out
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum import level
 from odradek.core.quorum.image import TOPIC_RESOURCE

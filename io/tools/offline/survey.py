@@ -9,6 +9,7 @@ from random import Random
 from time import time
 from typing import NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import List
 from odradek.core.errors import Refused
 from odradek.core.limits import Limits
@@ -16,7 +17,6 @@ from odradek.core.log.config import LogConfig
 from odradek.core.log.inventory import Inventory
 from odradek.core.log.log import Log
 from odradek.core.log.store import Store
-from odradek.core.machine import Out
 from odradek.core.metadata import snapshots, tail
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum.image import Image

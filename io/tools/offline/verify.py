@@ -9,12 +9,12 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 
+from odradek.core.base.machine import Out
 from odradek.core.limits import Limits
 from odradek.core.log.config import LogConfig
 from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER
 from odradek.core.log.store import Store
-from odradek.core.machine import Out
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.metadata.snapshots import snapshot_in
 from odradek.core.raft.ballot import ELECTION_FILE

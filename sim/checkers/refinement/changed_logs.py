@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from odradek.core import events as ev
-from odradek.core.broker import ReadFor
-from odradek.core.life import Stage
+from odradek.core.kernel.broker import ReadFor
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.log import Log
 from odradek.core.log.rounds import FrameWritten
 from odradek.core.metadata.metadata_log import METADATA_LOG

@@ -24,7 +24,7 @@ from typing import Any, Final, NamedTuple, Protocol
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.config import Durability
 from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended, Removed

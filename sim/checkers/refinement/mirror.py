@@ -22,7 +22,7 @@ from zlib import crc32
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.log import Log
 from odradek.core.log.producer_txns import ALL_PRODUCERS, outcome_in
 from odradek.core.log.segment import log_file

@@ -14,7 +14,7 @@ from typing import Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.config import Durability
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image, PartitionImage

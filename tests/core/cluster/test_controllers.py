@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
-from odradek.core.machine import Out
 from odradek.core.types import Now
 from odradek.core.wire.brokers import UnregisterBrokerRequest, UnregisterBrokerResponse
 from tests.support.town import Town

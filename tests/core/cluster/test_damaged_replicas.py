@@ -4,13 +4,13 @@ from typing import Any
 
 import pytest
 
+from odradek.core.base.facts import ReplicaDamaged
+from odradek.core.base.machine import Out
+from odradek.core.base.timers import Timers
 from odradek.core.cluster.damaged_replicas import ALONE, COPIED, RETRY_MS, DamagedReplicas
 from odradek.core.cluster.links import Unanswered
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
-from odradek.core.facts import ReplicaDamaged
-from odradek.core.machine import Out
-from odradek.core.timers import Timers
 from odradek.core.types import MS, NodeId, Now, TopicPartition
 from odradek.core.wire.log_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse
 from tests.support.lab import Lab

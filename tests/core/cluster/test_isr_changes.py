@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
+from odradek.core.base.facts import InSync, IsrWanted
+from odradek.core.base.machine import Out
+from odradek.core.base.timers import Timers
 from odradek.core.cluster.isr_changes import RETRY_MS, IsrChanges
 from odradek.core.cluster.links import Unanswered
 from odradek.core.errors import ErrorCode
-from odradek.core.facts import InSync, IsrWanted
-from odradek.core.machine import Out
 from odradek.core.quorum.image import PartitionImage, RegisteredBroker
 from odradek.core.replica.leader import Leader
-from odradek.core.timers import Timers
 from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.placement import (
     AlterPartitionRequest,

@@ -10,11 +10,11 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_state_machine_as_test
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Links, LinkStage, Unanswered
 from odradek.core.effects import Close, Dial, Note, Send
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.machine import Out
 from odradek.core.types import MS, Now
 from odradek.core.wire.frames import Request, decode_request, encode_response
 from odradek.core.wire.groups import DescribeGroupsRequest

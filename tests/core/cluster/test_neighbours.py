@@ -2,9 +2,9 @@
 
 from typing import Any
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.cluster.neighbours import Neighbour
-from odradek.core.machine import Out
 from odradek.core.types import NodeId, Now
 from odradek.core.wire.metadata import MetadataRequest, MetadataResponse
 from tests.support.town import BROKERS, Town

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
+from odradek.core.base.machine import Out
+from odradek.core.base.timers import Timers
 from odradek.core.cluster.links import Unanswered
 from odradek.core.cluster.registration import ALONE_MS, RETRY_MS, BrokerRegistration, RegistrationState, registration
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.quorum.brokers import UNWELCOME
-from odradek.core.timers import Timers
 from odradek.core.types import MS, Now
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,

@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.connections.fetch_sessions import EPOCH_MAX, EVICT_AFTER_NS, FetchSession, FetchSessions
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
 from odradek.core.types import TopicId, TopicPartition
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
 

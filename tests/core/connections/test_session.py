@@ -5,9 +5,9 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import NO_ANSWER, Backlog, Call, HeldCall, Session, TimedCall
 from odradek.core.effects import Close, Pause, Resume, Send
-from odradek.core.machine import Out
 from odradek.core.types import ConnId
 
 

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from odradek.core import effects as ef
+from odradek.core.base.machine import Out
 from odradek.core.coordinator.host import READ_WAIT_MS, ShardHost
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.machine import Out
 from odradek.core.types import Now
 from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchRequestGroup
 from odradek.core.wire.groups import DeleteGroupsRequest

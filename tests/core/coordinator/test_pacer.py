@@ -1,9 +1,9 @@
 """Long work of shards runs in slices, under one budget for the node."""
 
+from odradek.core.base.machine import Out
+from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Budget
 from odradek.core.coordinator.pacer import DiscardedTables, Pacer
-from odradek.core.machine import Out
-from odradek.core.timers import Timers
 from odradek.core.types import MS, Now
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from odradek.core import effects as ef
+from odradek.core.base.machine import Out
 from odradek.core.coordinator.replay import Replay
 from odradek.core.limits import Limits
-from odradek.core.machine import Out
 from odradek.core.records.batch import Header
 from odradek.core.records.read import records
 from odradek.core.types import Now, Offset

@@ -5,6 +5,8 @@ from random import Random
 
 import attrs
 
+from odradek.core.base.machine import Out
+from odradek.core.base.work import finished
 from odradek.core.effects import Effect
 from odradek.core.errors import Refused
 from odradek.core.events import Failed
@@ -14,11 +16,9 @@ from odradek.core.log.log import AppendInfo, Duplicate, Log, Probe
 from odradek.core.log.lookup import CandidateBatch, FoundRecord, TimeLookup
 from odradek.core.log.reader import locate
 from odradek.core.log.store import Store
-from odradek.core.machine import Out
 from odradek.core.records.batch import Header, parse, scan
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS, FileName, Now
-from odradek.core.work import finished
 from tests.core.log.disk_model import Disk
 
 TINY = Limits(

@@ -2,9 +2,9 @@
 
 from typing import Any
 
+from odradek.core.base.machine import Out
 from odradek.core.log.checked import STRETCHES_KEPT, Unchecked, read
 from odradek.core.log.log import Log, Slice
-from odradek.core.machine import Out
 from odradek.core.types import MS
 from tests.core.log.log_world import TINY, World, batch, filled
 

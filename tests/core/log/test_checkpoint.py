@@ -2,9 +2,9 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Note, Remove, Sync
 from odradek.core.log import journal
-from odradek.core.machine import Out
 from tests.core.log.log_world import TINY, World, batch, filled, run_but
 
 

@@ -3,6 +3,7 @@
 import attrs
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Effect, Remove, Sync, Truncate
 from odradek.core.errors import Refused
 from odradek.core.limits import Limits
@@ -11,7 +12,6 @@ from odradek.core.log.facts import DirectoryClosed, DirectoryFailed
 from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER, read_marker
 from odradek.core.log.rounds import FrameWritten
-from odradek.core.machine import Out
 from odradek.core.types import MS, Now
 from tests.core.log.log_world import TINY, World, batch, filled
 

@@ -2,10 +2,10 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Remove, Truncate
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.facts import LogMoved
-from odradek.core.machine import Out
 from tests.core.log.log_world import World, batch, filled
 
 

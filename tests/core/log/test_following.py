@@ -4,12 +4,12 @@ from collections.abc import Callable
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Remove, Sync
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import Durability
 from odradek.core.log.facts import LogMoved
 from odradek.core.log.log import AppendInfo
-from odradek.core.machine import Out
 from odradek.core.records.batch import place, scan
 from tests.core.log.log_world import World, batch, filled, run_but
 

@@ -1,10 +1,10 @@
 """The reserve is released when the disk is full; restoring it proves that there is space again."""
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Note, Remove, Truncate
 from odradek.core.limits import Limits
 from odradek.core.log.fullness import FULL, RESERVE, ROOM, Fullness
 from odradek.core.log.rounds import ReserveTaken
-from odradek.core.machine import Out
 from odradek.core.types import MS, Now
 
 LIMITS = Limits(disk_reserve_bytes=3 << 20, full_retry_ms=100)

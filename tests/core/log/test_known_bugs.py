@@ -3,13 +3,13 @@
 import attrs
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Read, Replace, Sync
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import Durability
 from odradek.core.log.facts import DirectoryFailed
 from odradek.core.log.log import AppendInfo, Duplicate
 from odradek.core.log.marker import MARKER, OPEN
-from odradek.core.machine import Out
 from tests.core.log.log_world import CONFIG, World, batch
 
 

@@ -3,12 +3,12 @@
 import attrs
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Sync
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import Durability
 from odradek.core.log.log import AppendInfo
 from odradek.core.log.segment import Mark
-from odradek.core.machine import Out
 from odradek.core.records.batch import parse
 from odradek.core.types import Now
 from tests.core.log.log_world import CONFIG, World, batch, filled

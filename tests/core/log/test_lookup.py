@@ -1,7 +1,7 @@
 """Which record a timestamp means."""
 
+from odradek.core.base.machine import Out
 from odradek.core.log.lookup import FoundRecord
-from odradek.core.machine import Out
 from tests.core.log.log_world import World, batch, filled
 
 

@@ -3,9 +3,9 @@
 import attrs
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.log.producer_budget import fair_share
-from odradek.core.machine import Out
 from tests.core.log.log_world import TINY, World, batch
 
 

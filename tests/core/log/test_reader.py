@@ -3,9 +3,9 @@
 import attrs
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.reader import WINDOWS_KEPT, Probe, Slice, locate
-from odradek.core.machine import Out
 from odradek.core.records.batch import parse, scan
 from tests.core.log.log_world import TINY, World, batch, filled
 

@@ -3,12 +3,12 @@
 import attrs
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import AppendInfo, Duplicate
 from odradek.core.log.producers import Producers
 from odradek.core.log.tokens import ProducersRead
-from odradek.core.machine import Out
 from tests.core.log.log_world import TINY, World, batch, filled
 
 FORGETFUL = attrs.evolve(TINY, producer_undos=0)

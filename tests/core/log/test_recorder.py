@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Sync
 from odradek.core.limits import Limits
 from odradek.core.log import journal
@@ -11,7 +12,6 @@ from odradek.core.log.journal import JournalEntry
 from odradek.core.log.log import Log
 from odradek.core.log.recorder import Recorder, described
 from odradek.core.log.rounds import FrameSynced, FrameWritten
-from odradek.core.machine import Out
 from odradek.core.types import Now
 from tests.core.log.log_world import World, batch, filled
 

@@ -6,9 +6,9 @@ from copy import deepcopy
 import attrs
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Sync
 from odradek.core.log import journal
-from odradek.core.machine import Out
 from odradek.core.records.batch import place
 from tests.core.log.disk_model import File
 from tests.core.log.log_world import CONFIG, TINY, World, batch, run_but

@@ -3,8 +3,8 @@
 import attrs
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
 from odradek.core.types import Now
 from tests.core.log.log_world import TINY, World, batch, filled
 

@@ -2,13 +2,13 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import List, Note, Replace
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.log.facts import DirectoryFailed, DirectoryOpened, DirectoryReady, LogOpened, LogQuarantined
 from odradek.core.log.store import TOKENS, BootStep, Store, log_name
 from odradek.core.log.tokens import ProducersRead
-from odradek.core.machine import Out
 from odradek.core.types import TopicPartition
 from tests.core.log.log_world import CONFIG, World, batch, filled
 

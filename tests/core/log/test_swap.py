@@ -7,11 +7,11 @@ from random import Random
 
 import pytest
 
-from odradek.core.compaction.copying import clean
+from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
 from odradek.core.log import swap
 from odradek.core.log.config import Durability
-from odradek.core.machine import Out
+from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.records.batch import check_all, scan
 from odradek.core.records.build import records
 from tests.core.log.disk_model import File

@@ -2,9 +2,9 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.log.config import Durability, LogConfig
-from odradek.core.machine import Out
 from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.snapshots import Snapshots
 from odradek.core.metadata.tail import Tail

@@ -2,10 +2,10 @@
 
 from typing import Any
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Started
-from odradek.core.machine import Out
 from odradek.core.metadata.leaderless import FOREIGN, HAS_LEADER, NO_LEADER, OURS, PATIENCE_MS, LeaderlessWarning
 from odradek.core.quorum.identity import Identity
 from odradek.core.raft.voters import Endpoint

@@ -2,9 +2,9 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import FileSlice, Remove, Replace
 from odradek.core.errors import Refused
-from odradek.core.machine import Out
 from odradek.core.metadata.snapshots import (
     Content,
     Snapshots,

@@ -2,8 +2,8 @@
 
 from types import SimpleNamespace
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.metadata.waiting import DecisionQueue, ProposedDecision
 from odradek.core.types import Now
 

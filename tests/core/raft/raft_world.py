@@ -14,11 +14,11 @@ from typing import Any, NamedTuple
 import attrs
 from crc32c import crc32c
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Replace
 from odradek.core.errors import Broken, ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.log.epochs import Epochs
-from odradek.core.machine import Out
 from odradek.core.raft.ballot import VoteState, decode_election
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.leader import RaftLeader

@@ -2,8 +2,8 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
-from odradek.core.machine import Out
 from odradek.core.raft.ballot import Ballot, ElectionStored, VoteState, decode_election, encode_election
 from odradek.core.raft.voters import ReplicaKey
 from odradek.core.types import NodeId

@@ -1,7 +1,7 @@
 """What DescribeQuorum shows."""
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.raft import messages as m
 from odradek.core.raft.describe import describe
 from odradek.core.raft.leader import RaftLeader

@@ -2,8 +2,8 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import Broken, Refused
-from odradek.core.machine import Out
 from odradek.core.raft import following
 from odradek.core.raft.following import whole_batches
 from odradek.core.raft.ports import Committed, SendRequest

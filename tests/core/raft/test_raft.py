@@ -2,8 +2,8 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.machine import Out
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.ports import LeaderKnown, LeadingEnded, SendRequest
 from odradek.core.raft.roles import MAY_BECOME, Candidate, RaftFollower, Resigned, Unattached

@@ -2,8 +2,8 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.messages import q
 from odradek.core.raft.ports import SendAnswer, SendRequest

@@ -2,8 +2,8 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.raft import messages as m
 from odradek.core.raft.ballot import ElectionStored
 from odradek.core.raft.ports import SendAnswer, SendRequest

@@ -4,12 +4,12 @@ from random import Random
 
 import pytest
 
+from odradek.core.base.work import finished
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records import walk as module
 from odradek.core.records.batch import HEADER_BYTES
 from odradek.core.records.build import Record, build
 from odradek.core.records.walk import Walked, walking
-from odradek.core.work import finished
 
 
 def drawn(rng, count):

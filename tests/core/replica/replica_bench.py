@@ -5,12 +5,12 @@ from typing import Any
 
 import attrs
 
+from odradek.core.base.facts import IsrWanted
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.facts import IsrWanted
 from odradek.core.limits import Limits
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.log.store import Store
-from odradek.core.machine import Out
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import Header, parse
 from odradek.core.replica.config import ReplicaConfig

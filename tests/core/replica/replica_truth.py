@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from odradek.core.base.facts import IsrWanted
 from odradek.core.errors import ErrorCode
-from odradek.core.facts import IsrWanted
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import Header
 from odradek.core.types import NodeId, Offset, TopicPartition

@@ -15,14 +15,16 @@ from typing import Any
 
 import attrs
 
-from odradek.core.broker import Broker, ReadFor
+from odradek.core.base.facts import IsrWanted
+from odradek.core.base.machine import Out
+from odradek.core.base.traffic import Traffic
 from odradek.core.configs import parse_broker
 from odradek.core.connections.fetch_sessions import Key
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Append, Close, FileSlice, Note, Pause, Resume, Send
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import Failed
-from odradek.core.facts import IsrWanted
+from odradek.core.kernel.broker import Broker, ReadFor
 from odradek.core.limits import Limits
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.log.facts import (
@@ -37,7 +39,6 @@ from odradek.core.log.facts import (
 )
 from odradek.core.log.store import Store, log_name
 from odradek.core.log.tokens import Appended
-from odradek.core.machine import Out
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build
@@ -49,7 +50,6 @@ from odradek.core.replica.leader import Leader, Wait
 from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.replicas import Replicas
 from odradek.core.requests import replication
-from odradek.core.traffic import Traffic
 from odradek.core.types import MS, ConnId, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.frames import decode_request, decode_response, encode_request
 from tests.core.log.disk_model import Disk

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from odradek.core.compaction.choice import purge_end
+from odradek.core.maintenance.compaction.choice import purge_end
 from odradek.core.records.batch import ZSTD, scan
 from odradek.core.records.build import Record, build
 from odradek.core.replica import compacted

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.log.facts import LogMoved, StartKept
-from odradek.core.machine import Out
 from odradek.core.replica.fetcher import Fetcher, ReplicaAsker
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.member import ReplicaContext

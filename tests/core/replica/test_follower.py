@@ -2,10 +2,10 @@
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.effects import Note, Read
 from odradek.core.errors import ErrorCode
 from odradek.core.log.config import Durability
-from odradek.core.machine import Out
 from odradek.core.records.batch import place
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.member import ReplicaContext

@@ -1,6 +1,6 @@
 """A fetcher for each leader."""
 
-from odradek.core.machine import Out
+from odradek.core.base.machine import Out
 from tests.core.replica.replica_bench import CONFIG, HERE, SECOND, THIRD, Ways
 
 

@@ -3,10 +3,10 @@
 import attrs
 import pytest
 
+from odradek.core.base.facts import HighMoved, InSync, IsrWanted
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.facts import HighMoved, InSync, IsrWanted
 from odradek.core.log.config import Durability
-from odradek.core.machine import Out
 from odradek.core.replica.leader import Leader, Wait
 from odradek.core.replica.view import check
 from odradek.core.types import Now

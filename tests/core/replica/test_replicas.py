@@ -2,8 +2,8 @@
 
 from typing import Any
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.machine import Out
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader, Wait

@@ -3,11 +3,11 @@ below its feature level.  The requests are made from the declarations, so a new 
 
 import pytest
 
-from odradek.core.api import Level, PartitionQuota
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Spent
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.limits import Limits
+from odradek.core.requests.declaration import Level, PartitionQuota
 from odradek.core.requests.versions import served_range
 from odradek.core.security.acl import Permission, ResourceType
 from odradek.core.security.rights import Without

@@ -3,9 +3,9 @@
 import pytest
 
 from odradek.core import effects as ef
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.machine import Out
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import GZIP, LOG_APPEND_TIME, LZ4, NONE, ZSTD, parse
 from odradek.core.types import NO_TOPIC_ID, NodeId, Now

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
+from odradek.core.base.facts import IsrWanted
+from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
-from odradek.core.facts import IsrWanted
-from odradek.core.machine import Out
 from odradek.core.quorum.image import PartitionImage, RegisteredBroker
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NodeId, Now

@@ -27,8 +27,8 @@ def test_a_class_and_its_base_are_both_compiled_or_neither():
 
 
 def test_serve_imports_the_modules_of_a_build(tmp_path):
-    (tmp_path / "timers.py").write_text((ROOT / "core/timers.py").read_text("utf-8") + "print('from the build')")
-    (tmp_path / MANIFEST).write_text(f"{fingerprint(ROOT)}\nodradek.core.timers timers.py\n")
+    (tmp_path / "timers.py").write_text((ROOT / "core/base/timers.py").read_text("utf-8") + "print('from the build')")
+    (tmp_path / MANIFEST).write_text(f"{fingerprint(ROOT)}\nodradek.core.base.timers timers.py\n")
 
     done = odradek("serve", "--help", ODRADEK_COMPILED=str(tmp_path))
 

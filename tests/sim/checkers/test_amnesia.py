@@ -4,8 +4,8 @@ from types import SimpleNamespace as Fake
 
 import pytest
 
-from odradek.core.life import Stage
-from odradek.core.machine import Out
+from odradek.core.base.machine import Out
+from odradek.core.kernel.lifecycle import Stage
 from odradek.sim.checkers.amnesia import DAMAGED, TORN, TORN_FRAME, TORN_TAIL, Amnesia, LastFrame
 
 

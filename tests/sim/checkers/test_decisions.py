@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.core import events as ev
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.epochs import Epochs
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.quorum.image import Image

@@ -6,11 +6,11 @@ from types import SimpleNamespace as Fake
 import attrs
 import pytest
 
-from odradek.core.compaction.job import CleaningResult
 from odradek.core.effects import Note
 from odradek.core.events import Done
 from odradek.core.log.index import Summary
 from odradek.core.log.segment import Segment
+from odradek.core.maintenance.compaction.job import CleaningResult
 from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.checkers.early import Early
 from odradek.sim.plans.draw import draw_plan

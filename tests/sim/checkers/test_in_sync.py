@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.sim.checkers.in_sync import InSync
 
 PLACE = ("t", 0)

@@ -67,7 +67,7 @@ def test_every_mutant_is_a_module_with_the_same_lines(name):
 
 def test_probes_change_no_step_and_choose_the_runs_in_which_a_mutant_matters():
     plan = attrs.evolve(draw_plan("7", 4000, within=True), faults=(), tied=False)
-    name = "odradek.core.timers"
+    name = "odradek.core.base.timers"
     every = mutants(name, source_of(name))
     by_change = {(one.old, one.new): one for one in every}
     vital = by_change["heappush(heap, (when, order))", "None"]

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.events import Closed, Opened, Woke
-from odradek.core.machine import Out
 from odradek.core.types import MS, Now
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.sim.plans.plan import Life, NodePlan

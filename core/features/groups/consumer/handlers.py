@@ -7,7 +7,7 @@ Invariant: a client can neither subscribe by name to a topic that it may not des
 
 from functools import partial
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
@@ -25,7 +25,7 @@ from odradek.core.features.groups.protocol_handlers import (
 )
 from odradek.core.features.groups.shard import Shard
 from odradek.core.features.groups.subscription import CONSUMER
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.features import GROUP_VERSION
 from odradek.core.types import Now
 from odradek.core.wire.consumer_groups import (

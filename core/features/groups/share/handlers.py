@@ -7,7 +7,7 @@ Invariant: a client can neither subscribe to a topic that it may not describe, n
 
 from functools import partial
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.host import ShardAsker
 from odradek.core.coordinator.out import ShardOut
@@ -25,7 +25,7 @@ from odradek.core.features.groups.share import describe as viewing
 from odradek.core.features.groups.share import heartbeats
 from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.features.groups.share.provision import Provision
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.features import SHARE_VERSION
 from odradek.core.types import Now
 from odradek.core.wire.groups import DeletableGroupResult

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import epochs
@@ -24,13 +25,12 @@ from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.shard_context import Turn
 from odradek.core.features.groups.share import heartbeats, rules, targets
 from odradek.core.features.groups.share.group import SHARE, ShareGroup
-from odradek.core.machine import Out
 from odradek.core.types import NO_OFFSET, Now, Offset, TopicId
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.membership import HeartbeatResponse
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 _COMMITTED: Final = HeartbeatResponse()
 """The response that a change gets from the shard when its records are committed. A failure has an error code."""

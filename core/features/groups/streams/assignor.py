@@ -16,8 +16,8 @@ from itertools import islice
 from operator import itemgetter
 from typing import Final, NamedTuple, TypeVar
 
+from odradek.core.base.work import Sliced
 from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, Duty, Task
-from odradek.core.work import Sliced
 
 NAME: Final = "sticky"
 

@@ -5,9 +5,9 @@ Invariant: a group has at most one CreateTopics request in flight.
 
 from typing import Final
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.streams.topology import TopicLayout
-from odradek.core.machine import Out
 from odradek.core.types import MS, Now
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig, CreateTopicsResponse
 

@@ -9,6 +9,7 @@ revoking it.
 from enum import Enum
 from typing import Any, Final, NamedTuple
 
+from odradek.core.base.work import Sliced
 from odradek.core.features.groups.epochs import FIRST_EPOCH, count_row
 from odradek.core.features.groups.events import GroupHistory
 from odradek.core.features.groups.state_records import RowKey
@@ -18,7 +19,6 @@ from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, WARMUP,
 from odradek.core.features.groups.streams.topology import TopicLayout, inputs_of
 from odradek.core.types import WallMs
 from odradek.core.wire.streams import EndpointToPartitions, StreamsGroupHeartbeatRequestTaskOffset
-from odradek.core.work import Sliced
 
 STREAMS: Final = "streams"
 

@@ -9,7 +9,7 @@ topics are created only with the rights and the quota of a member.
 
 from functools import cache, partial
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.cluster.new_topics import CREATE_MS
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
@@ -29,7 +29,7 @@ from odradek.core.features.groups.streams import heartbeats, topology
 from odradek.core.features.groups.streams.creation import PATIENCE_MS
 from odradek.core.features.groups.streams.group import STREAMS, StreamsGroup
 from odradek.core.features.groups.streams.responses import StreamsBeat
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.features import STREAMS_VERSION
 from odradek.core.requests.topics import is_creatable_by
 from odradek.core.security.quota import MUTATION_RATE

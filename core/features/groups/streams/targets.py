@@ -10,6 +10,7 @@ those of the members' targets. While the topics do not fit the topology, every t
 from collections.abc import Sequence
 from typing import Any, Final
 
+from odradek.core.base.work import Sliced
 from odradek.core.config.groups import STANDBY_TAGS
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups import epochs, events
@@ -21,7 +22,6 @@ from odradek.core.features.groups.streams.group import NO_LAYOUT, StreamsGroup, 
 from odradek.core.features.groups.streams.schema import Duties, Task
 from odradek.core.quorum import level
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue
-from odradek.core.work import Sliced
 
 TASK_BYTES: Final = 850
 """The memory of one task in a target and in an assignment."""

@@ -12,11 +12,11 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.mirroring.broker import batches, source_epochs
 from odradek.core.log import following
 from odradek.core.log.producer_txns import ALL_PRODUCERS
-from odradek.core.machine import Out
 from odradek.core.records.batch import Header
 from odradek.core.records.thin import FILLER_OFFSETS_MAX
 from odradek.core.replica.leader import Leader
@@ -24,7 +24,7 @@ from odradek.core.types import NO_EPOCH, Now, Offset
 from odradek.core.wire import mirrors as w
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 STEP_WORK: Final = 15
 BATCH_WORK: Final = 8

@@ -9,10 +9,10 @@ horizon: a follower would take that for a deletion that it has missed, and empty
 
 from typing import Final
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log import following
 from odradek.core.log.producer_txns import ALL_PRODUCERS, MARKER_BYTES_MAX
-from odradek.core.machine import Out
 from odradek.core.records import batch as b
 from odradek.core.records import thin
 from odradek.core.records.batch import Header

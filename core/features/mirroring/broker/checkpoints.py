@@ -10,8 +10,8 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
-from odradek.core.machine import Out
 from odradek.core.types import MS, Now, TopicPartition
 from odradek.core.wire.mirrors import (
     PARTITIONS_MAX,
@@ -21,7 +21,7 @@ from odradek.core.wire.mirrors import (
 )
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 ANSWER_MS: Final = 10_000
 RETRY_MS: Final = 200

@@ -10,19 +10,19 @@ from bisect import bisect_left
 from collections import deque
 from typing import Any, Final
 
-from odradek.core.broker import Broker, Topic
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sliced
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker import controller as mirrors
 from odradek.core.features.mirroring.broker.appending import AppendStep, PartitionAppend
-from odradek.core.machine import Out
+from odradek.core.kernel.broker import Broker, Topic
 from odradek.core.replica.leader import Wait
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, Now
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.refusal import refusal
-from odradek.core.work import Sliced
 
 PAUSE_MS_FIRST: Final = 2
 PAUSE_MS_MAX: Final = 100

@@ -12,13 +12,13 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker import source_epochs
 from odradek.core.features.mirroring.broker.checkpoints import MirrorCheckpoints
 from odradek.core.features.mirroring.broker.refused_topics import RefusedTopics
 from odradek.core.features.mirroring.broker.sealing import LogSeal
 from odradek.core.log.log import Log
-from odradek.core.machine import Out
 from odradek.core.quorum.mirror_records import MirrorPartitionRecord, epochs_as
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
@@ -27,7 +27,7 @@ from odradek.core.wire import mirrors as w
 from odradek.core.wire.schema import INT32_MAX
 
 if TYPE_CHECKING:
-    from odradek.core.broker import Broker
+    from odradek.core.kernel.broker import Broker
 
 REFUSALS: Final = {
     w.MIRRORING: (

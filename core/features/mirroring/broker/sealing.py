@@ -11,10 +11,10 @@ from __future__ import annotations
 from itertools import islice
 from typing import Final
 
+from odradek.core.base.machine import Out
 from odradek.core.log import following
 from odradek.core.log.commit import Committer
 from odradek.core.log.producer_txns import ALL_PRODUCERS, TxnMarker, marker_batch
-from odradek.core.machine import Out
 from odradek.core.records.batch import parse, place
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now

@@ -2,6 +2,7 @@ from random import Random
 
 import pytest
 
+from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Reply, ShardAppend, ShardOut
 from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.config import GroupConfig
@@ -13,7 +14,6 @@ from odradek.core.features.groups.table import GroupTable
 from odradek.core.features.groups.uncommitted import UncommittedChanges
 from odradek.core.limits import Limits
 from odradek.core.records.build import Record, build
-from odradek.core.timers import Timers
 from odradek.core.types import MS, Now
 from tests.support.ledgers import restated
 

@@ -2,10 +2,10 @@
 
 import pytest
 
+from odradek.core.base.work import finished
 from odradek.core.records.batch import ZSTD
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values
-from odradek.core.work import finished
 from tests.support.lab import Lab
 from tests.support.sharing import ACCEPT, REJECT, RELEASE, SMALL, Sharer, positions, queue
 from tests.support.talk import batch, create, fetch, produce, told

@@ -5,13 +5,13 @@ from random import Random
 
 import pytest
 
+from odradek.core.base.work import finished
 from odradek.core.features.tiering import description as d
 from odradek.core.features.tiering.formats import DamagedObject, sealed
 from odradek.core.quorum import records as r
 from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.security.sasl.records import DelegationTokenRecord
 from odradek.core.types import TopicPartition
-from odradek.core.work import finished
 from tests.support.clusters import PaperCluster
 
 PARTITION = TopicPartition(bytes(range(16)), 3)

@@ -14,25 +14,25 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from odradek.core import events as ev
-from odradek.core.broker import Broker
-from odradek.core.catalog import Catalog
+from odradek.core.base.machine import Out
 from odradek.core.cluster.controller_registration import ControllerRegistration
 from odradek.core.cluster.registration import BrokerRegistration, registration
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.effects import Halt
+from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.catalog import Catalog
+from odradek.core.kernel.machine_settings import first_voters, metadata_log_config, own_voter
 from odradek.core.log import facts as log_facts
-from odradek.core.machine import Out
-from odradek.core.machine_settings import first_voters, metadata_log_config, own_voter
+from odradek.core.maintenance.retention import Retention
+from odradek.core.maintenance.scrub import Scrub
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
 from odradek.core.quorum.identity import Identity
 from odradek.core.quorum.records import Metadata
 from odradek.core.replica.member import NO_BROKER_EPOCH
-from odradek.core.retention import Retention
-from odradek.core.scrub import Scrub
 from odradek.core.types import NodeId, Now
 
 if TYPE_CHECKING:
-    from odradek.core.compaction.cleaner import Cleaner
+    from odradek.core.maintenance.compaction.cleaner import Cleaner
 
 
 class Stage(Enum):
@@ -210,7 +210,7 @@ class Life:
 
     def _poke_cleaner(self, now: Now) -> None:
         if self.cleaner is None and self._broker.cleans and self._catalog.compacts:
-            from odradek.core.compaction.cleaner import Cleaner  # noqa: PLC0415 (other nodes must not pay for it)
+            from odradek.core.maintenance.compaction.cleaner import Cleaner  # noqa: PLC0415 (other nodes must not pay for it)
 
             self.cleaner = Cleaner(self._broker)
         if self.cleaner is not None:

@@ -7,7 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.configs import parse_broker
-from odradek.core.life import Stage
+from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits
 from odradek.core.node import Node
 from odradek.core.types import Now

@@ -14,9 +14,9 @@ from collections import deque
 from collections.abc import Callable, Generator, Hashable, Iterable
 from typing import Any, Final, Generic, Protocol, TypeVar
 
+from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
 from odradek.core.limits import Limits
-from odradek.core.machine import Out
 from odradek.core.types import Instant, Now
 
 T = TypeVar("T")

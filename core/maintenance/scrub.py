@@ -14,13 +14,13 @@ from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
-from odradek.core.broker import Broker
+from odradek.core.base.machine import Out
 from odradek.core.effects import Read, Replace
+from odradek.core.kernel.broker import Broker
 from odradek.core.limits import KIB, MIB
 from odradek.core.log import checked
 from odradek.core.log.log import Log, Probe, Slice, Unchecked
 from odradek.core.log.tokens import Stored
-from odradek.core.machine import Out
 from odradek.core.types import MS, FileName, Instant, Now, Offset, WallMs
 
 SCRUB_FILE: Final[FileName] = "scrub.state"

@@ -7,10 +7,10 @@ Invariant: a pass covers only closed segments below the last stable offset (KAFK
 
 from typing import Final, NamedTuple
 
-from odradek.core.compaction.job import CleaningJob
 from odradek.core.configs import BrokerConfig
 from odradek.core.log.config import NEVER, CompactionConfig
 from odradek.core.log.segment import Segment
+from odradek.core.maintenance.compaction.job import CleaningJob
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Offset, WallMs

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.compaction.keymap import GONE, SLOT_BYTES, TOMBSTONE, VALUE, KeyMap
+from odradek.core.maintenance.compaction.keymap import GONE, SLOT_BYTES, TOMBSTONE, VALUE, KeyMap
 
 
 @pytest.mark.parametrize("slots", [0, 7, 50, 1000])

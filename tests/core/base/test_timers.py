@@ -5,7 +5,7 @@ from weakref import ref
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.timers import Timers
+from odradek.core.base.timers import Timers
 
 
 def test_the_first_instant_is_the_earliest_of_all_keys() -> None:

@@ -14,6 +14,11 @@ from functools import cached_property, partial
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
+from odradek.core.base.facts import Returned
+from odradek.core.base.machine import FileReader, Out
+from odradek.core.base.timers import Timers
+from odradek.core.base.traffic import Traffic
+from odradek.core.base.work import Chore, Turns
 from odradek.core.cluster.links import Links
 from odradek.core.config.topic import DECOMPRESSED_MAX
 from odradek.core.configs import BrokerConfig, TopicConfig
@@ -22,10 +27,8 @@ from odradek.core.connections.session import Backlog, Call, Handlers, Session
 from odradek.core.coordinator.pacer import Pacer
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import CertificateLoaded, SpaceMeasured
-from odradek.core.facts import Returned
 from odradek.core.limits import Limits
 from odradek.core.log.store import Store
-from odradek.core.machine import FileReader, Out
 from odradek.core.quorum.names import SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.records.batch import CREATE_TIME, GZIP, LOG_APPEND_TIME, LZ4, ZSTD
 from odradek.core.records.validate import ZSTD_PRODUCE_VERSION, Rules, codec_named
@@ -36,11 +39,8 @@ from odradek.core.replica.replicas import Replicas
 from odradek.core.security.access import AccessRules
 from odradek.core.security.authorizer import Authorizer
 from odradek.core.security.throttling import Throttler
-from odradek.core.timers import Timers
-from odradek.core.traffic import Traffic
 from odradek.core.types import ConnId, Instant, NodeId, Now, TopicId, TopicPartition, made
 from odradek.core.wire.frames import encode_response
-from odradek.core.work import Chore, Turns
 
 if TYPE_CHECKING:
     from odradek.core.cluster.controllers import Controllers

@@ -5,12 +5,12 @@ This module only schedules the checks.  The rules for what a log keeps are in `l
 Invariant: nothing above the high watermark is removed (KAFKA-5634).
 """
 
-from odradek.core.broker import Broker
-from odradek.core.machine import Out
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sweep
+from odradek.core.kernel.broker import Broker
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Now, TopicPartition
-from odradek.core.work import Sweep
 
 LOG_WORK, EFFECT_WORK = 2, 20
 

@@ -10,12 +10,12 @@ marker is removed only if an earlier pass removed everything that it applies to.
 
 from bisect import bisect_left
 
-from odradek.core.compaction.job import CleaningJob, CleaningResult
-from odradek.core.compaction.keymap import GONE, SLOT_BYTES, TOMBSTONE, VALUE, KeyMap
-from odradek.core.compaction.streams import CleaningFiles, DamagedInput, Outputs, batches
 from odradek.core.errors import Refused
 from odradek.core.log import producer_table
 from odradek.core.log.producer_txns import ALL_PRODUCERS, Aborted, read_marker
+from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
+from odradek.core.maintenance.compaction.keymap import GONE, SLOT_BYTES, TOMBSTONE, VALUE, KeyMap
+from odradek.core.maintenance.compaction.streams import CleaningFiles, DamagedInput, Outputs, batches
 from odradek.core.records import thin
 from odradek.core.records.batch import Header
 from odradek.core.records.read import body_of

@@ -5,13 +5,13 @@ from random import Random
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core import scrub
 from odradek.core.cluster.damaged_replicas import ALONE, COPIED
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.log import Log
+from odradek.core.maintenance import scrub
+from odradek.core.maintenance.scrub import FINISHED, LATE, SCRUB_FILE, ScrubState
 from odradek.core.quorum.image import BROKER_RESOURCE
-from odradek.core.scrub import FINISHED, LATE, SCRUB_FILE, ScrubState
 from tests.support.lab import Lab
 from tests.support.talk import (
     alter,

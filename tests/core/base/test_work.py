@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from odradek.core import events as ev
+from odradek.core.base.work import finished
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.records import compress
@@ -16,7 +17,6 @@ from odradek.core.records.varint import put_varint
 from odradek.core.types import ConnId
 from odradek.core.wire.frames import encode_request, payload
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from odradek.core.work import finished
 from tests.support.lab import Client, Lab
 from tests.support.talk import TS, alter, batch, booted, create, fetch, listing, produce, production
 from tests.support.transacting import begun

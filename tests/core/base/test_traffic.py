@@ -1,6 +1,6 @@
 """Counters of what goes in and out."""
 
-from odradek.core.traffic import Traffic
+from odradek.core.base.traffic import Traffic
 
 
 def test_sums_over_topics_do_not_fall_when_one_is_deleted() -> None:

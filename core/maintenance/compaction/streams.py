@@ -8,11 +8,11 @@ Invariant: every batch that is read was checked, and the batches that are writte
 from collections.abc import Iterator
 from typing import Protocol
 
-from odradek.core.compaction.job import CleaningJob
 from odradek.core.log import index
 from odradek.core.log.epochs import Epochs
 from odradek.core.log.index import Summary
 from odradek.core.log.segment import Mark, Segment
+from odradek.core.maintenance.compaction.job import CleaningJob
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, crc_of, parse
 from odradek.core.types import NO_EPOCH, Buffer, FileName, Offset

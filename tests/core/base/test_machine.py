@@ -1,5 +1,5 @@
+from odradek.core.base.machine import Out
 from odradek.core.effects import Close, Note
-from odradek.core.machine import Out
 from odradek.core.types import ConnId
 
 

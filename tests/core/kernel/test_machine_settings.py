@@ -2,9 +2,7 @@
 
 from odradek.core.configs import parse_broker, topic_config
 from odradek.core.features.groups.config import GroupConfig
-from odradek.core.limits import Limits
-from odradek.core.log.config import NEVER, Durability
-from odradek.core.machine_settings import (
+from odradek.core.kernel.machine_settings import (
     first_voters,
     group_config,
     log_config,
@@ -13,6 +11,8 @@ from odradek.core.machine_settings import (
     raft_config,
     replica_config,
 )
+from odradek.core.limits import Limits
+from odradek.core.log.config import NEVER, Durability
 from odradek.core.raft.ports import RaftConfig
 from odradek.core.replica.config import ReplicaConfig
 

@@ -12,22 +12,22 @@ from functools import partial
 from itertools import takewhile
 from typing import Final, NamedTuple
 
-from odradek.core.broker import Broker
-from odradek.core.compaction import choice
-from odradek.core.compaction.job import CleaningJob, CleaningResult
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sweep
 from odradek.core.effects import Clean, Remove, StopCleaning
+from odradek.core.kernel.broker import Broker
 from odradek.core.log import swap
 from odradek.core.log.config import CompactionConfig
 from odradek.core.log.log import Log
 from odradek.core.log.segment import Segment, index_file, log_file
 from odradek.core.log.tokens import Copied, Dropped
-from odradek.core.machine import Out
+from odradek.core.maintenance.compaction import choice
+from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
+from odradek.core.maintenance.retention import retain
 from odradek.core.quorum import level
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
-from odradek.core.retention import retain
 from odradek.core.types import MS, Instant, Now
-from odradek.core.work import Sweep
 
 LOG_WORK: Final = 10
 

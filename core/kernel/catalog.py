@@ -10,18 +10,19 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from odradek.core.broker import Broker, Topic
+from odradek.core.base.facts import ReplicaDamaged
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Sweep
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.configs import TopicConfig, topic_config, with_dynamic
 from odradek.core.errors import ErrorCode
-from odradek.core.facts import ReplicaDamaged
 from odradek.core.features.groups.service import GroupCoordinator, topic_deleted
+from odradek.core.kernel.broker import Broker, Topic
+from odradek.core.kernel.machine_settings import log_config, replica_config
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.log.log import Log
 from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
 from odradek.core.log.store import log_name, partition_of
-from odradek.core.machine import Out
-from odradek.core.machine_settings import log_config, replica_config
 from odradek.core.metadata.metadata_log import METADATA_LOG, known_topics
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 from odradek.core.quorum.image import TopicImage as Described
@@ -45,7 +46,6 @@ from odradek.core.replica.throttle import throttled
 from odradek.core.security.records import AccessRecord
 from odradek.core.security.sasl.records import CredentialRecord
 from odradek.core.types import NodeId, Now, TopicId, TopicPartition
-from odradek.core.work import Sweep
 
 if TYPE_CHECKING:
     from odradek.core.replica.set_aside import SetAside
