@@ -14,7 +14,6 @@ import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
-from functools import partial
 from pathlib import Path
 from random import Random
 from time import time
@@ -23,14 +22,17 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import commit
 from odradek.io.client.admin.offsets import LATEST, offsets_at
 from odradek.io.client.admin.topics import create_topics
-from odradek.io.testing import Cluster
+from odradek.io.testing import SERVE, Broker, Cluster
 from tests.compat.harness import CLIENTS, Rec, Worker, assert_same, eventually, made_records, placed
 from tests.support import seaweed
+from tests.support.scraping import http_port, scrape
 
 READERS = ("java", "librdkafka")
 PARTITIONS = 2
 PATIENCE_S = 120
 EARLIEST_LOCAL = -4
+FAILED_READS = "kafka_server_brokertopicmetrics_remotefetcherrors_total"
+"""Counts the fetches that wait for a download which has failed.  A replica's own checks of the bucket do not count."""
 
 WEATHER = {"delay": 0.1, "busy": 0.1, "drop": 0.05, "lose": 0.05}
 QUICK = {
@@ -58,7 +60,7 @@ class Trial:
         self.stack = stack
         self.thread = stack.enter_context(ThreadPoolExecutor(1))  # It is joined last, when no worker can block it.
         self.rng = Random(seed)
-        self.proxy = stack.enter_context(seaweed.Proxy(stack.enter_context(seaweed.seaweed()), seed))
+        self.proxy = stack.enter_context(seaweed.Proxy(stack.enter_context(seaweed.seaweed(warm=False)), seed))
         self.proxy.shares, self.proxy.delay_s = WEATHER, 0.2
         self.store = seaweed.settings(self.proxy.port, "trial")
         self.keys = Path(stack.enter_context(tempfile.TemporaryDirectory()), "store.properties")
@@ -69,7 +71,8 @@ class Trial:
         self.start()
 
     def start(self) -> None:
-        self.cluster = self.stack.enter_context(Cluster(3, config=self.store | QUICK, log_level="info"))
+        cluster = Cluster(3, config=self.store | QUICK, log_level="info", command=(*SERVE, "--http", "0"))
+        self.cluster = self.stack.enter_context(cluster)
         servers = self.cluster.bootstrap_servers
         self.admin = self.stack.enter_context(closing(Client(servers, patience_s=PATIENCE_S)))
         for name in READERS:
@@ -94,15 +97,21 @@ class Trial:
             PATIENCE_S,
             "the oldest records leave the disks",
         )
-        self.proxy.withholds, self.proxy.withheld = True, 0
+        self.proxy.withholds = True
         reading = self.thread.submit(self.workers[reader].consume, topic)
-        eventually(lambda: self.proxy.withheld or reading.done(), bool, PATIENCE_S, "a leader asks for records")
-        self.admin.forget()
-        victim = self.cluster.nodes[self.admin.retry(partial(self.admin.leader, self.rng.choice(places))) - 1]
+        eventually(lambda: self.waiting_for_bucket(topic) or reading.done(), bool, PATIENCE_S, "a fetch waits")
+        assert not reading.done(), f"{reader} got {len(reading.result())} records without the bucket"
+        victim = self.rng.choice(self.waiting_for_bucket(topic))
         victim.kill()
         self.proxy.withholds = False
         assert_same(self.written[topic], reading.result())
         victim.start()
+
+    def waiting_for_bucket(self, topic: str) -> list[Broker]:
+        """The nodes at which a fetch of this topic has waited for the bucket.  Readers fetch only from leaders, and
+        only after they have looked up the offsets, which librdkafka would not repeat at another leader."""
+        metric = f"{FAILED_READS}{{topic={topic}}}"
+        return [node for node in self.cluster.nodes if scrape(http_port(node.ready_line)).get(metric)]
 
     def lose_all_disks(self) -> None:
         """Wait until the bucket has everything; then make the cluster again from it."""

@@ -58,8 +58,8 @@ def settings(port: int, prefix: str) -> dict[str, str]:
 
 
 @contextmanager
-def seaweed() -> Iterator[int]:
-    """A server with an empty bucket; yields its port."""
+def seaweed(warm: bool = True) -> Iterator[int]:
+    """A server with an empty bucket; yields its port.  Unless it is `warm`, puts may wait during its first 15 s."""
     weed = program()
     with ExitStack() as stack:
         home = stack.enter_context(tempfile.TemporaryDirectory(prefix="weed-"))
@@ -77,7 +77,8 @@ def seaweed() -> Iterator[int]:
         variables = os.environ | {"TMPDIR": home}
         server = stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log, cwd=home, env=variables))
         stack.callback(server.kill)
-        assert _serves(server, ports["s3.port"]), f"SeaweedFS does not start:\n{Path(log.name).read_text()[-3000:]}"
+        serves = _serves(server, ports["s3.port"], puts=3 if warm else 1)
+        assert serves, f"SeaweedFS does not start:\n{Path(log.name).read_text()[-3000:]}"
         yield ports["s3.port"]
 
 
@@ -94,13 +95,13 @@ OPTIONS = (
 )
 
 
-def _serves(server: subprocess.Popen[bytes], port: int) -> bool:
+def _serves(server: subprocess.Popen[bytes], port: int, puts: int) -> bool:
     """The first put creates the bucket.  One of the next waits until the server has volumes, for about 15 s."""
     store, until = open_store(settings(port, "probe"), 10_000), time.monotonic() + START_S
     while server.poll() is None and time.monotonic() < until:
         with suppress(StoreFailure):
-            for name in "abc":
-                store.put(name, iter([b"x"]), 1)
+            for number in range(puts):
+                store.put(str(number), iter([b"x"]), 1)
             return True
         time.sleep(0.1)
     return False
@@ -124,7 +125,6 @@ class Proxy(ThreadingHTTPServer):
         self.delay_s = 0.5
         self.counts: Counter[str] = Counter()
         self.withholds = False
-        self.withheld = 0
         self.rng = Random(seed)
         Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
@@ -157,7 +157,6 @@ class _Passing(BaseHTTPRequestHandler):
         size = int(self.headers.get("Content-Length", 0))
         body, fate = self.rfile.read(size), self.server.fate()
         if self.server.withholds and self.command == "GET" and self.path.endswith(".log"):
-            self.server.withheld += 1
             fate = "busy"
         self.server.counts[fate] += 1
         if fate == "drop" or len(body) < size:
