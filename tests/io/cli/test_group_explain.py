@@ -14,6 +14,7 @@ from odradek.io.main import main
 from odradek.io.testing import Broker
 from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
+from odradek.io.web.console.pages import groups as groups_page
 from odradek.io.web.site import Site, bound
 from tests.io.web.console import console_scene as scene
 from tests.support.scraping import wait_until
@@ -80,6 +81,20 @@ def test_texts_of_clients_stay_text_in_the_terminal_and_in_the_console(odradek, 
     assert "member joined" in history
     assert "&lt;b&gt;" in history
     assert HOSTILE not in body
+
+
+def test_the_console_counts_the_partitions_that_its_user_may_not_describe(node, monkeypatch):
+    def with_hidden_partitions(client, group):
+        return explain_group(client, group)._replace(hidden_partitions=2)
+
+    monkeypatch.setattr(groups_page, "explain_group", with_hidden_partitions)
+    connect = partial(Client, node.bootstrap_servers)
+    with ExitStack() as stack:
+        joined(stack, node, "hidden", [])
+        with console(connect, Site(bound("127.0.0.1:0")), Options()) as pages:
+            body = scene.ask(f"{pages.url}/group?group=hidden").body.decode()
+
+    assert "2 partitions not shown" in body[body.index('id="standstills"') :]
 
 
 def test_an_unknown_group_is_an_error(node):
