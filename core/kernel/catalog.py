@@ -26,6 +26,7 @@ from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG, known_topics
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 from odradek.core.quorum.image import TopicImage as Described
+from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.quorum.mirror_records import MirroringRecord, MirrorPartitionRecord, MirrorRecord
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.quorum.records import (
@@ -303,6 +304,9 @@ class Catalog:
         )
         if mirrored:
             broker.mirrored.assigned(replica, now)
+        is_recovered_with_bucket = state.leader_epoch >= EPOCH_JUMP and broker.config.remote_storage_url
+        if is_recovered_with_bucket and isinstance(replica, Leader) and replica is not previous:
+            broker.use_tiering().guard_start(replica)
         if is_tiered:
             broker.use_tiering().changed(partition, now, out)
         if log.quarantined:

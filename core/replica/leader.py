@@ -59,6 +59,17 @@ class Wait(NamedTuple):
     number: int
 
 
+class StartGuard(Protocol):
+    """A start guard decides whether a leader's log start proves that the records before it were deleted.  After the
+    recovery of a quorum it may be only the local start of a tier that the metadata has lost."""
+
+    def holds(self) -> bool:
+        """Whether replicas must keep the records before the leader's start."""
+
+    def deletion_requested(self, before: Offset) -> None:
+        """DeleteRecords has given up the records before this offset."""
+
+
 class Leader:
     """A leader serves one partition in one leader epoch. After an election there is a new object."""
 
@@ -83,6 +94,7 @@ class Leader:
         "replicas",
         "short",
         "since",
+        "start_guard",
         "tells",
         "throttle",
     )
@@ -122,6 +134,7 @@ class Leader:
         """Whether to report each change of `high` as a fact: a machine keeps its state in this log."""
         self.throttle: Throttle | None = None
         """Set when the topic's settings name this replica: followers that are not in sync wait for it."""
+        self.start_guard: StartGuard | None = None
         self.failure: ErrorCode | None = None
         self.for_high: list[Wait] = []
         self.for_written: list[Wait] = []

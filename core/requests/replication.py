@@ -52,10 +52,15 @@ class ReplicaView:
         (see `Leader.admit`).
 
         Also rejects a follower that has lost its log while it may still be elected.  It would delete its log after a
-        response without an error, and its own metadata may be out of date.
+        response without an error, and its own metadata may be out of date.  For the same reason it rejects a follower
+        with records before the leader's start, while a `StartGuard` holds them.
         """
         leader = broker.leader_by_key(key)
         leader.admit(self.node, self.epoch, asked.current_leader_epoch)
+        if leader.start_guard is not None and asked.log_start_offset < leader.log.start:
+            may_have_records = asked.log_start_offset < asked.fetch_offset or reports_loss(asked)
+            if may_have_records and leader.start_guard.holds():
+                raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE)
         if reports_loss(asked):
             # The high watermark of a new leader may lag behind what is committed.
             lost = leader.log.start <= asked.fetch_offset < max(leader.high, _followers(leader).begun)

@@ -86,6 +86,8 @@ class LedTier:
         if not self.is_current:
             return None
         if tier is None:
+            if self.leader.start_guard is not None and self.leader.start_guard.holds():
+                return None
             return Tier(NO_GENERATION, 0, max(self.start, log.start), 0)
         if self._is_held:
             return None

@@ -60,9 +60,14 @@ def logs_of(incarnation: bytes) -> str:
     return f"{incarnation.hex()}/logs/"
 
 
+def tiers_of(incarnation: bytes, partition: TopicPartition) -> str:
+    """The prefix of all tiers of one partition."""
+    return f"{logs_of(incarnation)}{partition.topic_id.hex()}-{partition.partition}-"
+
+
 def folder_of(incarnation: bytes, partition: TopicPartition, generation: int) -> str:
     """The prefix of the objects of one tier."""
-    return f"{logs_of(incarnation)}{partition.topic_id.hex()}-{partition.partition}-{generation}/"
+    return f"{tiers_of(incarnation, partition)}{generation}/"
 
 
 def part_kind(part: int) -> str:

@@ -20,6 +20,7 @@ from odradek.core.features.tiering.bucket_health import UploadBacklog
 from odradek.core.features.tiering.cache import ChunkCache
 from odradek.core.features.tiering.describer import Describer
 from odradek.core.features.tiering.evidence import BucketChecks
+from odradek.core.features.tiering.forgotten import ForgottenTierGuard
 from odradek.core.features.tiering.janitor import Horizon, Janitor
 from odradek.core.features.tiering.leader import LedTier
 from odradek.core.features.tiering.lookup import TieredLookup
@@ -73,8 +74,8 @@ class Tiering:
         """The tiered partitions with a replica here. Those that no longer qualify stay until the next check."""
         self.led: dict[TopicPartition, LedTier] = {}
         """The state of uploads and retention for each tiered partition that this broker leads."""
-        self.stranded: dict[LedTier, None] = {}
-        """The partitions whose records in the bucket do not join their log (`LedTier.is_stranded`)."""
+        self.stranded: dict[LedTier | ForgottenTierGuard, None] = {}
+        """The partitions whose records in the bucket do not join their log (`is_stranded`)."""
         self.waiting_to_lead: dict[TopicPartition, Retry] = {}
         """The partitions for which this broker is elected, and for which `prepare` has returned False."""
         self.traffic: dict[TopicId, TierTraffic] = {}
@@ -124,6 +125,13 @@ class Tiering:
         if leads:
             log.raise_start(tier.start, now, out)
         return True
+
+    def guard_start(self, leader: Leader) -> None:
+        """Give a new leader of a recovered quorum a guard, if its log start may be the local start of a lost tier."""
+        log = leader.log
+        may_have_been_tiered = log.config.compaction is None and not log.config.system and log.mirrored is None
+        if may_have_been_tiered and log.tier is None and log.start and self.broker.metadata.image.incarnation:
+            leader.start_guard = ForgottenTierGuard(self, leader)
 
     def lead_if_waiting(self, partition: TopicPartition, now: Now, out: Out) -> None:
         """Try again to make a waiting replica the leader, because its evidence or its tier has changed."""
