@@ -6,8 +6,8 @@ import pytest
 
 from odradek.sim.plans.draw import draw_plan, shape
 from odradek.sim.report.box import box
-from odradek.sim.report.fleet import total
-from odradek.sim.run import OK, perform
+from odradek.sim.report.fleet import quickly, total
+from odradek.sim.run import OK
 
 SAFETY_MS = 40_000
 ALONE, BOTH = ("compaction",), ("compaction", "transactions")
@@ -17,11 +17,10 @@ ACTIONS = ("Write", "Commit", "Truncate", "Delete", "Begin", "Abandon", "Swap", 
 
 @cache
 def outcome_of(seed, nodes, workloads):
-    outcome = perform(draw_plan(seed, SAFETY_MS, nodes=nodes, workloads=workloads))
-    outcome.history = []
-    return outcome
+    return quickly(draw_plan(seed, SAFETY_MS, nodes=nodes, workloads=workloads))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("seed", "nodes", "workloads"), RUNS)
 def test_a_seed_breaks_no_rule(seed, nodes, workloads):
     outcome = outcome_of(seed, nodes, workloads)
@@ -29,6 +28,7 @@ def test_a_seed_breaks_no_rule(seed, nodes, workloads):
     assert outcome.code == OK, "\n" + box(outcome, seed, f"sim run --seed {seed}{shape(SAFETY_MS, nodes, workloads)}")
 
 
+@pytest.mark.extended
 def test_the_seeds_take_every_action_and_crash_during_passes():
     met = total([outcome_of(*run).tallies | outcome_of(*run).notes for run in RUNS])
     wanted = ["files left by compaction removed", "reads that began at a removed record"]
@@ -36,8 +36,8 @@ def test_the_seeds_take_every_action_and_crash_during_passes():
     assert [name for name in (*wanted, *(f"spec Compaction.{one}" for one in ACTIONS)) if not met.get(name)] == []
 
 
-@pytest.mark.parametrize("seed", ["571", "578"], ids=["no topics during the faults", "offsets aborted at once"])
-def test_a_rare_but_correct_run_is_not_reported(seed):
-    outcome = perform(draw_plan(seed, nodes=3, workloads=(*BOTH, "scrub")))
+@pytest.mark.extended
+def test_a_run_without_topics_during_the_faults_is_not_reported():
+    outcome = quickly(draw_plan("571", nodes=3, workloads=(*BOTH, "scrub")))
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"

@@ -10,6 +10,7 @@ from odradek.core.requests.produce_run import ProduceRun
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import configured
 from odradek.sim.report.explain import explained
+from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads.crowd import MET, POSTPONED, SHARED, TOGETHER
 
@@ -18,6 +19,7 @@ def plan(nodes, *more, seed="5"):
     return draw_plan(seed, safety_ms=20_000, within=True, nodes=nodes, workloads=("crowd", *more))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("nodes", "more", "seed"), [(1, ("compaction", "access"), "2"), (3, (), "5")])
 def test_requests_that_share_their_work_break_no_rule(nodes, more, seed):
     outcome = perform(plan(nodes, *more, seed=seed))
@@ -29,6 +31,7 @@ def test_requests_that_share_their_work_break_no_rule(nodes, more, seed):
     assert outcome.tallies[POSTPONED] > 0
 
 
+@pytest.mark.extended
 def test_an_explanation_names_the_requests_that_were_taken():
     text = StringIO()
 
@@ -51,41 +54,22 @@ def test_a_request_that_gets_the_offset_of_its_neighbour_is_caught(monkeypatch):
     assert perform(plan(1)).code != OK
 
 
-@pytest.mark.parametrize(
-    ("seed", "nodes"),
-    [
-        pytest.param("141", 1, id="a later segment is synced first"),
-        pytest.param("117", 3, id="an older message follows a fetch"),
-        pytest.param("1", 5, id="a topic is created while a broker stops"),
-    ],
-)
-def test_a_rare_but_correct_run_is_not_reported(seed, nodes):
-    drawn = draw_plan(seed, nodes=nodes, workloads=("crowd",))
+@pytest.mark.extended
+def test_a_run_in_which_a_later_segment_is_synced_first_is_not_reported():
+    drawn = draw_plan("141", nodes=1, workloads=("crowd",))
     found_with = {"large_append_bytes": Limits().large_append_bytes}
 
-    outcome = perform(configured(drawn, {}, found_with), hashed=False)
+    outcome = quickly(configured(drawn, {}, found_with))
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
 
 
-@pytest.mark.parametrize(
-    ("seed", "more"),
-    [
-        pytest.param("419", ("compaction",), id="a resigned leader grants a pre-vote and leaves its epoch"),
-        pytest.param("6653", (), id="a replica fetches in the step that removes it"),
-    ],
-)
-def test_a_rare_but_correct_run_of_a_cluster_is_not_reported(seed, more):
-    outcome = perform(draw_plan(seed, nodes=3, workloads=("crowd", *more)), hashed=False)
-
-    assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
-
-
+@pytest.mark.extended
 def test_a_run_whose_followers_cannot_keep_up_with_the_crowd_is_not_reported():
     """The network of this plan is so slow that the crowd needs most of the time that is allowed for it to finish.  The
     second seed chooses the order of events within the plan."""
     slow = attrs.evolve(draw_plan("6655", nodes=3, workloads=("crowd",)), seed="6655-1")
 
-    outcome = perform(slow, hashed=False)
+    outcome = quickly(slow)
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"

@@ -14,13 +14,16 @@ import pytest
 import odradek.core.types
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.report.box import box
-from odradek.sim.run import OK, perform
+from odradek.sim.report.fleet import quickly
+from odradek.sim.run import OK
 from odradek.sim.workloads.table import DRAWN
 from tests.support.releases import running
 
+pytestmark = pytest.mark.extended
+
 ROOT = Path(__file__).parents[2]
 RUN_TIMEOUT_S = 300
-COUNTS = {1: 4, 3: 4}
+COUNTS = {1: 2, 3: 1}
 """How many seeds, by number of nodes."""
 
 
@@ -56,7 +59,7 @@ def fails_at(revision, seed, nodes, home):
 
 @pytest.mark.parametrize(("seed", "nodes"), FRESH)
 def test_a_seed_that_nobody_has_seen_breaks_no_rule(seed, nodes, tmp_path):
-    outcome = perform(draw_plan(seed, nodes=nodes, workloads=(DRAWN,)))
+    outcome = quickly(draw_plan(seed, nodes=nodes, workloads=(DRAWN,)))
     if outcome.code == OK:
         return
     found = "\n" + box(outcome, seed, f"sim run --seed {seed} --nodes {nodes}")

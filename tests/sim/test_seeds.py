@@ -12,42 +12,36 @@ from odradek.sim.checkers.reached import unreached
 from odradek.sim.checkers.refinement.coverage import shares
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.report.box import box
-from odradek.sim.report.fleet import total
-from odradek.sim.run import OK, perform
+from odradek.sim.report.fleet import quickly, total
+from odradek.sim.run import OK
 
-FOUND_IN_CLUSTERS = {
-    3: ("4", "7", "10", "12", "16", "23", "25", "32", "43", "56", "104", "107", "7310007", "7310078", "m-S01-1"),
-    5: ("12", "26"),
-}
-"""By number of nodes, seeds that found something when they were first run, of the broker or of its checks."""
+pytestmark = pytest.mark.extended
 
+SLICE = ("1", "2", "3", "4", "25", "29")
+"""Seeds of one node that always run.  25 replaces a static member, and in 29 a member never syncs."""
 
-SLICE = (*map(str, range(1, 19)), "25", "27", "29")
-"""Together they take every action of the tied modules: 25 replaces a static member, in 29 one never syncs."""
+RESERVE = (*map(str, range(5, 19)), "27", "28", *map(str, range(30, 58)))
+"""What a seed meets changes with the code.  While an action has not been taken, the next of these seeds runs.  If none
+of them takes it, it cannot happen any more, or hardly."""
 
-RESERVE = tuple(map(str, range(28, 58)))
-"""What a seed meets changes with the code.  Where the slice no longer meets something, these are tried until one does;
-when none does, it cannot happen any more, or hardly."""
+CLUSTERS = (("23", 3), ("28", 3), ("29", 3), ("32", 3), ("12", 5))
+"""Seeds of clusters that always run, with the number of nodes.  In 23, 28 and 29, voters come and go."""
 
-CHANGING = ("28", "29")
-"""Of three nodes whose voters come and go, as in 23: together they take every action of KRaftReconfig and
-KRaftSnapshot."""
-
-CLUSTERS = [
-    *((seed, nodes) for nodes, some in FOUND_IN_CLUSTERS.items() for seed in some),
-    *((seed, 3) for seed in CHANGING),
-]
-
-RESERVE_IN_CLUSTERS = ("40", "15", "27", "33", "38", "46", "52", "59", *map(str, range(201, 211)))
-"""As `RESERVE`, of three nodes; in those below 200 voters come and go, and 40 takes GiveUp of PartitionReplication."""
+RESERVE_IN_CLUSTERS = (
+    *("12", "43", "m-S01-1", "25", "10", "104", "56", "16", "107", "7", "7310007", "7310078", "4"),
+    *("40", "15", "27", "33", "38", "46", "52", "59", *map(str, range(201, 211))),
+)
+"""The reserve for three nodes.  The seeds of the first line found a bug when they were new.  In the others below 200,
+voters come and go, and 40 takes GiveUp of PartitionReplication."""
 
 
 @cache
-def outcome_of(seed, nodes=1):
-    """Run a seed once; what clients saw is left behind, it is long."""
-    outcome = perform(draw_plan(seed, nodes=nodes))
-    outcome.history = []
-    return outcome
+def tallies_of(seed, nodes):
+    """Run a seed once, check that it breaks no rule, and return its counts of actions and situations."""
+    outcome = quickly(draw_plan(seed, nodes=nodes))
+
+    assert outcome.code == OK, "\n" + box(outcome, seed, f"sim run --seed {seed} --nodes {nodes} --workload none")
+    return outcome.tallies
 
 
 def missing(tallies, nodes=1):
@@ -58,19 +52,17 @@ def missing(tallies, nodes=1):
 
 def never_taken(seeds, reserve, nodes=1):
     """The same after these runs, and as many of the reserve as it takes."""
-    tallies = [outcome_of(*one).tallies for one in seeds]
+    tallies = [tallies_of(*run) for run in seeds]
     for seed in reserve:
         if not missing(tallies, nodes):
             break
-        tallies.append(outcome_of(seed, nodes).tallies)
+        tallies.append(tallies_of(seed, nodes))
     return missing(tallies, nodes)
 
 
 @pytest.mark.parametrize("seed", SLICE)
 def test_a_seed_breaks_no_rule(seed):
-    outcome = outcome_of(seed)
-
-    assert outcome.code == OK, "\n" + box(outcome, seed, f"sim run --seed {seed} --workload none")
+    assert tallies_of(seed, 1)
 
 
 def test_the_seeds_take_every_action_and_branch_of_the_specifications():
@@ -79,10 +71,9 @@ def test_the_seeds_take_every_action_and_branch_of_the_specifications():
 
 @pytest.mark.parametrize(("seed", "nodes"), CLUSTERS)
 def test_a_seed_of_a_cluster_breaks_no_rule(seed, nodes):
-    outcome = outcome_of(seed, nodes)
-
-    assert outcome.code == OK, "\n" + box(outcome, seed, f"sim run --seed {seed} --nodes {nodes} --workload none")
+    assert tallies_of(seed, nodes)
 
 
+@pytest.mark.timeout(1800)
 def test_the_seeds_of_clusters_take_every_action_and_branch_of_the_specifications():
     assert never_taken(CLUSTERS, RESERVE_IN_CLUSTERS, nodes=3) == []

@@ -15,7 +15,7 @@ from odradek.sim.main import BAD_COMMAND, TXN_MODULES, main
 from odradek.sim.plans.draw import draw_plan, shape
 from odradek.sim.plans.plan import configured, from_json
 from odradek.sim.report.box import box
-from odradek.sim.report.fleet import total
+from odradek.sim.report.fleet import quickly, total
 from odradek.sim.report.trace import walked
 from odradek.sim.run import OK, perform
 from odradek.specs.checker import bfs, trace
@@ -39,7 +39,7 @@ SITUATIONS = (
 
 @cache
 def outcome_of(seed, nodes):
-    return perform(draw_plan(seed, SAFETY_MS, nodes=nodes, workloads=WORKLOADS))
+    return quickly(draw_plan(seed, SAFETY_MS, nodes=nodes, workloads=WORKLOADS))
 
 
 def hurried(seed):
@@ -54,6 +54,7 @@ def missing(tallies):
     return never + [what for what in SITUATIONS if not tallies.get(what)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("seed", "nodes"), SEEDS)
 def test_the_output_of_a_pipeline_is_exactly_its_input(seed, nodes):
     outcome = outcome_of(seed, nodes)
@@ -62,10 +63,11 @@ def test_the_output_of_a_pipeline_is_exactly_its_input(seed, nodes):
     assert outcome.tallies["records copied exactly once"]
 
 
+@pytest.mark.extended
 def test_runs_take_every_action_and_branch_and_meet_every_situation():
     tallies = total([outcome_of(*one).tallies for one in SEEDS])
     for seed in range(12):
-        outcome = perform(hurried(str(seed)))
+        outcome = quickly(hurried(str(seed)))
         assert outcome.code == OK, f"{seed}: {outcome.rule}: {outcome.what}"
         tallies = total([tallies, outcome.tallies])
         if not missing(tallies):
@@ -108,6 +110,7 @@ def test_version_1_commits_a_late_batch_of_an_aborted_transaction():
     assert outcome.what.endswith("is aborted")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("cure", [{"dialect": "v2"}, {"careless": False}], ids=str)
 def test_a_new_epoch_after_the_abort_fences_the_late_batch(cure):
     plan = from_json(OPEN.read_text())
@@ -119,6 +122,7 @@ def test_a_new_epoch_after_the_abort_fences_the_late_batch(cure):
     assert outcome.tallies["delayed Produce delivered"] > 10
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("module", TXN_MODULES)
 def test_a_trace_is_accepted_and_a_line_without_its_change_is_not(module, tmp_path):
     plan = hurried("1")
@@ -146,9 +150,10 @@ def test_a_module_of_transactions_needs_the_workload(tmp_path, capsys):
     assert "give --workload transactions" in capsys.readouterr().err
 
 
+@pytest.mark.extended
 def test_ids_that_are_forgotten_to_make_room_lose_and_double_nothing():
     plan = draw_plan("3", 15_000, nodes=3, workloads=WORKLOADS)
-    outcome = perform(configured(plan, {"transactional.id.expiration.ms": "600000"}, {"txn_bytes_total": 200}))
+    outcome = quickly(configured(plan, {"transactional.id.expiration.ms": "600000"}, {"txn_bytes_total": 200}))
 
     assert outcome.code == OK, box(outcome, "3", "this test")
     assert outcome.notes["idle transactional ids are forgotten early"]
