@@ -1,19 +1,20 @@
 """Fixtures of the compatibility scenarios: a fresh broker process per test, and workers that never outlive it.
 
-A test that takes `client` runs once per client, one that takes `codec` too once per codec that client has;
-`needs_verbs` keeps a test to the clients that offer those calls.  A client that is absent here skips with the reason;
+A test that takes `client` runs once per client; `needs_verbs` keeps a test to the clients that offer those calls.
+With a client that is not a Python library it is an extended test.  A client that is absent here skips with the reason;
 under CI=true it fails.
 """
 
+from collections.abc import Iterable
 from contextlib import closing
 
 import pytest
 
 from odradek.io.testing import Broker
-from tests.compat.harness import ALL_CLIENTS, REFERENCE, Client, Worker, Workers, why_absent
+from tests.compat.harness import ALL_CLIENTS, CLIENTS, REFERENCE, Client, Worker, Workers, why_absent
 from tests.support.peers import unavailable
 
-PYTHON_LIBRARIES = ("confluent_kafka", "kafka", "aiokafka")
+PYTHON_MODULES = ("confluent_kafka", "kafka", "aiokafka")
 
 
 def pytest_generate_tests(metafunc):
@@ -21,17 +22,21 @@ def pytest_generate_tests(metafunc):
     needed = getattr(metafunc.function, "needs_verbs", ())
     able = [client for client in ALL_CLIENTS if not client.cannot_do & set(needed)]
     able = [client for client in able if client.name not in getattr(metafunc.function, "not_with", ())]
-    if "client" in wanted and "codec" in wanted:
-        cases = [case_of(client, codec) for client in able for codec in client.codecs]
-        metafunc.parametrize(("client", "codec"), cases)
-    elif "client" in wanted:
-        metafunc.parametrize("client", [case_of(client) for client in able])
+    if "client" in wanted:
+        metafunc.parametrize(
+            "client", [pytest.param(client, id=client.name, marks=marks_of(client.name)) for client in able]
+        )
 
 
-def case_of(client: Client, *more: str):
-    """The parameters of a test with this client.  It is an extended test unless the client is a Python library."""
-    marks = () if client.needs in PYTHON_LIBRARIES else pytest.mark.extended
-    return pytest.param(client, *more, id="-".join((client.name, *more)), marks=marks)
+def marks_of(*libraries: str) -> list[pytest.MarkDecorator]:
+    """The marks of a test with these clients.  It is an extended test unless all of them are Python libraries."""
+    in_python = all(CLIENTS[library].needs in PYTHON_MODULES for library in libraries)
+    return [] if in_python else [pytest.mark.extended]
+
+
+def each_library(libraries: Iterable[str]) -> pytest.MarkDecorator:
+    """Run a test once for each of these clients, with its name as the argument `library`."""
+    return pytest.mark.parametrize("library", [pytest.param(name, marks=marks_of(name)) for name in libraries])
 
 
 def present(client: Client) -> None:

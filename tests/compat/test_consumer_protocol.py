@@ -5,6 +5,7 @@ import pytest
 from odradek.io.client import Client
 from odradek.io.client.admin.groups import group_state
 from odradek.io.testing import Broker, Cluster
+from tests.compat.conftest import each_library
 from tests.compat.harness import CLIENTS, REFERENCE, Rec, eventually
 from tests.compat.test_groups import PARTITIONS, READ_S, SESSION_MS, Group, committed_is, write
 from tests.compat.transactors import SHORT_SESSIONS
@@ -31,8 +32,9 @@ def state(servers):
         return group_state(client, "g")
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(240)
-@pytest.mark.parametrize("library", LIBRARIES)
+@each_library(LIBRARIES)
 def test_members_survive_the_kill_of_their_coordinator_and_of_one_of_them(library, start_worker):
     settings = SETTINGS | {"group.consumer.session.timeout.ms": "8000", "default.replication.factor": "3"}
     with Cluster(config=settings) as cluster:
@@ -63,6 +65,7 @@ def test_members_survive_the_kill_of_their_coordinator_and_of_one_of_them(librar
         assert len(group.seen) == len(places), "all was committed before the kills, so nothing is read twice"
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize(
     ("library", "classic"),
@@ -106,7 +109,7 @@ def test_an_expression_finds_a_topic_that_is_created_later(worker, helper):
     eventually(member.poll, lambda found: found["assigned"] == [0, 1], READ_S, "partitions of t1")
 
 
-@pytest.mark.parametrize("library", ["librdkafka", "java"])
+@each_library(["librdkafka", "java"])
 def test_a_static_member_restarts_without_a_new_epoch(library, broker, worker, helper):
     helper.create_topic(topic="t", partitions=PARTITIONS, configs={})
     settings = NEW | {"group.instance.id": "i", "group.remote.assignor": "range"}

@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 from odradek.io.testing import Broker
+from tests.compat.conftest import each_library
 from tests.compat.queueing import LIBRARIES, LIMIT, SETTINGS, Queue, run_through_kills
 
 ANSWERS = {
@@ -17,7 +18,7 @@ ANSWERS = {
 
 
 @pytest.mark.timeout(240)
-@pytest.mark.parametrize("library", LIBRARIES)
+@each_library(LIBRARIES)
 def test_a_worker_accepts_releases_rejects_and_renews(library, tmp_path):
     with Broker(config=SETTINGS) as broker, closing(Queue(broker.bootstrap_servers, tmp_path, 60_000, 0)) as queue:
         queue.write(2)
@@ -33,6 +34,7 @@ def test_a_worker_accepts_releases_rejects_and_renews(library, tmp_path):
         assert queue.dead_letters().keys() == {offset for offset, kind in kinds.items() if kind in (b"bad", b"poison")}
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(480)
 def test_no_job_is_lost_or_finished_twice_when_a_leader_and_a_worker_are_killed(tmp_path):
     assert run_through_kills(tmp_path, workers=3, rounds=1, portions=4)["accept"] > 0

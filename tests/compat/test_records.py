@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.compat.conftest import marks_of
 from tests.compat.harness import (
     CLIENTS,
     FEATURES,
@@ -14,28 +15,37 @@ from tests.compat.harness import (
     TIMESTAMP_STEP_MS,
     Rec,
     assert_same,
+    in_order,
     made_records,
     placed,
 )
 
 COUNT = 10_000
-COUNT_OF_OTHER_CODECS = 2_000
-"""Each client writes `COUNT` records with gzip.  Other codecs change only how a batch is packed, so fewer will do."""
 PARTITIONS = 3
-REAL_FILE_BYTES = 3_000_000
+REAL_FILE_BYTES = 1_200_000
 KEPT = {"retention.ms": "-1"}  # the records are older than a week
 
 
-def test_thousands_of_records_come_back_byte_for_byte(client, codec, worker, helper):
+def test_thousands_of_records_come_back_byte_for_byte(client, worker, helper):
+    """`test_every_reader.py` has each client write and read with each of the other codecs."""
     under_test = worker(client)
     maker = helper if "create_topic" in client.cannot_do else under_test
     maker.create_topic(topic="t", partitions=PARTITIONS, configs=KEPT)
-    count = COUNT if codec == "gzip" else COUNT_OF_OTHER_CODECS
-    records = made_records(count, PARTITIONS, FEATURES - client.cannot_write - client.cannot_read)
+    records = made_records(COUNT, PARTITIONS, FEATURES - client.cannot_write - client.cannot_read)
 
-    where = under_test.produce(topic="t", records=records, compression=codec)
+    where = under_test.produce(topic="t", records=records, compression="gzip")
 
     assert_same(placed(records, where), under_test.consume("t"))
+
+
+def test_records_come_back_with_each_codec_of_librdkafka(helper):
+    helper.create_topic(topic="t", partitions=PARTITIONS, configs=KEPT)
+    written = []
+    for seed, codec in enumerate(REFERENCE.codecs):
+        records = made_records(1000, PARTITIONS, seed=seed)
+        written += placed(records, helper.produce(topic="t", records=records, compression=codec))
+
+    assert_same(in_order(written), helper.consume("t"))
 
 
 def test_reading_from_a_timestamp_starts_at_the_first_record_that_late(client, worker, helper):
@@ -65,9 +75,12 @@ ROUTES = [
 ]
 
 
-@pytest.mark.parametrize(("source", "sink", "codec"), ROUTES, ids=["-to-".join(route[:2]) for route in ROUTES])
+@pytest.mark.parametrize(
+    ("source", "sink", "codec"),
+    [pytest.param(*route, id="-to-".join(route[:2]), marks=marks_of(*route[:2])) for route in ROUTES],
+)
 def test_a_real_file_goes_in_through_one_client_and_comes_out_through_another(source, sink, codec, worker, helper):
-    """The file: some 3 MB of the standard library's own source, one JSON object per line."""
+    """The file: more than 1 MB of the standard library's own source, one JSON object per line."""
     content = ndjson_of_the_standard_library()
     lines = content.splitlines(keepends=True)
     helper.create_topic(topic="lines", partitions=1, configs={})

@@ -9,6 +9,7 @@ from odradek.io.client import Client
 from odradek.io.client.admin.groups import committed_offsets
 from odradek.io.client.admin.txns import describe_transaction
 from odradek.io.testing import Broker
+from tests.compat.conftest import each_library
 from tests.compat.harness import ClientFailed, Worker, eventually
 from tests.compat.transactors import (
     COMMITTED,
@@ -23,8 +24,8 @@ from tests.compat.transactors import (
 
 NUMBERS = count()
 FENCED = "(?i)fence|epoch"
-EVERY = pytest.mark.parametrize("library", TRANSACTORS)
-WITH_KIP_447 = pytest.mark.parametrize("library", ["librdkafka", "kafka-python", "java"])
+EVERY = each_library(TRANSACTORS)
+WITH_KIP_447 = each_library(["librdkafka", "kafka-python", "java"])
 
 
 @pytest.fixture(scope="module")
@@ -111,7 +112,7 @@ def test_a_new_instance_aborts_what_the_old_one_began_and_fences_it(scene, worke
     assert scene.everything() == ["new"]
 
 
-@pytest.mark.parametrize("library", WITH_OFFSETS)
+@each_library(WITH_OFFSETS)
 def test_offsets_are_committed_with_their_transaction_or_not_at_all(scene):
     scene.plain("a")
     scene.start()
@@ -127,7 +128,7 @@ def test_offsets_are_committed_with_their_transaction_or_not_at_all(scene):
     assert scene.read() == [END]
 
 
-@pytest.mark.parametrize("library", ["franz-go"])
+@each_library(["franz-go"])
 def test_a_session_of_franz_go_commits_what_it_polled_with_what_it_wrote_or_neither(scene):
     source = f"{scene.name}-source"
     create_topics(scene.servers, [source], 2)
