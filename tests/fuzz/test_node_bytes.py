@@ -1,5 +1,6 @@
 """A short, deterministic part of the fuzzing, in every test run; `.ci/run` lets atheris look for longer."""
 
+from itertools import cycle, islice
 from random import Random
 
 import pytest
@@ -14,6 +15,8 @@ from tests.fuzz.guarded_world import GuardedWorld
 from tests.fuzz.world import World
 
 VERSIONS = [(key, version) for key in KEYS for version in range(APIS[key].lowest, APIS[key].highest + 1)]
+NODES_PER_API = 4
+VISITS_PER_NODE = 15
 calm = settings(
     deadline=None,
     derandomize=True,
@@ -29,25 +32,33 @@ def test_whatever_strangers_send_everyone_else_is_served(strangers):
     world.visit(*[frames_from(data, world.known()) for data in strangers])
 
 
+@pytest.mark.extended
 @settings(calm, max_examples=150)
 @given(st.lists(st.binary(max_size=200), max_size=6))
 def test_bytes_that_are_no_request_harm_nobody(frames):
     World().visit(frames)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("key", KEYS, ids=[APIS[key].name for key in KEYS])
-@settings(calm, max_examples=30)
-@given(data=st.data())
-def test_any_values_in_the_fields_of_a_request_are_answered_or_end_the_connection(key, data):
-    """Well-formed requests of one API in all of its versions, one after the other, some with a byte that is wrong."""
-    world = World()
-    versions = [version for api, version in VERSIONS if api == key]
-    for _ in range(data.draw(st.integers(1, 4))):
-        draw = Draw(data.draw(st.binary(min_size=20, max_size=120)))
-        frame = request_of(key, data.draw(st.sampled_from(versions)), draw, world.known())
-        world.visit([spoiled(frame, draw), frame] if data.draw(st.booleans()) else [frame, frame])
+def test_any_values_in_the_fields_of_a_request_are_answered_or_end_the_connection(key):
+    """Well-formed requests of one API in all of its versions, one after the other, some with a byte that is wrong.
+
+    No array has thousands of elements here: such a request takes seconds under the meter, and `test_meter.py` sends
+    one for each API.
+    """
+    randomness = Random(key)
+    versions = cycle(version for api, version in VERSIONS if api == key)
+    for _ in range(NODES_PER_API):
+        world = World()
+        for version in islice(versions, VISITS_PER_NODE):
+            draw = Draw(randomness.randbytes(randomness.randrange(20, 120)))
+            draw.was_wide = True
+            frame = request_of(key, version, draw, world.known())
+            world.visit([spoiled(frame, draw), frame] if randomness.random() < 0.5 else [frame, frame])
 
 
+@pytest.mark.extended
 @settings(calm, max_examples=40)
 @given(st.lists(st.binary(min_size=50, max_size=400), min_size=5, max_size=25))
 def test_what_many_visits_leave_behind_is_within_the_bounds_and_outlives_a_restart_unharmed(visits):
@@ -58,6 +69,7 @@ def test_what_many_visits_leave_behind_is_within_the_bounds_and_outlives_a_resta
     world.begin_anew(clean=len(visits) % 2 == 0)
 
 
+@pytest.mark.extended
 def test_with_authentication_no_stranger_gets_in_and_no_member_does_harm():
     world, chance = GuardedWorld(), Random(1)
     for _ in range(400):
@@ -67,6 +79,7 @@ def test_with_authentication_no_stranger_gets_in_and_no_member_does_harm():
     world.begin_anew(clean=False)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("state_partitions", ["2", "50"], ids=["with state", "without a share coordinator"])
 def test_a_member_of_a_share_group_leaves_nothing_behind(state_partitions):
     world = World({"share.coordinator.state.topic.num.partitions": state_partitions})

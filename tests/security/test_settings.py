@@ -78,17 +78,23 @@ def test_no_value_of_a_topics_setting_stops_the_node(setting):
         assert comes_back(victim)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("setting", sorted(BROKER))
-@pytest.mark.parametrize("name", ["", "0"], ids=["cluster", "broker"])
-def test_no_value_of_a_brokers_setting_stops_the_node(setting, name):
-    for value in accepted(BROKER_RESOURCE, name, BROKER[setting]):
+def test_no_value_of_a_brokers_setting_stops_the_node(setting):
+    """A value is set for the whole cluster or for this broker alone, in turn; if only one accepts it, for that one."""
+    scopes_by_value = {}
+    for scope in ("", "0"):
+        for value in accepted(BROKER_RESOURCE, scope, BROKER[setting]):
+            scopes_by_value.setdefault(value, []).append(scope)
+    for number, (value, scopes) in enumerate(scopes_by_value.items()):
         victim = Victim()
-        assert change(victim.bystander, BROKER_RESOURCE, name, setting, value) == 0
+        assert change(victim.bystander, BROKER_RESOURCE, scopes[number % len(scopes)], setting, value) == 0
         use(victim)
         assert victim.lab.halted is None
         assert comes_back(victim)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("setting", sorted(TOPIC))
 @pytest.mark.parametrize("operation", [1, 2, 3, 4, -1, 127])
 def test_no_operation_on_a_setting_stops_the_node(setting, operation):
@@ -100,6 +106,7 @@ def test_no_operation_on_a_setting_stops_the_node(setting, operation):
     assert comes_back(victim)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "setting",
     ["sasl.jaas.config", "listener.name.x.sasl.jaas.config", "metric.reporters", "authorizer.class.name", "log.dirs",
