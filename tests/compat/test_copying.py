@@ -5,6 +5,8 @@ import pytest
 from tests.compat.copying import copy_under_kills
 from tests.compat.transactors import TRANSACTORS
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(

@@ -81,6 +81,7 @@ def committed_is(helper, expected):
     eventually(look, lambda found: found == wanted, READ_S, f"committed, not {expected}")
 
 
+@pytest.mark.extended
 def test_three_members_share_survive_a_crash_and_take_the_third_back(client, worker, helper):
     helper.create_topic(topic="t", partitions=PARTITIONS, configs={})
     places = set()

@@ -28,6 +28,7 @@ def versions_of(key):
 # Row 3 ----------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @EVERY_API
 def test_a_frame_cut_at_any_byte_ends_its_connection_and_changes_nothing(victim, key):
     for version in versions_of(key):
@@ -162,6 +163,7 @@ def test_nothing_inside_a_request_is_read_by_recursion(victim, opening):
 # CVE-2026-83525 -------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("key", "version"), VERSIONS, ids=IDS)
 def test_every_array_null_empty_or_with_the_same_element_twice_is_survived(key, version):
     """CVE-2026-83525: an unexpected empty array crashed a controller."""
@@ -183,6 +185,7 @@ def test_every_array_null_empty_or_with_the_same_element_twice_is_survived(key, 
 # Fields at the ends of their ranges ----------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("key", "version"), VERSIONS, ids=IDS)
 @pytest.mark.parametrize("client_id", ["attacker", "x" * 32_767], ids=["", "long"])
 def test_every_field_at_the_ends_of_its_range_is_survived(key, version, client_id):

@@ -27,6 +27,7 @@ def named(canary):
     return canary.id
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("canary", BUGS, ids=named)
 @pytest.mark.interpreted
 def test_a_planted_bug_is_found_in_its_recorded_seed(canary):
@@ -40,6 +41,7 @@ def test_a_planted_bug_is_found_in_its_recorded_seed(canary):
         warnings.warn(f"run `sim canaries --only {canary.id} --record tests/sim/canaries.json`", stacklevel=1)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("canary", BUGS, ids=named)
 def test_the_clean_build_finds_nothing_in_as_many_steps_of_that_seed(canary):
     known = RECORDED[canary.id]
@@ -49,6 +51,7 @@ def test_the_clean_build_finds_nothing_in_as_many_steps_of_that_seed(canary):
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("canary", NULLS, ids=named)
 def test_a_change_that_is_none_is_not_reported(canary):
     outcome = look(canary, f"{canary.id}-test")

@@ -8,6 +8,8 @@ from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.report.box import box
 from odradek.sim.run import OK, WRONG, perform
 
+pytestmark = pytest.mark.extended
+
 SHORT_MS = 16_000
 """Two deaths."""
 

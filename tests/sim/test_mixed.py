@@ -25,6 +25,7 @@ def members_alone(seed, nodes=1):
     return attrs.evolve(plan, clients=(static, *others), tied=True)
 
 
+@pytest.mark.extended
 def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
     outcomes = [perform(members_alone(seed), hashed=False) for seed in range(3, 9)]
 
@@ -36,6 +37,7 @@ def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
     assert any(one.notes.get(events.CONVERTED) for one in outcomes)
 
 
+@pytest.mark.extended
 def test_the_group_of_a_cluster_is_tied_and_converges():
     outcome = perform(members_alone(3, nodes=3), hashed=False)
 

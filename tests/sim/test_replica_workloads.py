@@ -10,6 +10,8 @@ from odradek.sim.run import perform
 from odradek.sim.workloads import insync, racks, throttles
 from odradek.sim.workloads.table import extended
 
+pytestmark = pytest.mark.extended
+
 NEAREST, THROTTLE, LEADER = (f"odradek.core.replica.{name}" for name in ("nearest", "throttle", "leader"))
 WRONG = {
     "no follower is named": ("racks", racks.NEAREST, Edit(NEAREST, "or own.rack == rack", "or own.rack != rack")),

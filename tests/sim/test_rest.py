@@ -23,6 +23,7 @@ def calm():
     return attrs.evolve(plan, clients=(), faults=(), dead=(), tied=False, net=net)
 
 
+@pytest.mark.extended
 def test_a_cluster_comes_to_rest():
     outcome = perform(calm(), hashed=False)
 
@@ -40,6 +41,7 @@ def test_a_queue_that_grows_for_three_periods_and_then_shrinks_is_no_leak(monkey
     assert (outcome.what, lengths) == ("", [])
 
 
+@pytest.mark.extended
 @pytest.mark.interpreted
 @pytest.mark.parametrize("rule", RESTLESS)
 def test_a_restless_node_is_found(rule):
@@ -49,6 +51,7 @@ def test_a_restless_node_is_found(rule):
     assert outcome.rule == rule, outcome.what
 
 
+@pytest.mark.extended
 @pytest.mark.interpreted
 def test_a_fast_loop_is_found_without_the_workload():
     plan = attrs.evolve(calm(), workloads=(), net={"delay_us_min": 20, "delay_us_max": 100, "cuts": False})

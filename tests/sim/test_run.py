@@ -35,10 +35,12 @@ def test_a_run_is_a_function_of_its_plan():
     assert one.steps == other.steps > 300
 
 
+@pytest.mark.extended
 def test_another_seed_takes_other_steps():
     assert perform(SHORT).digest != perform(attrs.evolve(SHORT, seed="8")).digest
 
 
+@pytest.mark.extended
 def test_a_listener_changes_nothing():
     told = []
 
@@ -46,6 +48,7 @@ def test_a_listener_changes_nothing():
     assert len(told) == perform(SHORT).steps
 
 
+@pytest.mark.extended
 def test_a_run_without_a_digest_is_the_same_run():
     one, other = perform(SHORT), perform(SHORT, hashed=False)
 

@@ -23,6 +23,7 @@ def members_alone(seed, nodes=1, workloads=("streams",), tied=True):
     return attrs.evolve(plan, clients=(*others, static), tied=tied)
 
 
+@pytest.mark.extended
 def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
     outcomes = [perform(members_alone(seed), hashed=False) for seed in range(1, 6)]
 
@@ -34,6 +35,7 @@ def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
     assert [what for what in mishaps if not tallies[what]] == []
 
 
+@pytest.mark.extended
 def test_a_streams_group_and_a_mixed_group_of_one_cluster_are_tied_and_converge():
     outcome = perform(members_alone(3, nodes=3, workloads=("mixed", "streams")), hashed=False)
 

@@ -1,5 +1,7 @@
 """Seeds with tiered topics: none breaks a rule, and together they take every action of the module."""
 
+import pytest
+
 from odradek.sim.plans.draw import draw_plan, shape
 from odradek.sim.report.box import box
 from odradek.sim.report.fleet import total
@@ -10,6 +12,7 @@ RUNS = (("32", 1, ("tiering", "transactions")), ("1", 3, ("tiering",)), ("10", 3
 ACTIONS = ("Become", "Trim", "Reset", "Elect", "Lead", "Commit", "Put", "Propose", "Decide", "Advance", "Collect")
 
 
+@pytest.mark.extended
 def test_the_seeds_break_no_rule_and_take_every_action():
     tallies = []
     for seed, nodes, workloads in RUNS:

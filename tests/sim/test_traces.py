@@ -20,6 +20,7 @@ def test_there_are_traces():
     assert TRACES
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
 def test_a_bug_that_once_was_does_not_come_back(path):
     outcome = perform(from_json(path.read_text()))
@@ -32,6 +33,7 @@ def test_a_trace_has_its_story(path):
     assert f"| `{path.name}` |" in STORY
 
 
+@pytest.mark.extended
 @pytest.mark.interpreted
 @pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
 def test_a_trace_fails_without_its_fix(path):

@@ -6,12 +6,15 @@ and each pair that satisfies it must be among the successors.
 
 import itertools
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from odradek.specs.checker.config import Config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse
+
+pytestmark = pytest.mark.extended
 
 SMALL = range(3)
 DEFINITIONS = r"""

@@ -179,6 +179,7 @@ PLANTED = sorted(
 )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("config", sorted(COUNTS))
 def test_a_configuration_of_the_cluster_holds_in_every_state(config):
     result = bfs.check(spec_of(config), None)
@@ -188,6 +189,7 @@ def test_a_configuration_of_the_cluster_holds_in_every_state(config):
     assert (result.generated, result.distinct, result.depth) == COUNTS[config]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("config", PLANTED)
 def test_a_planted_bug_is_found(config):
     spec = spec_of(config)
@@ -203,6 +205,7 @@ def test_every_configuration_of_the_cluster_is_checked_or_named_as_long():
     assert found == set(COUNTS) | set(PLANTED) | LONG
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("module", "action", "text", "config", "breaks"), GUARDS, ids=lambda value: value)
 def test_without_this_guard_of_the_cluster_something_breaks(module, action, text, config, breaks):
     parsed = parse_file(HOME / f"{module}.tla")

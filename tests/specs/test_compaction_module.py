@@ -13,6 +13,8 @@ from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
 
+pytestmark = pytest.mark.extended
+
 HOME = Path(specs.__path__[0])
 DISTINCT = {
     "Compaction": 8_952,

@@ -10,6 +10,8 @@ from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
 
+pytestmark = pytest.mark.extended
+
 HOME = Path(specs.__path__[0])
 COUNTS = {"GroupConsumer": (3018, 16), "GroupConsumer_two": (11428, 15)}
 """Distinct states and depth of the configurations that expect no violation."""

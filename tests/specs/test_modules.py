@@ -50,6 +50,7 @@ def visited(request):
     return request.param, Mutation(module, [HOME / f"{request.param}.cfg"], most)
 
 
+@pytest.mark.extended
 def test_a_configuration_holds_in_every_state(visited):
     config, mutation = visited
     (checker,) = mutation.known.values()
@@ -63,6 +64,7 @@ def test_a_configuration_holds_in_every_state(visited):
         assert (result.generated, result.distinct, result.depth) == COUNTS[config]
 
 
+@pytest.mark.extended
 def test_without_its_guards_something_breaks(visited):
     config, mutation = visited
     listed = {(one["action"], one["guard"]): one["breaks"] for one in GUARDS if one["config"] == config}

@@ -1,7 +1,7 @@
 """A pytest plugin that decides which tests a command runs.
 
     pytest               the standard tests, which need only Python
-    pytest --extended    all the others: those with the marker `extended`, and those in `EXTENDED_FOLDERS`
+    pytest --extended    all the others: those with the marker `extended`, and those in `EXTENDED_PATHS`
     pytest --quick       the standard tests of the files that `is_quick` accepts
 
 A command that names its tests, with paths, `-k`, `-m` or `--lf`, runs them whichever set they belong to.
@@ -16,8 +16,14 @@ import pytest
 TESTS = Path(__file__).parents[1]
 MARKER = "extended"
 
-EXTENDED_FOLDERS = ("jvm", "frameworks", "soak", "bench")
-"""Every test in these folders is an extended one, without a marker."""
+EXTENDED_PATHS = (
+    *("jvm", "frameworks", "soak", "bench", "compat/test_tiering.py"),
+    *("io/web/console/test_browser.py", "io/web/console/test_commands.py"),
+    *("sim/testing/test_bugs.py", "sim/testing/test_defects.py", "sim/testing/test_escapes.py"),
+    *("sim/testing/test_libraries.py", "sim/testing/test_real_time.py"),
+    *("core/wire/test_hostile.py", "core/wire/test_interpret.py", "core/wire/test_kio_parity.py"),
+)
+"""Every test in these folders and files is an extended one, without a marker.  Other runs do not even import them."""
 
 NOT_QUICK = (
     *("test_*known_bugs.py", "test_*walks.py", "test_*_stateful.py", "test_*_world.py", "test_swap.py", "test_raft.py"),
@@ -52,12 +58,12 @@ def names_paths(config: pytest.Config) -> bool:
 
 
 @cache
-def in_extended_folder(path: Path) -> bool:
-    return any(path.is_relative_to(TESTS / folder) for folder in EXTENDED_FOLDERS)
+def has_extended_path(path: Path) -> bool:
+    return any(path.is_relative_to(TESTS / extended) for extended in EXTENDED_PATHS)
 
 
 def is_extended(item: pytest.Item) -> bool:
-    return item.get_closest_marker(MARKER) is not None or in_extended_folder(item.path)
+    return item.get_closest_marker(MARKER) is not None or has_extended_path(item.path)
 
 
 def is_quick(file: Path) -> bool:
@@ -78,7 +84,7 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """A file that has no test for this run is not even imported."""
     suite = suite_of(config)
-    if suite in (Suite.QUICK, Suite.STANDARD) and in_extended_folder(collection_path):
+    if suite in (Suite.QUICK, Suite.STANDARD) and has_extended_path(collection_path):
         return True
     if suite is Suite.QUICK and collection_path.suffix == ".py" and not is_quick(collection_path):
         return True

@@ -56,6 +56,7 @@ def walk(seed: int, steps: int) -> LogMachine:
     return machine
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(25))
 def test_a_long_walk_with_few_crashes_keeps_what_was_acknowledged(seed: int) -> None:
     machine = walk(seed, 150)

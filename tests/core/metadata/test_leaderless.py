@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
@@ -69,6 +71,7 @@ def test_a_node_that_stops_alone_does_not_note_a_new_leader() -> None:
     assert [text for text, _ in told(lab, NO_LEADER, HAS_LEADER)] == [NO_LEADER]
 
 
+@pytest.mark.extended
 def test_a_node_of_another_cluster_notes_that_once_for_each_controller() -> None:
     town = Town(3)
     town.kill(3)

@@ -15,6 +15,8 @@ from odradek.core.raft.voters import ReplicaKey
 from tests.core.raft.raft_world import World, drawn
 from tests.support.walks import Bug, Wrong, always, named
 
+pytestmark = pytest.mark.extended
+
 Patch = pytest.MonkeyPatch
 
 

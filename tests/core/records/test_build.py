@@ -27,6 +27,7 @@ def body_of(batch: bytearray) -> bytes:
     return bytes(batch[HEADER_BYTES:])
 
 
+@pytest.mark.extended
 @given(batches_of_records(), st.sampled_from(CODECS))
 @settings(max_examples=150, deadline=None)
 def test_records_come_out_as_they_went_in(wanted: list[Record], codec: int) -> None:
@@ -51,6 +52,7 @@ def test_a_walk_finds_what_reading_finds(wanted: list[Record]) -> None:
     chain(body_of(batch), len(wanted))
 
 
+@pytest.mark.extended
 @given(batches_of_records(), st.data())
 @settings(max_examples=150, deadline=None)
 def test_what_a_walk_lets_pass_can_be_read(wanted: list[Record], data: st.DataObject) -> None:

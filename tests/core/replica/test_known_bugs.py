@@ -18,6 +18,8 @@ from tests.core.replica.replica_truth import Controller
 from tests.core.replica.replica_world import World, drawn
 from tests.support.walks import Bug, Wrong, always, named
 
+pytestmark = pytest.mark.extended
+
 Patch = pytest.MonkeyPatch
 
 

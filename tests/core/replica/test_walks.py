@@ -4,6 +4,8 @@ import pytest
 
 from tests.core.replica.replica_world import World, drawn
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("seed", range(16))
 def test_all_invariants_hold_and_all_replicas_are_in_sync_again(seed: int) -> None:

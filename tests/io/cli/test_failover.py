@@ -31,6 +31,7 @@ def client(at_cluster, odradek):
     odradek.ok("topic", "delete", "on")
 
 
+@pytest.mark.extended
 def test_records_and_offsets_go_to_who_leads_and_coordinates_now(client, at_cluster, odradek):
     told = []
     producer = Producer(client, told=told.append)
@@ -58,6 +59,7 @@ def test_a_broker_that_says_nothing_is_left_for_another(client, at_cluster, monk
         silent.resume()
 
 
+@pytest.mark.extended
 def test_a_partition_moves_away_from_a_node_that_is_gone_with_a_throttle(client, at_cluster, odradek):
     odradek.ok("partition", "reassign", "on:0=1,2", "--wait")
     at_cluster.nodes[1].kill()

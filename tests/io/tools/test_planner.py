@@ -31,6 +31,7 @@ def applied(loads, made):
     return [one._replace(replicas=new.get(one, one.replicas)) for one in loads]
 
 
+@pytest.mark.extended
 def test_a_plan_is_valid_harms_no_goal_and_leaves_nothing_for_a_second():
     for seed in range(300):
         sites, loads, wishes = drawn(Random(seed))

@@ -52,6 +52,7 @@ def test_a_node_that_does_not_wait_is_found(rule):
     assert outcome.rule == rule, outcome.what
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_the_same_plans_pass_with_a_node_that_waits(nodes):
     outcome = perform(hurried(nodes), hashed=False)

@@ -129,6 +129,7 @@ def test_a_replica_may_wait_for_as_long_as_its_bucket_refuses(refused_ms):
     assert outcome.rule == "", outcome.what
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("plan", [alone, cluster, damaged, damaged_and_tiered])
 def test_the_same_plans_pass_with_a_correct_node(plan):
     outcome = perform(plan(), hashed=False)

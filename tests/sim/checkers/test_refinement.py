@@ -45,6 +45,7 @@ def batch(base, epoch=0):
     return {"base": base, "next": base + 1, "epoch": epoch, "v": 7, "seg": 0, "ok": True}
 
 
+@pytest.mark.extended
 def test_a_run_is_allowed_and_its_actions_are_counted():
     tallies = run_of("1")
 
@@ -109,6 +110,7 @@ def test_a_generation_that_is_not_counted_is_found(monkeypatch):
     assert "gen is 0, the specification says 1" in found.what
 
 
+@pytest.mark.extended
 def test_an_answer_of_a_coordinator_that_does_not_wait_for_the_commit_is_found(monkeypatch):
     answer = ShardHost._answer
     monkeypatch.setattr(ShardHost, "_answer", lambda self, held, *more: answer(self, held._replace(upto=0), *more))

@@ -5,6 +5,7 @@ import pytest
 from odradek.sim.report.twice import divergence, twice
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_a_seed_takes_the_same_steps_whatever_the_process(capsys, nodes):
     assert twice("7", 12_000, nodes) == 0

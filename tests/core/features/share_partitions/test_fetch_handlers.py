@@ -451,6 +451,7 @@ def test_a_wide_session_is_let_go_although_the_connection_closes_during_its_last
     assert (lab.node.broker.shares.partitions, lab.node.broker.shares.sessions.entries) == ({}, 0)
 
 
+@pytest.mark.extended
 def test_one_record_for_more_groups_than_a_step_has_facts_does_not_halt_the_node():
     lab, client, a = queue(limits=Limits(facts_per_step=100))
     members = [Sharer(lab, a.topic_id, group=f"g{number}").join() for number in range(120)]

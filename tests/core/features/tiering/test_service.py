@@ -2,6 +2,8 @@
 
 import sys
 
+import pytest
+
 from odradek.core.errors import ErrorCode
 from tests.support.lab import Lab
 from tests.support.talk import (
@@ -70,6 +72,7 @@ def test_a_node_without_a_store_loads_nothing_of_tiering(monkeypatch):
     assert not [name for name in sys.modules if name.startswith("odradek.core.features.tiering")]
 
 
+@pytest.mark.extended
 def test_start_and_memory_do_not_grow_with_the_number_of_segments():
     costs = []
     for count in (100, 1500):

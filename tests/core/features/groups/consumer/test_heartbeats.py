@@ -121,6 +121,7 @@ def test_a_static_member_may_repeat_its_join():
     assert scene.joined("a", instance_id="i").numbers == [0, 1, 2, 3]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_any_heartbeat_is_answered_and_leaves_the_group_as_its_rows_say(seed):
     rng, scene = Random(seed), Scene(group_consumer_assignment_interval_ms=500 * (seed % 2))

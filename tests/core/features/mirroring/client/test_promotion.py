@@ -151,6 +151,7 @@ def test_a_lost_response_is_survived_and_a_record_that_came_too_late_is_named(tw
     assert (promotion.failure, promotion.grown) == ("", [("t", 0)])
 
 
+@pytest.mark.extended
 def test_four_thousand_partitions_are_copied_and_promoted():
     two = TwoTowns()
     create(two.old, "t", 4000, retention_ms="-1")
