@@ -6,16 +6,17 @@ import sys
 from pathlib import Path
 from typing import Any
 
-COMMAND = (sys.executable, "-P", "-m", "odradek.io.main", "mirror")
+PROGRAM = (sys.executable, "-P", "-m", "odradek.io.main")
+COMMAND = (*PROGRAM, "mirror")
 TIMEOUT_S = 240
 
 
 class MirrorProcess:
     """`with MirrorProcess(folder, "--from", …) as mirror:` runs `odradek mirror run`, with its log in the folder."""
 
-    def __init__(self, folder: Path, *options: object) -> None:
+    def __init__(self, folder: Path, *options: object, program: tuple[str, ...] = PROGRAM) -> None:
         self._file = folder / "mirror.log"
-        self._command = [*COMMAND, "run", *map(str, options)]
+        self._command = [*program, "mirror", "run", *map(str, options)]
 
     def __enter__(self) -> "MirrorProcess":
         with self._file.open("ab") as log:
