@@ -125,7 +125,7 @@ class ExpectedProduce:
             call = Call(session, PRODUCE, served.version, correlation_id, self.client_id, self.body, held, mono)
             session.begin(call, out)
             if broker.access.quotas and served.quota is not None and not broker.throttler.covers(call, size, mono):
-                broker.throttler.charge(call, served.quota, size, out)
+                broker.throttler.charge(call, served.quota, size, broker.authorizer, out)
             served.left -= 1
             if not served.left:
                 session.time(served, call, "Produce")
