@@ -18,6 +18,8 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal import constants_ast
+from hypothesis.internal.conjecture import providers
 
 import odradek.core.types
 from odradek.io.broker import compiled
@@ -26,6 +28,11 @@ from tests.powercut.mounted import why_not_here
 settings.register_profile("ci", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.register_profile("here", deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
 settings.load_profile("ci" if os.environ.get("CI") else "here")
+
+# Hypothesis also draws the constants that it finds in the source of imported modules.  Which modules a worker has
+# imported depends on the files that it happened to run before, so CI would not draw the same examples in every run.
+if os.environ.get("CI"):
+    providers._get_local_constants = constants_ast.Constants
 
 
 # A process in the background of a shell ignores ^C, and one under nohup SIGHUP.  The processes that tests start would

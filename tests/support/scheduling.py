@@ -12,7 +12,9 @@ a file, or has `-x`, `-s`, `--pdb` or `-n 0`.  With `-n N` there are N foregroun
 """
 
 import os
+from collections.abc import Generator
 from pathlib import Path
+from random import Random
 
 import pytest
 from xdist.scheduler import LoadFileScheduling
@@ -25,11 +27,16 @@ BACKGROUND_WORKERS = 2
 BACKGROUND_NICENESS = 10
 BACKGROUND_TIMEOUT_S = 1800
 
-COMPUTING = ("tests/core/", "tests/specs/", "tests/sim/")
+COMPUTING = ("tests/core/", "tests/specs/", "tests/sim/", "tests/fuzz/")
 """The tests in these folders do not depend on real time, except those in `NOT_COMPUTING`."""
 NOT_COMPUTING = ("tests/sim/testing/",)
 
-LONG_FILES = ("tests/docs/test_examples.py", "tests/sim/test_seeds.py")
+LONG_FILES = (
+    *("tests/docs/test_examples.py", "tests/jvm/", "tests/sim/testing/", "tests/soak/", "tests/released/"),
+    *("tests/compat/", "tests/bench/", "tests/frameworks/", "tests/io/tools/health/", "tests/io/web/", "tests/io/"),
+    *("tests/sim/test_seeds.py", "tests/specs/test_cluster_modules.py", "tests/specs/test_modules.py"),
+    *("tests/sim/test_canaries.py", "tests/sim/test_traces.py", "tests/sim/", "tests/fuzz/", "tests/specs/"),
+)
 """Files whose paths begin like this start first and in this order, so that the run does not end with one of them."""
 
 _background_to_start = pytest.StashKey[int]()
@@ -96,6 +103,25 @@ def pytest_configure_node(node: WorkerController) -> None:
     if node.config.stash.get(_background_to_start, 0):
         node.config.stash[_background_to_start] -= 1
         node.workerinput["background"] = True
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    """Each worker imports the files of a folder in an order of its own.  In a fresh checkout, one of them then compiles
+    a file and the others find its bytecode; in the same order, all would compile it at the same time."""
+    report = yield
+    if hasattr(collector.config, "workerinput") and isinstance(collector, pytest.Directory):
+        Random(collector.config.workerinput["workerid"]).shuffle(report.result)
+    return report
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """All workers must end with the same list of tests.  The order within a file stays."""
+    if hasattr(config, "workerinput"):
+        items.sort(key=lambda item: item.nodeid.partition("::")[0])
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:

@@ -2,7 +2,7 @@
 
     pytest               the standard tests, which need only Python
     pytest --extended    all the others: those with the marker `extended`, and those in `EXTENDED_PATHS`
-    pytest --quick       the standard tests of the files that `is_quick` accepts
+    pytest --quick       the standard tests in `QUICK_FILES`
 
 A command that names its tests, with paths, `-k`, `-m` or `--lf`, runs them whichever set they belong to.
 """
@@ -25,11 +25,42 @@ EXTENDED_PATHS = (
 )
 """Every test in these folders and files is an extended one, without a marker.  Other runs do not even import them."""
 
-NOT_QUICK = (
-    *("test_*known_bugs.py", "test_*walks.py", "test_*_stateful.py", "test_*_world.py", "test_swap.py", "test_raft.py"),
-    *("test_*_parity.py", "test_*_interop.py", "test_hostile.py", "test_interpret.py", "test_*at_size.py"),
-)
-"""Searches through many states or messages, and tests with large inputs."""
+QUICK_FILES = {
+    "core": "node errors limits",
+    "core/base": "machine timers",
+    "core/cluster": "registration isr_changes",
+    "core/config": "node",
+    "core/connections": "accept fetch_sessions session",
+    "core/coordinator": "replay routing",
+    "core/features/groups": "commits ledger",
+    "core/features/groups/classic": "*",
+    "core/features/groups/consumer": "heartbeats reconciling",
+    "core/features/mirroring/broker": "handlers",
+    "core/features/share_partitions": "in_flight sessions",
+    "core/features/tiering": "upload janitor",
+    "core/features/transactions": "handlers shard",
+    "core/kernel": "*",
+    "core/log": "log segment index epochs producers reader recovery retention store",
+    "core/maintenance/compaction": "*",
+    "core/metadata": "snapshots",
+    "core/quorum": "controller brokers leaders topics",
+    "core/raft": "ballot roles voting leading",
+    "core/records": "batch validate",
+    "core/replica": "fetcher follower leader",
+    "core/requests": "produce fetch topics versions",
+    "core/security": "authorizer",
+    "core/wire": "frames schema",
+    "io/broker": "disk driver net",
+    "io/cli": "produce_consume topic",
+    "io/client": "client fetcher producer",
+    "io/tools/health": "judgement",
+    "io/web": "web_server",
+    "sim": "run",
+    "sim/checkers": "files model replication",
+    "sim/history": "outcomes",
+    "sim/world": "disk net world",
+}
+"""For each folder, the files of `--quick`: "log" stands for `test_log.py`, and "*" for all files of the folder."""
 
 
 class Suite(enum.Enum):
@@ -66,8 +97,12 @@ def is_extended(item: pytest.Item) -> bool:
     return item.get_closest_marker(MARKER) is not None or has_extended_path(item.path)
 
 
-def is_quick(file: Path) -> bool:
-    return file.is_relative_to(TESTS / "core") and not any(map(file.match, NOT_QUICK))
+def leads_to_quick_tests(path: Path) -> bool:
+    """Whether this is one of the `QUICK_FILES`, or a folder that has one of them below it."""
+    if path.is_dir():
+        return any((TESTS / folder).is_relative_to(path) for folder in QUICK_FILES)
+    names = QUICK_FILES.get(path.parent.relative_to(TESTS).as_posix(), "").split()
+    return any(path.match(f"test_{name}.py") for name in names)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -86,7 +121,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     suite = suite_of(config)
     if suite in (Suite.QUICK, Suite.STANDARD) and has_extended_path(collection_path):
         return True
-    if suite is Suite.QUICK and collection_path.suffix == ".py" and not is_quick(collection_path):
+    if suite is Suite.QUICK and collection_path.is_relative_to(TESTS) and not leads_to_quick_tests(collection_path):
         return True
     return None
 
