@@ -20,24 +20,24 @@ FENCED: Final = ("CommitFencedByMemberEpoch",)
 
 def _revoking_is_free() -> list[Patch]:
     """Treat a partition as free while its member is still revoking it (KAFKA-16147)."""
-    original = ConsumerGroup._hold
+    original = ConsumerGroup._apply_assignment
 
     def hold(self: ConsumerGroup, member: ConsumerMember, value: Any) -> None:
         original(self, member, value)
         for partition in member.revoking:
             del self.owners[partition]
 
-    return [Patch(ConsumerGroup, "_hold", hold)]
+    return [Patch(ConsumerGroup, "_apply_assignment", hold)]
 
 
 def _no_way_back() -> list[Patch]:
     """Fence a known member that joins again with epoch 0 (KAFKA-19233)."""
     original = epochs.check_join
 
-    def check_join(t: Any, group: Any, member_id: str, instance_id: str | None) -> None:
+    def check_join(draft: Any, group: Any, member_id: str, instance_id: str | None) -> None:
         if member_id in group.members:
             raise Refused(ErrorCode.FENCED_MEMBER_EPOCH)
-        original(t, group, member_id, instance_id)
+        original(draft, group, member_id, instance_id)
 
     return [Patch(epochs, "check_join", check_join)]
 

@@ -8,7 +8,9 @@ from collections.abc import Callable, Iterable
 from hashlib import blake2b
 from typing import Any, Final, NamedTuple
 
+from odradek.core.config.groups import STANDBY_TAGS
 from odradek.core.configs import BrokerConfig, parse_broker
+from odradek.core.features.groups.settings import GroupSetting
 from odradek.core.quorum.image import GROUP_RESOURCE, Image
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.authorizer import Authorizer
@@ -105,23 +107,24 @@ class ClusterView:
         total = sum([shape.digest for shape in map(self.topic, names) if shape is not None]) % _HASH_RANGE
         return total - _HASH_RANGE if 2 * total >= _HASH_RANGE else total
 
-    def setting(self, group_id: str, name: str) -> int:
-        """A numeric setting of a group, such as `consumer.session.timeout.ms`: its own value, within the broker's
-        bounds if it has any; otherwise the broker's `group.NAME`."""
-        config, field = self.config(), name.replace(".", "_")
-        text = self.image.settings(GROUP_RESOURCE, group_id).get(name)
+    def setting(self, group_id: str, setting: GroupSetting) -> int:
+        """A numeric setting of a group: its own value, within the broker's bounds; otherwise the broker's default."""
+        config = self.config()
+        text = self.image.settings(GROUP_RESOURCE, group_id).get(setting.name)
         if text is None:
-            return int(getattr(config, f"group_{field}"))
-        kind, _, rest = field.partition("_")
+            return setting.default(config)
         value = int(text)
-        value = min(value, getattr(config, f"group_{kind}_max_{rest}", value))
-        return max(value, getattr(config, f"group_{kind}_min_{rest}", value))
+        if setting.maximum is not None:
+            value = min(value, setting.maximum(config))
+        if setting.minimum is not None:
+            value = max(value, setting.minimum(config))
+        return value
 
-    def list_setting(self, group_id: str, name: str) -> tuple[str, ...]:
-        """A setting of a group that is a list: its own value, otherwise the broker's `group.NAME`."""
-        text = self.image.settings(GROUP_RESOURCE, group_id).get(name)
+    def standby_tags(self, group_id: str) -> tuple[str, ...]:
+        """The client tags that the members of a streams group should have: its own list, otherwise the broker's."""
+        text = self.image.settings(GROUP_RESOURCE, group_id).get(STANDBY_TAGS)
         if text is None:
-            return tuple(getattr(self.config(), f"group_{name.replace('.', '_')}"))
+            return self.config().group_streams_rack_aware_assignment_tags
         return tuple(filter(None, map(str.strip, text.split(","))))
 
     @property

@@ -23,7 +23,7 @@ class Draft:
     only in `write`.
     """
 
-    __slots__ = ("changes", "first", "group", "t")
+    __slots__ = ("changes", "events", "first", "group", "t")
 
     def __init__(self, t: Turn, group: RowGroup) -> None:
         self.t = t
@@ -32,6 +32,18 @@ class Draft:
         """Other records that are written before the rows, in the same batch."""
         self.changes: dict[RowKey, LedgerChange] = {}
         """The latest change of each row that differs from the ledger."""
+        self.events: list[tuple[str, dict[str, Any]]] = []
+        """The events of these changes, each with its fields.  A draft that is discarded reports none of them."""
+
+    def report(self, event: str, **fields: Any) -> None:
+        """Add an event (see `events`), which reaches the group's history and the log when the draft is written."""
+        self.events.append((event, fields))
+
+    def publish_events(self) -> None:
+        """Pass the events on, because the changes are accepted."""
+        for event, fields in self.events:
+            self.t.tell(self.group, event, **fields)
+        self.events = []
 
     def put(self, kind: int, name: str, value: Any) -> None:
         """Set a row; None deletes it.  The value is never changed afterwards.  Only the last value of a row is
@@ -65,8 +77,18 @@ class Draft:
         if not all(self.t.fits([change]) for change in changes):
             self.t.tell(self.group, "assignment too large to store")
             raise Refused(ErrorCode.UNKNOWN_SERVER_ERROR, "A record of the group is larger than message.max.bytes.")
+        self.publish_events()
         self.t.write_split(changes, replies)
         self.first, self.changes = [], {}
+
+    def respond(self, ticket: Ticket, body: Any, *, after_commit: bool) -> None:
+        """Write the changes with this response.  If there are none, the response is sent at once, unless it shows state
+        of earlier records and must wait for them: `after_commit`.  Raises `Refused` as `write` does."""
+        if self.changes:
+            self.write([(ticket, body)])
+        else:
+            self.publish_events()
+            self.t.out.reply(ticket, body, after_commit=after_commit)
 
     def discard(self) -> None:
         """Undo the changes: restore the group's rows from the ledger."""
@@ -74,6 +96,7 @@ class Draft:
         for key in reversed(self.changes):
             take_row(self.group, key, stored_rows.get(key))
         self.first, self.changes = [], {}
+        self.events = []
 
 
 def take_row(group: RowGroup, key: RowKey, data: bytes | None) -> bool:

@@ -1,30 +1,27 @@
-"""This module holds the rules that consumer groups (KIP-848), share groups (KIP-932) and streams groups (KIP-1071) have
-in common, because all of them use member epochs.
+"""This module holds the checks and the timers that consumer groups (KIP-848), share groups (KIP-932) and streams groups
+(KIP-1071) have in common, because all of them use member epochs.
 
-The rules cover how a member is found, admitted and fenced, its timers, and which members may commit offsets.  The
-settings of a group are named after its type: `consumer.session.timeout.ms`, `streams.session.timeout.ms`.
+It decides how a member is found, admitted and fenced, and which members may commit offsets.  `epoch_group.py` has the
+state of such a group, and `membership.py` the changes of its members.
 
 Invariant: every member has a session timer.  A commit is accepted only from a member, and with an old epoch only for
 partitions that the member has held since that epoch.
 """
 
-from collections.abc import Callable, Mapping, Sized
+from collections.abc import Callable, Mapping
 from copy import copy
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, TypeVar
 
-from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import events
-from odradek.core.features.groups.classic.joining import Join
 from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.epoch_group import AnyEpochGroup, EpochGroup, EpochMember, Member
 from odradek.core.features.groups.kinds import AnyGroup
+from odradek.core.features.groups.settings import EpochSettings
 from odradek.core.features.groups.shard_context import SESSION, Timer, Turn
-from odradek.core.features.groups.state_records import RowKey, row_of
+from odradek.core.features.groups.state_records import row_of
 from odradek.core.types import WallMs
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
-
-FIRST_EPOCH: Final = 1
-"""The epoch of a group without records, as in Kafka 4.3.  It is not 0, because a member epoch of 0 means "joining"."""
 
 LEAVING, PAUSED = -1, -2
 """Member epochs in heartbeats: it leaves; a static member stops, and will return."""
@@ -47,72 +44,7 @@ A TxnOffsetCommit that knows STALE_MEMBER_EPOCH counts as this version."""
 NO_ROOM: Final = "assignment would make groups too large"
 
 
-class EpochMember(Protocol):
-    """A member of a consumer, share or streams group."""
-
-    id: str
-    epoch: int
-    previous_epoch: int
-
-    @property
-    def metadata(self) -> Any:
-        """The value of the member's metadata record, which has `instance_id` and `rebalance_timeout_ms`."""
-
-    @property
-    def revoking(self) -> Sized:
-        """The part of its assignment that the member must give up."""
-
-    @property
-    def is_classic(self) -> bool:
-        """Whether the member uses the classic protocol."""
-
-    @property
-    def session_timeout_ms(self) -> int | None:
-        """The member's own session timeout; None if the group's setting applies."""
-
-
-Member = TypeVar("Member", bound=EpochMember, covariant=True)  # noqa: PLC0105
 Row = TypeVar("Row")
-
-
-class EpochGroup(AnyGroup, Protocol[Member]):
-    """A group whose members have epochs."""
-
-    epoch: int
-    static: dict[str, str]
-    """The member id of each static member, by instance id."""
-    target_at: WallMs
-    """When the target assignment was computed."""
-
-    @property
-    def members(self) -> Mapping[str, Member]:
-        """Its members, by id."""
-
-
-AnyEpochGroup = EpochGroup[EpochMember]
-
-
-class LeavingSteps(Protocol):
-    """The operations that `leave` needs from a type of group with static members.  A module implements them."""
-
-    def pause(self, draft: Draft, group: Any, member: Any) -> None:
-        """Give a member the epoch PAUSED; it has nothing left to revoke."""
-
-    def remove(self, draft: Draft, group: Any, member: Any, text: str) -> None:
-        """Remove a member, because of the event `text`."""
-
-    def discard(self, draft: Draft, group: Any) -> None:
-        """Undo a draft that cannot be written."""
-
-
-def count_row(members: dict[str, Any], key: RowKey, exists: bool) -> None:
-    """Track in a member's `rows` which kinds of record it has.  A member exists until its last record is deleted."""
-    rows = members[key.name].rows
-    rows[key.kind] = None
-    if not exists:
-        del rows[key.kind]
-        if not rows:
-            del members[key.name]
 
 
 # Heartbeats ------------------------------------------------------------------------------------------------------
@@ -153,15 +85,15 @@ def find(group: EpochGroup[Member], member_id: str, instance_id: str | None) -> 
     return member
 
 
-def size_max(t: Turn, kind: str) -> int:
-    """The maximum number of members in a group of this type."""
-    return min(int(getattr(t.cluster.config(), f"group_{kind}_max_size")), t.limits.group_members_max)
+def size_max(t: Turn, settings: EpochSettings) -> int:
+    """The maximum number of members in a group of the type that has these settings."""
+    return min(settings.max_size(t.cluster.config()), t.limits.group_members_max)
 
 
 def check_size(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
     """Reject a new member if the group is full.  A full group still accepts the member ids and instance ids that it
     knows (KAFKA-20601)."""
-    max_members = size_max(t, group.kind)
+    max_members = size_max(t, group.SETTINGS)
     if len(group.members) >= max_members and member_id not in group.members and instance_id not in group.static:
         t.tell(group, "group is full", members=len(group.members))
         raise Refused(
@@ -170,9 +102,9 @@ def check_size(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str |
         )
 
 
-def check_join(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
+def check_join(draft: Draft, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
     """Reject a heartbeat with epoch 0 if the group is full, or if its instance id is in use."""
-    check_size(t, group, member_id, instance_id)
+    check_size(draft.t, group, member_id, instance_id)
     holder = group.members.get(group.static.get(instance_id or "", member_id))
     # Kafka refuses the holder itself too, which stops a client whose first response was lost.
     if holder is not None and holder.id != member_id and holder.epoch != PAUSED and not holder.is_classic:
@@ -181,7 +113,7 @@ def check_join(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str |
             "Another member has this instance id: it must leave, or its session must expire, before this one can join.",
         )
     if holder is not None and holder.id == member_id and holder.epoch == PAUSED:
-        t.tell(group, events.RESUMED, member=member_id, instance=instance_id)
+        draft.report(events.RESUMED, member=member_id, instance=instance_id)
 
 
 def check_room(draft: Draft, group: AnyGroup) -> None:
@@ -191,7 +123,7 @@ def check_room(draft: Draft, group: AnyGroup) -> None:
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED, "The coordinator has no memory for this member.")
 
 
-def check_other_epoch(t: Turn, group: AnyGroup, member: EpochMember, sent: int, owns_only_assigned: bool) -> None:
+def check_other_epoch(t: Turn, group: AnyGroup, member: EpochMember[Any], sent: int, owns_only_assigned: bool) -> None:
     """Fence a member whose heartbeat has another epoch than its current one.
 
     The previous epoch is accepted from a member that missed a response and owns only partitions that are assigned to
@@ -220,70 +152,53 @@ def updated(old: Row, sent: Mapping[str, Any]) -> Row:
     return new
 
 
-def leave(draft: Draft, group: Any, member: Any, pauses: bool, reply: tuple[Ticket, Any], steps: LeavingSteps) -> None:
-    """Handle a heartbeat with a negative epoch.  A static member that `pauses` keeps its assignment, and its session
-    continues.  Raises `Refused`, after undoing the draft."""
-    t = draft.t
-    if pauses:
-        t.label(group.id, "Consumer", "Pause", member.id)
-        t.tell(group, events.PAUSED, member=member.id, instance=member.metadata.instance_id)
-        steps.pause(draft, group, member)
-        await_revocation(t, group, member)
-    else:
-        steps.remove(draft, group, member, events.LEFT)
-    try:
-        draft.write([reply])
-    except Refused:
-        steps.discard(draft, group)
-        raise
-
-
-def refuse_classic(t: Turn, group: Any, request: Any, version: int, ticket: Ticket) -> None:
-    """Reject a request of the classic protocol: `GroupRules.ask_classic` for types of group without classic members."""
-    raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL if isinstance(request, Join) else ErrorCode.UNKNOWN_MEMBER_ID)
-
-
-def put_target_epoch(draft: Draft, group: AnyEpochGroup, kind: int, at: WallMs | None = None) -> None:
-    """Record that the target assignment is that of the current group epoch.  `kind` is the type of the record, and `at`
-    its assignment timestamp, by default the current time."""
+def put_target_epoch(draft: Draft, group: AnyEpochGroup, at: WallMs | None = None) -> None:
+    """Record that the target assignment is that of the current group epoch.  `at` is its assignment timestamp, by
+    default the current time."""
+    kind = group.KINDS.target_epoch
     at = draft.t.now.wall if at is None else at
     draft.put(kind, "", row_of(kind, assignment_epoch=group.epoch, assignment_timestamp=at))
 
 
-def interval_ms(t: Turn, group: AnyGroup, waits: bool) -> int:
+def interval_ms(t: Turn, group: AnyEpochGroup, waits: bool) -> int:
     """The heartbeat interval for a member.  It is shorter if the member `waits` for partitions."""
-    usual = t.cluster.setting(group.id, f"{group.kind}.heartbeat.interval.ms")
+    usual = t.cluster.setting(group.id, group.SETTINGS.heartbeat_interval_ms)
     return min(usual, max(WAITING_INTERVAL_MS, WAITING_MS_PER_MEMBER * len(group.members))) if waits else usual
 
 
 def delay_ms(t: Turn, group: AnyEpochGroup) -> int:
     """How long to wait before the next target assignment may be computed.  A group with a single member never waits."""
-    least_ms, age_ms = t.cluster.setting(group.id, f"{group.kind}.assignment.interval.ms"), t.now.wall - group.target_at
+    least_ms = t.cluster.setting(group.id, group.SETTINGS.assignment_interval_ms)
+    age_ms = t.now.wall - group.target_at
     return least_ms - age_ms if 0 <= age_ms < least_ms and len(group.members) > 1 else 0
 
 
-def has_room_for_target(t: Turn, group: AnyGroup, more_bytes: int, partitions: int) -> bool:
+def has_room_for_target(draft: Draft, group: AnyGroup, more_bytes: int, partitions: int) -> bool:
     """Whether the node has `more_bytes` of memory for the next target assignment.  A shortage is reported only if the
     group's history does not show it yet."""
-    room = t.ledger.room
+    room = draft.t.ledger.room
     if more_bytes <= 0 or room.has(more_bytes):
         return True
     if all(event.text != NO_ROOM for event in group.history):
-        t.tell(group, NO_ROOM, partitions=partitions, total=room.used, level="warning")
+        draft.report(NO_ROOM, partitions=partitions, total=room.used, level="warning")
     return False
 
 
 # Timers ----------------------------------------------------------------------------------------------------------
 
 
-def rearm(t: Turn, group: AnyGroup, member: EpochMember) -> None:
+def session_timeout_ms(t: Turn, group: AnyEpochGroup, member: EpochMember[Any]) -> int:
+    """The session timeout of a member: its own, otherwise the group's."""
+    own_ms = member.session_timeout_ms
+    return t.cluster.setting(group.id, group.SETTINGS.session_timeout_ms) if own_ms is None else own_ms
+
+
+def rearm(t: Turn, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
     """Restart the member's session."""
-    ms = member.session_timeout_ms
-    ms = t.cluster.setting(group.id, f"{group.kind}.session.timeout.ms") if ms is None else ms
-    t.arm(Timer(SESSION, group.id, member.id), ms)
+    t.arm(Timer(SESSION, group.id, member.id), session_timeout_ms(t, group, member))
 
 
-def await_revocation(t: Turn, group: AnyEpochGroup, member: EpochMember) -> None:
+def await_revocation(t: Turn, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
     """Begin the member's rebalance timeout if it has partitions to give up; otherwise end it."""
     timer = Timer(REVOKE, group.id, member.id)
     if member.revoking:
@@ -292,15 +207,11 @@ def await_revocation(t: Turn, group: AnyEpochGroup, member: EpochMember) -> None
         t.disarm(timer)
 
 
-def settle_timers(t: Turn, group: AnyEpochGroup, member_id: str) -> None:
-    """Give a member that was loaded or restored the timers that it lacks; cancel those of one that does not exist."""
-    member = group.members.get(member_id)
-    if member is None:
-        disarm(t, group, member_id)
-        return
-    if Timer(SESSION, group.id, member_id) not in t.timers:
+def settle_timers(t: Turn, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
+    """Give a member that was loaded or restored the timers that it lacks."""
+    if Timer(SESSION, group.id, member.id) not in t.timers:
         rearm(t, group, member)
-    if not member.revoking or Timer(REVOKE, group.id, member_id) not in t.timers:
+    if not member.revoking or Timer(REVOKE, group.id, member.id) not in t.timers:
         await_revocation(t, group, member)
 
 
@@ -309,12 +220,6 @@ def disarm(t: Turn, group: AnyEpochGroup, member_id: str) -> None:
     if t.table.groups.get(group.id) is group:
         t.disarm(Timer(SESSION, group.id, member_id))
         t.disarm(Timer(REVOKE, group.id, member_id))
-
-
-def retire(t: Turn, group: AnyEpochGroup, resigning: bool) -> None:
-    """Cancel the timers of a group that leaves the table (`GroupRules.retire`). Such a group has no parked requests."""
-    for member_id in () if resigning else group.members:
-        disarm(t, group, member_id)
 
 
 # Offsets ---------------------------------------------------------------------------------------------------------
@@ -355,7 +260,7 @@ def _has_held(member: Any, request: OffsetCommitRequest, held_since: Callable[[A
     return all(since is not None and since <= request.generation_id_or_member_epoch for since in assigned_epochs)
 
 
-def _stale(member: EpochMember) -> ErrorCode:
+def _stale(member: EpochMember[Any]) -> ErrorCode:
     return ErrorCode.ILLEGAL_GENERATION if member.is_classic else ErrorCode.STALE_MEMBER_EPOCH
 
 

@@ -1,8 +1,9 @@
 """This module names the events in the life of a group, in the same words for every protocol, and keeps the latest
 events of one group.
 
-The rules report an event with `Turn.tell`.  The comment of each constant lists the fields of its event; `member` is
-always a member id.  A protocol may report other texts and further fields too.
+The rules report an event with `Turn.tell`, or with `Draft.report` if it belongs to a change that may still be rejected.
+The comment of each constant lists the fields of its event; `member` is always a member id.  A protocol may report other
+texts and further fields too.
 
 Invariant: a history has a bounded number of events.
 """
@@ -30,7 +31,7 @@ REPLACED: Final = "static member replaced"
 """`member`, `old`, `instance`: the old member id is fenced."""
 
 TIMED_OUT: Final = "session expired"
-"""`member`; `Turn.tell` adds `silent_ms`, its session timeout."""
+"""`member`, and its session timeout as `silent_ms`.  A classic member that is still `new` has no `silent_ms`."""
 
 LATE: Final = "member did not rejoin in time"
 NEVER_SYNCED: Final = "member never synced"

@@ -1,18 +1,18 @@
 """This module lists the types of group (classic, consumer, share, streams), and defines what a shard needs from each.
 
-A new type needs a line in `RULES`, its kinds of record in `rows.ROW_KINDS`, a class that implements `RowGroup`, and a
-module that implements `GroupRules`.  Offsets, expiry, deletion, listing, loading and restating then work for it.
+A new type needs a case in `rules_of`, its kinds of record in `state_records.ROW_KINDS`, a class that implements
+`RowGroup`, and a subclass of `GroupRules`.  Offsets, expiry, deletion, listing, loading and restating then work for it.
 
 Invariant: the rules of a type are imported when its first group appears.
 """
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Hashable, Sized
 from enum import Enum
 from functools import cache
-from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.events import GroupHistory
@@ -20,19 +20,15 @@ from odradek.core.features.groups.state_records import RowKey
 from odradek.core.types import WallMs
 
 if TYPE_CHECKING:
-    from odradek.core.features.groups.shard_context import Turn
+    from odradek.core.features.groups.classic.joining import ClassicRequest
+    from odradek.core.features.groups.shard_context import Timer, Turn
     from odradek.core.features.groups.uncommitted import Undo
     from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
 
 CLASSIC: Final = "classic"
 
-RULES: Final = {
-    CLASSIC: "odradek.core.features.groups.classic.rules",
-    "consumer": "odradek.core.features.groups.consumer.rules",
-    "share": "odradek.core.features.groups.share.rules",
-    "streams": "odradek.core.features.groups.streams.rules",
-}
-"""The module that implements `GroupRules` for each type of group.  The keys are the types as ListGroups names them."""
+GROUP_TYPES: Final = (CLASSIC, "consumer", "share", "streams")
+"""The types of group, as ListGroups names them."""
 
 
 class AnyGroup(Protocol):
@@ -40,7 +36,7 @@ class AnyGroup(Protocol):
 
     id: str
     kind: str
-    """The type of the group: a key of `RULES`."""
+    """The type of the group: one of `GROUP_TYPES`."""
     history: GroupHistory
     weight: int
     """The bytes that the group has charged to the node's memory budget, apart from those of its records in the
@@ -84,36 +80,47 @@ class RowGroup(AnyGroup, Protocol):
         """Apply the decoded value of a row; None for a tombstone.  The rows of a loaded group come in any order."""
 
 
-class GroupRules(Protocol):
-    """The rules of one type of group.  Each module in `RULES` has these functions, and gets only groups of its type."""
+GroupOfType = TypeVar("GroupOfType", bound=AnyGroup)
 
-    def blank(self, t: Turn, group_id: str) -> Any:
+
+class GroupRules(ABC, Generic[GroupOfType]):
+    """The rules of one type of group, as its shard needs them.  They get only groups of their type."""
+
+    @abstractmethod
+    def blank(self, t: Turn, group_id: str) -> GroupOfType:
         """Create a group without members.  It is not added to the shard's table."""
 
-    def loaded(self, t: Turn, group: Any) -> None:
+    @abstractmethod
+    def loaded(self, t: Turn, group: GroupOfType) -> None:
         """The group is in the table, and its rows are applied: begin the sessions of its members."""
 
-    def wake(self, t: Turn, group: Any, due: Any, budget: Budget) -> None:
+    @abstractmethod
+    def wake(self, t: Turn, group: GroupOfType, due: Timer, budget: Budget) -> None:
         """A `Timer` of the group is due."""
 
-    def refused(self, t: Turn, group: Any, undo: Undo) -> None:
+    @abstractmethod
+    def refused(self, t: Turn, group: GroupOfType, undo: Undo) -> None:
         """The log rejected a batch.  The ledger and the rows of the group are already restored to their earlier
         values."""
 
-    def retire(self, t: Turn, group: Any, resigning: bool) -> None:
+    @abstractmethod
+    def retire(self, t: Turn, group: GroupOfType, resigning: bool) -> None:
         """The group leaves the table: respond to its parked requests.  Cancel its timers, unless the shard is
         `resigning`."""
 
+    @abstractmethod
     def check_commit(
-        self, t: Turn, group: Any, request: OffsetCommitRequest, version: int, transactional: bool
+        self, t: Turn, group: GroupOfType, request: OffsetCommitRequest, version: int, transactional: bool
     ) -> None:
         """Raise `Refused` if the sender may not commit."""
 
-    def check_fetch(self, group: Any, request: OffsetFetchRequestGroup) -> None:
+    @abstractmethod
+    def check_fetch(self, group: GroupOfType, request: OffsetFetchRequestGroup) -> None:
         """Raise `Refused` if the sender may not read the offsets."""
 
-    def ask_classic(self, t: Turn, group: Any, request: Any, version: int, ticket: Hashable) -> None:
-        """Handle a `joining.Join`, or a SyncGroup, Heartbeat or LeaveGroup request.
+    @abstractmethod
+    def ask_classic(self, t: Turn, group: GroupOfType, request: ClassicRequest, version: int, ticket: Hashable) -> None:
+        """Handle a JoinGroup, SyncGroup, Heartbeat or LeaveGroup request.
 
         Raises `Refused`.  A type without classic members raises INCONSISTENT_GROUP_PROTOCOL for a join, and
         UNKNOWN_MEMBER_ID for the other requests.
@@ -121,8 +128,21 @@ class GroupRules(Protocol):
 
 
 @cache
-def rules_of(kind: str) -> GroupRules:
-    """The rules of a type of group."""
-    module: Any = import_module(RULES[kind])
-    rules: GroupRules = module
-    return rules
+def rules_of(kind: str) -> GroupRules[Any]:
+    """The rules of a type of group.  They are imported here, so that a node starts without those that it never uses."""
+    if kind == "consumer":
+        from odradek.core.features.groups.consumer.rules import ConsumerRules  # noqa: PLC0415
+
+        return ConsumerRules()
+    if kind == "share":
+        from odradek.core.features.groups.share.rules import ShareRules  # noqa: PLC0415
+
+        return ShareRules()
+    if kind == "streams":
+        from odradek.core.features.groups.streams.rules import StreamsRules  # noqa: PLC0415
+
+        return StreamsRules()
+    assert kind == CLASSIC, kind
+    from odradek.core.features.groups.classic.rules import ClassicRules  # noqa: PLC0415
+
+    return ClassicRules()

@@ -6,13 +6,13 @@ Invariant: a record is both applied to the ledger and added to the batch to appe
 """
 
 from random import Random
-from typing import Any, Final, NamedTuple, cast
+from typing import Any, Final, NamedTuple
 
 from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Record, ShardOut, Ticket
 from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.events import MOVES, REBALANCE, STORED, TIMED_OUT, GroupEvent
+from odradek.core.features.groups.events import MOVES, REBALANCE, STORED, GroupEvent
 from odradek.core.features.groups.kinds import CLASSIC, AnyGroup
 from odradek.core.features.groups.ledger import GroupLedger, OffersKey
 from odradek.core.features.groups.output import GroupAction
@@ -111,9 +111,6 @@ class Turn:
     def tell(self, group: AnyGroup, text: str, **fields: Any) -> None:
         """Report what happened (see `events`): to the group's history, and as a note.  Texts from clients are cut to
         TOLD_CHARS_MAX characters."""
-        if text == TIMED_OUT and not fields.get("new"):
-            own_ms = cast(Any, group).members[fields["member"]].session_timeout_ms
-            fields["silent_ms"] = own_ms or self.cluster.setting(group.id, f"{group.kind}.session.timeout.ms")
         for name, value in fields.items():
             if isinstance(value, str) and len(value) > TOLD_CHARS_MAX:
                 fields[name] = value[:TOLD_CHARS_MAX]

@@ -4,6 +4,11 @@ from typing import NamedTuple
 
 from odradek.core.config import shares as names
 from odradek.core.features.groups.cluster_view import ClusterView
+from odradek.core.features.groups.settings import (
+    SHARE_DELIVERY_COUNT_LIMIT,
+    SHARE_PARTITION_MAX_RECORD_LOCKS,
+    SHARE_RECORD_LOCK_DURATION_MS,
+)
 from odradek.core.quorum.features import SHARE_VERSION
 from odradek.core.quorum.image import GROUP_RESOURCE
 
@@ -33,9 +38,9 @@ def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
     stored = cluster.image.settings(GROUP_RESOURCE, group)
     texts = {name: stored.get(name, definition.default or "").strip() for name, definition in names.SHARE_TEXTS.items()}
     return ShareSettings(
-        lock_ms=cluster.setting(group, "share.record.lock.duration.ms"),
-        delivery_limit=cluster.setting(group, "share.delivery.count.limit"),
-        locks_max=cluster.setting(group, "share.partition.max.record.locks"),
+        lock_ms=cluster.setting(group, SHARE_RECORD_LOCK_DURATION_MS),
+        delivery_limit=cluster.setting(group, SHARE_DELIVERY_COUNT_LIMIT),
+        locks_max=cluster.setting(group, SHARE_PARTITION_MAX_RECORD_LOCKS),
         reset=texts[names.RESET],
         read_committed=texts[names.ISOLATION].lower() == "read_committed",
         renews=texts[names.RENEW].lower() == "true",

@@ -79,7 +79,7 @@ def action(name: str, *given: Any) -> Label:
     """Translates a label of the shard into an action of the specification. The labels of a consumer group omit the
     arguments that only streams groups have."""
     if name == "Replace":
-        old, new, inherits = (*given, True)[:3]
+        old, new, inherits = given
         return name, (old, new, boolean(inherits))
     if name == "Assign":
         return name, ({member: _parts(target) for member, target in given[0].items()},)

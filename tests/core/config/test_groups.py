@@ -3,6 +3,7 @@ import pytest
 from odradek.core.config.groups import assignors_named
 from odradek.core.config.setting import ConfigError
 from odradek.core.configs import parse_broker
+from odradek.core.features.groups.settings import CONSUMER_SETTINGS
 from tests.support.clusters import PaperCluster
 
 
@@ -18,9 +19,10 @@ def test_an_unknown_migration_policy_is_refused():
 
 def test_the_bounds_hold_for_the_value_of_a_group_and_not_for_that_of_the_broker():
     cluster = PaperCluster({"group.consumer.heartbeat.interval.ms": "100"})
-    cluster.set("g", name := "consumer.heartbeat.interval.ms", "20000")
+    setting = CONSUMER_SETTINGS.heartbeat_interval_ms
+    cluster.set("g", setting.name, "20000")
 
-    assert [cluster.view.setting(group, name) for group in "gh"] == [15_000, 100]
+    assert [cluster.view.setting(group, setting) for group in "gh"] == [15_000, 100]
 
 
 @pytest.mark.parametrize(("kind", "usable"), [("consumer", "range"), ("share", "simple"), ("streams", "sticky")])

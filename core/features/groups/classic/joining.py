@@ -28,7 +28,7 @@ from odradek.core.features.groups.responses import join_error, joined
 from odradek.core.features.groups.schema import GroupKey, group_change
 from odradek.core.features.groups.shard_context import PENDING, SESSION, Timer, Turn
 from odradek.core.features.groups.subscription import CONSUMER, subscribed_topics
-from odradek.core.wire.membership import JoinGroupRequest
+from odradek.core.wire.membership import HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest
 
 KNOWN_ID_SINCE = 4
 """From this version of JoinGroup on, a dynamic member first requests a member id (KIP-394)."""
@@ -50,6 +50,10 @@ class Join(NamedTuple):
     waiting: PendingAnswer
     protocols: Protocols
     rebalance_timeout_ms: int
+
+
+ClassicRequest = Join | SyncGroupRequest | HeartbeatRequest | LeaveGroupRequest
+"""A request of a member that uses the classic protocol."""
 
 
 def check_join(t: Turn, request: JoinGroupRequest, protocols: Protocols) -> None:

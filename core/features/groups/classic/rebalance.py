@@ -185,7 +185,8 @@ def session_ended(t: Turn, group: Group, member_id: str) -> None:
         return
     if not member.is_new and (member.join is not None or member.sync is not None):
         return
-    t.tell(group, events.TIMED_OUT, member=member_id, new=member.is_new)
+    silence = {} if member.is_new else {"silent_ms": member.session_timeout_ms}
+    t.tell(group, events.TIMED_OUT, member=member_id, new=member.is_new, **silence)
     expel(t, group, member, events.TIMED_OUT)
 
 

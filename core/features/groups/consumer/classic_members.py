@@ -12,8 +12,9 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import epochs, events
 from odradek.core.features.groups.classic.joining import KNOWN_ID_SINCE, Join, new_id
 from odradek.core.features.groups.classic.syncing import BATCHED_LEAVE_SINCE
-from odradek.core.features.groups.consumer import members, migration, schema, targets
+from odradek.core.features.groups.consumer import migration, schema, targets
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
+from odradek.core.features.groups.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.consumer.reconciling import reconcile, wanted_by
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.responses import join_error
@@ -54,17 +55,14 @@ def join(t: Turn, group: ConsumerGroup, joining: Join) -> None:
         return
 
     draft = Draft(t, group)
-    try:
-        member = members.update(draft, group, member_id, metadata, reason=request.reason)
-        targets.refresh(draft, group)
+    with MEMBERSHIP.discarding_if_refused(draft, group):
+        member = MEMBERSHIP.update(draft, group, member_id, metadata, reason=request.reason)
+        MEMBERSHIP.refresh(draft, group)
         reconcile(draft, group, member, migration.places_of(t, subscription.owned_partitions))
         body = JoinGroupResponse(
             generation_id=member.epoch, protocol_type=CONSUMER, protocol_name=chosen, member_id=member_id
         )
         draft.write([(joining.waiting.ticket, body)])
-    except Refused:
-        members.discard(draft, group)
-        raise
     epochs.rearm(t, group, member)
     t.arm(Timer(epochs.REVOKE, group.id, member_id), metadata.rebalance_timeout_ms)
     if instance_id is not None and not request.member_id:
@@ -120,12 +118,8 @@ def heartbeat(t: Turn, group: ConsumerGroup, request: HeartbeatRequest, ticket: 
     epochs.rearm(t, group, member)
     if not targets.is_current(t, group):
         draft = Draft(t, group)
-        try:
-            targets.refresh(draft, group)
-            draft.write()
-        except Refused:
-            members.discard(draft, group)
-            raise
+        MEMBERSHIP.refresh(draft, group)
+        MEMBERSHIP.write(draft, group)
     code, timer = ErrorCode.NONE, Timer(epochs.REVOKE, group.id, member.id)
     if _has_a_step(t, group, member):
         code = ErrorCode.REBALANCE_IN_PROGRESS
@@ -156,11 +150,7 @@ def leave(t: Turn, group: ConsumerGroup, request: LeaveGroupRequest, version: in
         ]
         body = LeaveGroupResponse(members=tuple(results))
     removed = bool(draft.changes)
-    try:
-        draft.write([(ticket, body)])
-    except Refused:
-        members.discard(draft, group)
-        raise
+    MEMBERSHIP.write(draft, group, [(ticket, body)])
     if removed:
         migration.downgrade_if_due(t, group)
 
@@ -172,5 +162,5 @@ def _leave_one(draft: Draft, group: ConsumerGroup, identity: MemberIdentity) -> 
         member = epochs.find(group, member_id, identity.group_instance_id)
     except Refused as refused:
         return refused.code
-    members.remove(draft, group, member, events.LEFT, reason=identity.reason)
+    MEMBERSHIP.remove(draft, group, member, events.LEFT, reason=identity.reason)
     return ErrorCode.NONE

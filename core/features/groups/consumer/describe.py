@@ -26,7 +26,7 @@ def described(cluster: ClusterView, group_id: str, group: AnyGroup | None) -> De
         group_state=group.state.value,
         group_epoch=group.epoch,
         assignment_epoch=group.target_epoch,
-        assignor_name=targets.assignor_of(cluster, group),
+        assignor_name=targets.assignor_of(cluster, group.votes),
         members=tuple([_member(cluster, member) for member in group.members.values()]),
     )
 

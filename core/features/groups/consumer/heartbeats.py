@@ -4,6 +4,7 @@ The caller has authorized the request. Members of the classic protocol are serve
 Invariant: an epoch or an assignment is sent only after its record is committed. A rejected heartbeat changes nothing.
 """
 
+from functools import partial
 from typing import Final, NamedTuple
 from uuid import UUID
 
@@ -15,6 +16,7 @@ from odradek.core.features.groups.classic.member import Client
 from odradek.core.features.groups.cluster_view import Viewer
 from odradek.core.features.groups.consumer import members, migration, regexes, schema, targets
 from odradek.core.features.groups.consumer.group import NO_METADATA, ConsumerGroup, ConsumerMember
+from odradek.core.features.groups.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.consumer.reconciling import reconcile
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.epochs import LEAVING, PAUSED
@@ -93,7 +95,9 @@ def heartbeat(t: Turn, beat: MemberBeat) -> None:
         metadata = _said(member.metadata, beat)
         _check_regex(group, metadata)
         if metadata is member.metadata and group.is_reconciled(member) and targets.is_current(t, group):
-            _stay(t, group, member, beat)
+            epochs.rearm(t, group, member)
+            if member.regex:
+                regexes.watch(t, group, member, beat.viewer)
             body = _response(t, group, member, beat, changed=False)
             t.out.reply(beat.ticket, body, after_commit=body.assignment is not None)
         else:
@@ -145,7 +149,7 @@ def _join(t: Turn, beat: MemberBeat) -> None:
     else:
         _check_regex(None, metadata)
         draft, group = migration.upgraded(t, request.group_id, group)
-    epochs.check_join(t, group, member_id, request.instance_id)
+    epochs.check_join(draft, group, member_id, request.instance_id)
     _advance(draft, group, member_id, metadata, beat)
 
 
@@ -156,30 +160,24 @@ def _advance(
     metadata: schema.ConsumerGroupMemberMetadataValue,
     beat: MemberBeat,
 ) -> None:
-    """Update the member, the epoch and the target as far as needed; then let the member take its next step."""
-    t, owned = draft.t, beat.request.topic_partitions
-    try:
-        member = members.update(draft, group, member_id, metadata)
-        member.viewer = beat.viewer
-        if beat.request.member_epoch == 0 and targets.hidden_topics(t.cluster, member):
-            targets.begin_epoch(draft, group, "member has other rights than its predecessor", member=member_id)
-        assigned, revoking = member.assigned, member.revoking
-        targets.refresh(draft, group)
-        reconcile(draft, group, member, None if owned is None else schema.places_in(owned))
-        body = _response(t, group, member, beat, member.assigned.keys() != assigned.keys())
-        migration.write(draft, group, [(beat.ticket, body)])
-    except Refused:
-        members.discard(draft, group)
-        raise
-    _stay(t, group, member, beat)
-    if member.revoking.keys() != revoking.keys():
-        epochs.await_revocation(t, group, member)
-
-
-def _stay(t: Turn, group: ConsumerGroup, member: ConsumerMember, beat: MemberBeat) -> None:
-    epochs.rearm(t, group, member)
+    """Handle a heartbeat that may change the group."""
+    member = MEMBERSHIP.advance(draft, group, member_id, metadata, partial(_respond, draft, group, beat))
     if member.regex:
-        regexes.watch(t, group, member, beat.viewer)
+        regexes.watch(draft.t, group, member, beat.viewer)
+
+
+def _respond(draft: Draft, group: ConsumerGroup, beat: MemberBeat, member: ConsumerMember) -> None:
+    """Bring the epoch and the target up to date, let the member take its next step, and write the draft."""
+    t = draft.t
+    member.viewer = beat.viewer
+    if beat.request.member_epoch == 0 and targets.hidden_topics(t.cluster, member):
+        MEMBERSHIP.begin_epoch(draft, group, "member has other rights than its predecessor", member=member.id)
+    assigned = member.assigned
+    owned = beat.request.topic_partitions
+    MEMBERSHIP.refresh(draft, group)
+    reconcile(draft, group, member, None if owned is None else schema.places_in(owned))
+    body = _response(t, group, member, beat, member.assigned.keys() != assigned.keys())
+    migration.write(draft, group, [(beat.ticket, body)])
 
 
 def _response(
@@ -211,5 +209,6 @@ def _waits(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> bool:
 def _leave(t: Turn, group: ConsumerGroup, member: ConsumerMember, beat: MemberBeat) -> None:
     epoch = beat.request.member_epoch
     reply = (beat.ticket, _answer(member_id=member.id, member_epoch=epoch))
-    epochs.leave(Draft(t, group), group, member, epoch == PAUSED, reply, members)
+    leave = MEMBERSHIP.pause if epoch == PAUSED else MEMBERSHIP.leave
+    leave(Draft(t, group), group, member, reply)
     migration.downgrade_if_due(t, group)

@@ -19,9 +19,10 @@ from odradek.core.features.groups.consumer import members, schema
 from odradek.core.features.groups.consumer.group import ConsumerGroup
 from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.groups.drafts import Draft
-from odradek.core.features.groups.epochs import FIRST_EPOCH
+from odradek.core.features.groups.epoch_group import FIRST_EPOCH
 from odradek.core.features.groups.kinds import AnyGroup
 from odradek.core.features.groups.schema import GroupKey, MemberMetadata, group_change
+from odradek.core.features.groups.settings import CONSUMER_SETTINGS
 from odradek.core.features.groups.shard_context import Turn
 from odradek.core.features.groups.subscription import CONSUMER
 from odradek.core.wire.embedded import (
@@ -94,8 +95,8 @@ def assignment_bytes(t: Turn, partitions: Iterable[Place], subscription: bytes) 
 def upgraded(t: Turn, group_id: str, old: AnyGroup | None) -> tuple[Draft, ConsumerGroup]:
     """Return the draft of the records of a consumer group that replaces `old`, and that group. Raises `Refused`.
 
-    Nothing changes before `write`. The group has no hash of its topics, so `targets.refresh` begins an epoch unless the
-    new member does.
+    Nothing changes before `write`. The group has no hash of its topics, so `Membership.refresh` begins an epoch unless
+    the new member does.
     """
     if old is None:
         t.table.check_room(group_id)
@@ -112,7 +113,7 @@ def upgraded(t: Turn, group_id: str, old: AnyGroup | None) -> tuple[Draft, Consu
         _take_over(draft, old, epoch)
     draft.put(schema.GROUP, "", schema.ConsumerGroupMetadataValue(epoch=epoch))
     if group.members:
-        epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH, 0)
+        epochs.put_target_epoch(draft, group, 0)
     return draft, group
 
 
@@ -131,7 +132,7 @@ def _take_over(draft: Draft, old: Group, epoch: int) -> None:
     t = draft.t
     if not allows(t, "upgrade"):
         raise _cannot_upgrade(t, old, "online upgrade is disabled (group.consumer.migration.policy)")
-    if len(old.members) >= epochs.size_max(t, CONSUMER):
+    if len(old.members) >= epochs.size_max(t, CONSUMER_SETTINGS):
         raise _cannot_upgrade(t, old, "the group size exceeds the consumer group maximum size")
     stored = t.ledger.metadata.get(old.id)
     last = (
@@ -192,8 +193,8 @@ def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, Any]])
     draft.write(replies)
     if old is not group:
         t.table.enter(t, group)
-        for member_id in group.members:
-            epochs.settle_timers(t, group, member_id)
+        for member in group.members.values():
+            epochs.settle_timers(t, group, member)
 
 
 # Down ----------------------------------------------------------------------------------------------------------------

@@ -26,12 +26,12 @@ def reconcile(draft: Draft, group: ConsumerGroup, member: ConsumerMember, owned:
     kept = {partition: epoch for partition, epoch in member.assigned.items() if partition in wanted}
     revoking = {partition: epoch for partition, epoch in member.assigned.items() if partition not in wanted}
     if _still_owns(owned, revoking):
-        hold(draft, group, member, member.epoch, UNREVOKED, kept, revoking)
+        hold(draft, member, member.epoch, UNREVOKED, kept, revoking)
         return
     # A partition that this member was revoking is free for it (KAFKA-19449).
     free = [partition for partition in wanted if group.owners.get(partition, member.id) == member.id]
     assigned = {partition: kept.get(partition, group.target_epoch) for partition in free}
-    hold(draft, group, member, group.target_epoch, STABLE if len(free) == len(wanted) else UNRELEASED, assigned, {})
+    hold(draft, member, group.target_epoch, STABLE if len(free) == len(wanted) else UNRELEASED, assigned, {})
 
 
 def _still_owns(owned: Collection[Place] | None, partitions: Held) -> bool:
@@ -46,25 +46,21 @@ def wanted_by(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> dict[Pla
     return {partition: None for partition in member.target if t.cluster.name_of(partition[0]) in topics}
 
 
-def hold(
-    draft: Draft, group: ConsumerGroup, member: ConsumerMember, epoch: int, state: int, assigned: Held, revoking: Held
-) -> None:
+def hold(draft: Draft, member: ConsumerMember, epoch: int, state: int, assigned: Held, revoking: Held) -> None:
     """Give a member this epoch and these partitions, and report those that move."""
     if (epoch, state, assigned, revoking) == (member.epoch, member.state, member.assigned, member.revoking):
         return
     released = [partition for partition in (*member.assigned, *member.revoking) if partition not in assigned]
     tell_moved(
-        draft.t,
-        group,
+        draft,
         member,
         events.REVOKED,
         [partition for partition in released if partition not in revoking],
         member.revoking,
     )
-    tell_moved(draft.t, group, member, events.REVOKING, revoking)
+    tell_moved(draft, member, events.REVOKING, revoking)
     tell_moved(
-        draft.t,
-        group,
+        draft,
         member,
         events.ASSIGNED,
         [partition for partition in assigned if partition not in member.assigned],
@@ -73,11 +69,11 @@ def hold(
     draft.put(schema.CURRENT, member.id, schema.current_value(epoch, previous, state, assigned, revoking))
 
 
-def tell_moved(t: Turn, group: ConsumerGroup, member: ConsumerMember, text: str, *collections: Iterable[Place]) -> None:
+def tell_moved(draft: Draft, member: ConsumerMember, text: str, *collections: Iterable[Place]) -> None:
     """Log the event `text` with these partitions, by topic name. A deleted topic is shown by its id."""
     partitions = dict.fromkeys([key for collection in collections for key in collection])
     if partitions:
         named = tuple(
-            [(t.cluster.name_of(topic_id) or topic_id.hex(), partition) for topic_id, partition in partitions]
+            [(draft.t.cluster.name_of(topic_id) or topic_id.hex(), partition) for topic_id, partition in partitions]
         )
-        t.tell(group, text, member=member.id, partitions=named)
+        draft.report(text, member=member.id, partitions=named)

@@ -8,14 +8,16 @@ those of each principal; it is only in memory, as the principals are.
 Invariant: a member gets only those of the matching topics that its own principal may describe.
 """
 
+from contextlib import suppress
 from typing import Final
 
 from odradek.core.config.pattern import Pattern
 from odradek.core.coordinator.out import Budget
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.cluster_view import ClusterView, Viewer
-from odradek.core.features.groups.consumer import members, schema, targets
+from odradek.core.features.groups.consumer import members, schema
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
+from odradek.core.features.groups.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.shard_context import Timer, Turn
 
@@ -121,11 +123,9 @@ def resolve(t: Turn, group: ConsumerGroup, budget: Budget) -> None:
         return
     group.resolution, group.resolved_at = None, resolution.versions
     draft = Draft(t, group)
-    try:
+    with suppress(Refused), MEMBERSHIP.discarding_if_refused(draft, group):
         _store(draft, group, resolution)
         draft.write()
-    except Refused:
-        members.discard(draft, group)
     budget.spend(sum(map(len, resolution.found.values())) // STEPS_PER_WORK)
 
 
@@ -151,4 +151,4 @@ def _store(draft: Draft, group: ConsumerGroup, resolution: RegexResolution) -> N
         t.tell(group, "topics of regular expressions would make groups too large")
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED)
     if changed:
-        targets.begin_epoch(draft, group, "regular expression resolved")
+        MEMBERSHIP.begin_epoch(draft, group, "regular expression resolved")

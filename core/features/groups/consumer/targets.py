@@ -1,12 +1,13 @@
-"""This module maintains the epoch of a consumer group, and computes the target assignment for it.
+"""This module computes the target assignment of a consumer group.
 
 Members then move towards their targets in `reconciling.py`.
 
-Invariant: the target epoch is never above the group epoch, and equals it in an empty group (KAFKA-20442). Its record is
-written after those of the members' targets, so a target that was written in part is computed again.
+Invariant: the record of the target epoch is written after those of the members' targets, so a target that was written
+in part is computed again.
 """
 
-from typing import Any, Final
+from collections import Counter
+from typing import Final
 
 from odradek.core.config.groups import assignors_named
 from odradek.core.features.groups import epochs, events
@@ -21,48 +22,31 @@ PARTITION_BYTES: Final = 400
 """The memory of one partition in a target and in an assignment."""
 
 
-def begin_epoch(draft: Draft, group: ConsumerGroup, why: str, **fields: Any) -> None:
-    """Increase the group epoch, because the members or their topics have changed. The target is then out of date."""
-    t = draft.t
-    t.label(group.id, "Consumer", "BeginEpoch")
-    group.checked = t.cluster.version
-    digest = t.cluster.digest(group.known_topics())
-    draft.put(schema.GROUP, "", schema.ConsumerGroupMetadataValue(epoch=group.epoch + 1, metadata_hash=digest))
-    t.tell(group, events.REBALANCE, why=why, generation=group.epoch, members=len(group.members), **fields)
-    if not group.members:
-        epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
-
-
 def is_current(t: Turn, group: ConsumerGroup) -> bool:
-    """Whether `refresh` has nothing to do."""
+    """Whether `Membership.refresh` has nothing to do."""
     return group.checked == t.cluster.version and group.epoch == group.target_epoch
 
 
-def refresh(draft: Draft, group: ConsumerGroup) -> None:
-    """Begin an epoch if a subscribed topic has changed.  Compute the target if it is out of date, but only once in the
-    group's assignment interval (KIP-1263)."""
-    t = draft.t
-    if group.checked != t.cluster.version:
-        group.checked = t.cluster.version
-        if t.cluster.digest(group.known_topics()) != group.digest:
-            begin_epoch(draft, group, "topics changed")
-    if group.epoch > group.target_epoch and not epochs.delay_ms(t, group) and _has_room(t, group):
+def assign_if_due(draft: Draft, group: ConsumerGroup) -> None:
+    """Compute the target if it is out of date, but only once in the group's assignment interval (KIP-1263)."""
+    if group.epoch > group.target_epoch and not epochs.delay_ms(draft.t, group) and _has_room(draft, group):
         _assign(draft, group)
 
 
-def _has_room(t: Turn, group: ConsumerGroup) -> bool:
+def _has_room(draft: Draft, group: ConsumerGroup) -> bool:
     """Return whether the memory budget allows the group's new partitions. Until it does, members keep theirs."""
+    t = draft.t
     budget = t.ledger.room
     if budget.has(PARTITION_BYTES * t.cluster.image.partition_count):
         return True
     partitions = sum([shape.partitions for shape in filter(None, map(t.cluster.topic, group.known_topics()))])
     added = partitions - sum([len(member.target) for member in group.members.values()])
-    return epochs.has_room_for_target(t, group, PARTITION_BYTES * added, partitions)
+    return epochs.has_room_for_target(draft, group, PARTITION_BYTES * added, partitions)
 
 
-def assignor_of(cluster: ClusterView, group: ConsumerGroup) -> str:
+def assignor_of(cluster: ClusterView, votes: Counter[str]) -> str:
     """Return the assignor that most members request; on a tie, the first in `group.consumer.assignors`."""
-    return max(assignors_named(cluster.config().group_consumer_assignors), key=group.votes.__getitem__)
+    return max(assignors_named(cluster.config().group_consumer_assignors), key=votes.__getitem__)
 
 
 def matched(cluster: ClusterView, group: ConsumerGroup, member: ConsumerMember) -> tuple[str, ...]:
@@ -105,13 +89,13 @@ def _assign(draft: Draft, group: ConsumerGroup) -> None:
         subscribers.append(Subscriber(topics, member.metadata.rack_id, member.target))
     names = [*group.names, *[name for _, matches in unions for name in matches]]
     shapes = {name: shape for name in dict.fromkeys(names) if (shape := t.cluster.topic(name)) is not None}
-    name = assignor_of(t.cluster, group)
+    name = assignor_of(t.cluster, group.votes)
     for member, partitions in zip(members, ASSIGNORS[name](subscribers, shapes), strict=True):
         if schema.TARGET not in member.rows or dict.fromkeys(partitions) != member.target:
             draft.put(schema.TARGET, member.id, schema.target_value(partitions))
-    epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
+    epochs.put_target_epoch(draft, group)
     t.label(group.id, "Consumer", "Assign", {member.id: member.target for member in members})
-    t.tell(group, events.GENERATION, generation=group.epoch, members=len(members), protocol=name)
+    draft.report(events.GENERATION, generation=group.epoch, members=len(members), protocol=name)
 
 
 def _rank(member: ConsumerMember) -> tuple[bool, str]:

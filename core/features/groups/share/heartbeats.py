@@ -4,24 +4,23 @@ The caller has authorized the request.
 Invariant: an epoch or an assignment is sent only after its record is committed. A rejected heartbeat changes nothing.
 """
 
+from functools import partial
 from typing import Final, NamedTuple
 
 from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups import epochs, events
+from odradek.core.features.groups import epochs
 from odradek.core.features.groups.classic.member import Client
 from odradek.core.features.groups.consumer.schema import by_topic, target_value
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.shard_context import Turn
-from odradek.core.features.groups.share import rules, schema, targets
+from odradek.core.features.groups.share import schema
 from odradek.core.features.groups.share.group import NO_METADATA, SHARE, ShareGroup, ShareMember
+from odradek.core.features.groups.share.members import MEMBERSHIP, NAMES_MAX
 from odradek.core.limits import Limits
 from odradek.core.wire import share as wire
 
 MEMBER_ID_CHARS_MAX: Final = 36
-
-NAMES_MAX: Final = 2_000
-"""The most different topics that the members of one group may subscribe to."""
 
 
 class ShareBeat(NamedTuple):
@@ -58,7 +57,7 @@ def group_to_change(t: Turn, group_id: str) -> ShareGroup:
     group = t.table.groups.get(group_id)
     if group is None:
         t.table.check_room(group_id)
-        return rules.blank(t, group_id)
+        return ShareGroup(group_id, t.limits.group_history)
     if not isinstance(group, ShareGroup):
         raise epochs.no_group(SHARE, group_id, exists=True)
     return group
@@ -78,10 +77,8 @@ def heartbeat(t: Turn, beat: ShareBeat) -> ShareGroup:
         raise epochs.no_group(SHARE, request.group_id, found is not None, request.member_epoch)
     member = epochs.find(found, request.member_id, None)
     if request.member_epoch == epochs.LEAVING:
-        draft = Draft(t, found)
-        rules.remove(draft, found, member, events.LEFT)
         response = wire.ShareGroupHeartbeatResponse(member_id=member.id, member_epoch=epochs.LEAVING)
-        rules.write(draft, found, [(beat.ticket, response)])
+        MEMBERSHIP.leave(Draft(t, found), found, member, (beat.ticket, response))
         return found
     if request.member_epoch != member.epoch:
         epochs.check_other_epoch(t, found, member, request.member_epoch, True)
@@ -90,25 +87,29 @@ def heartbeat(t: Turn, beat: ShareBeat) -> ShareGroup:
 
 
 def _advance(draft: Draft, group: ShareGroup, old: schema.ShareGroupMemberMetadataValue, beat: ShareBeat) -> None:
-    """Update the member, the group epoch and the target as far as needed. The member gets its target at once.
-
-    The response has the assignment if that has changed, if the request is a full one, or if the member has missed a
-    response.
-    """
-    t, request, names = draft.t, beat.request, beat.request.subscribed_topic_names
+    """Handle a heartbeat of a member whose metadata was `old`.  In a heartbeat, null means "unchanged"."""
+    request = beat.request
+    names = request.subscribed_topic_names
     sent = {
         "rack_id": request.rack_id,
         "client_id": beat.client.id,
         "client_host": beat.client.host,
         "subscribed_topic_names": None if names is None else tuple(sorted(set(names))),
     }
-    try:
-        member = _update(draft, group, request.member_id, epochs.updated(old, sent))
-    except Refused:
-        rules.discard(draft, group)
-        raise
-    assigned, missed = member.assigned, request.member_epoch != member.epoch
-    targets.refresh(draft, group)
+    metadata = epochs.updated(old, sent)
+    MEMBERSHIP.advance(draft, group, request.member_id, metadata, partial(_respond, draft, group, beat))
+
+
+def _respond(draft: Draft, group: ShareGroup, beat: ShareBeat, member: ShareMember) -> None:
+    """Bring the epoch and the target up to date, give the member its target at once, and write the draft.
+
+    The response has the assignment if that has changed, if the request is a full one, or if the member has missed a
+    response.
+    """
+    t = draft.t
+    assigned = member.assigned
+    missed = beat.request.member_epoch != member.epoch
+    MEMBERSHIP.refresh(draft, group)
     if draft.changes or member.epoch != group.target_epoch:
         _take_target(draft, group, member)
 
@@ -116,37 +117,13 @@ def _advance(draft: Draft, group: ShareGroup, old: schema.ShareGroupMemberMetada
     body = wire.ShareGroupHeartbeatResponse(
         member_id=member.id, member_epoch=member.epoch, heartbeat_interval_ms=epochs.interval_ms(t, group, waits)
     )
-    if names is not None or missed or assigned != member.assigned:
+    if beat.request.subscribed_topic_names is not None or missed or assigned != member.assigned:
         entry = wire.ShareGroupHeartbeatResponseTopicPartitions
         topics = [
             entry(topic_id=topic_id, partitions=indexes) for topic_id, indexes in by_topic(member.assigned).items()
         ]
         body.assignment = wire.ShareGroupHeartbeatResponseAssignment(topic_partitions=tuple(topics))
-    if draft.changes:
-        rules.write(draft, group, [(beat.ticket, body)])
-    else:
-        t.out.reply(beat.ticket, body, after_commit=body.assignment is not None)
-    epochs.rearm(t, group, member)
-
-
-def _update(
-    draft: Draft, group: ShareGroup, member_id: str, metadata: schema.ShareGroupMemberMetadataValue
-) -> ShareMember:
-    before = group.members.get(member_id)
-    if before is not None and before.metadata == metadata:
-        return before
-    old_topics = None if before is None else before.metadata.subscribed_topic_names
-    draft.put(schema.MEMBER, member_id, metadata)
-    if len(group.names) > NAMES_MAX:
-        raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED, f"A share group subscribes to at most {NAMES_MAX} topics.")
-    epochs.check_room(draft, group)
-
-    if before is None:
-        draft.t.tell(group, events.JOINED, member=member_id, client=metadata.client_id)
-    if old_topics != metadata.subscribed_topic_names:
-        why = "member joined" if before is None else "member changed its subscription"
-        targets.begin_epoch(draft, group, why, member=member_id)
-    return group.members[member_id]
+    draft.respond(beat.ticket, body, after_commit=body.assignment is not None)
 
 
 def _take_target(draft: Draft, group: ShareGroup, member: ShareMember) -> None:

@@ -23,8 +23,9 @@ from odradek.core.features.groups import epochs
 from odradek.core.features.groups.consumer.schema import Place, by_topic
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.shard_context import Turn
-from odradek.core.features.groups.share import heartbeats, rules, targets
+from odradek.core.features.groups.share import heartbeats, targets
 from odradek.core.features.groups.share.group import SHARE, ShareGroup
+from odradek.core.features.groups.share.members import MEMBERSHIP
 from odradek.core.types import NO_OFFSET, Now, Offset, TopicId
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.membership import HeartbeatResponse
@@ -86,9 +87,11 @@ class Provision:
         try:
             host = self.broker.coordinator.host_of(self.group_id)
             host.shard.check_writable(self.group_id)
-            draft = decide(host.shard.turn(now, step))
+            t = host.shard.turn(now, step)
+            draft = decide(t)
             assert isinstance(draft.group, ShareGroup)
-            rules.write(draft, draft.group, [(self, _COMMITTED)])
+            MEMBERSHIP.write(draft, draft.group, [(self, _COMMITTED)])
+            t.table.enter(t, draft.group)
         except Refused as refused:
             self._end(refused, now, out)
             return
@@ -114,7 +117,7 @@ class Provision:
         if 0 in self.starts.values() and group.epoch <= group.used_state_epoch:
             # A request with a start offset replaces state of its own epoch.  With a new epoch, a delayed request of an
             # earlier attempt is fenced, and cannot undo acknowledgements.
-            targets.begin_epoch(draft, group, "partitions are initialized again")
+            MEMBERSHIP.begin_epoch(draft, group, "partitions are initialized again")
         if group.needs_state_check:
             self.to_check = [partition for partition in group.initialized if t.cluster.name_of(partition[0])]
         group.needs_state_check = False
@@ -128,7 +131,7 @@ class Provision:
             why = f"The offsets of {t.cluster.name_of(unfinished[0])} were deleted only in part: delete them again."
             raise Refused(ErrorCode.INVALID_REQUEST, why)
         new = {partition: None for partition in self.starts if partition not in group.initialized}
-        targets.begin_epoch(draft, group, "offsets reset", count=len(self.starts))
+        MEMBERSHIP.begin_epoch(draft, group, "offsets reset", count=len(self.starts))
         initializing = group.initializing | new
         targets.put_states(draft, group, initializing, group.initialized, group.deleting, group.read_from_start)
         return draft
@@ -145,7 +148,7 @@ class Provision:
             ]
             gone_names = {group.topic_names.get(topic_id) for topic_id in gone}
             read_from_start = [name for name in group.read_from_start if name not in gone_names]
-            targets.begin_epoch(draft, group, "offsets deleted", count=len(self.doomed))
+            MEMBERSHIP.begin_epoch(draft, group, "offsets deleted", count=len(self.doomed))
             targets.put_states(draft, group, kept[0], kept[1], group.deleting | gone, read_from_start)
         return draft
 
@@ -214,11 +217,11 @@ class Provision:
         read_from_start = list(group.read_from_start)
         for topic_id, indexes in by_topic(self.lost).items():
             if name := t.cluster.name_of(topic_id):
-                t.tell(group, STATE_LOST, level="warning", topic=name, partitions=",".join(map(str, indexes)))
+                draft.report(STATE_LOST, level="warning", topic=name, partitions=",".join(map(str, indexes)))
                 read_from_start.append(name)
         targets.put_states(draft, group, [*waiting, *self.lost], initialized, deleting, read_from_start)
         if (ready or self.lost) and group.members:
-            targets.begin_epoch(draft, group, "partitions initialized", count=len(ready))
+            MEMBERSHIP.begin_epoch(draft, group, "partitions initialized", count=len(ready))
         return draft
 
     def _end(self, refusal: Refused | None, now: Now, out: Out) -> None:

@@ -1,4 +1,4 @@
-"""This module maintains a share group's epoch, its list of partitions with state, and its target assignment.
+"""This module maintains a share group's list of partitions with state, and its target assignment.
 
 The state itself is created and deleted by `provision.py`.
 
@@ -7,7 +7,7 @@ before its state is created until after its state is deleted.
 """
 
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.features.groups import epochs, events
 from odradek.core.features.groups.consumer.schema import Place, by_topic, target_value
@@ -25,15 +25,6 @@ AWAITED_TOPICS_MAX: Final = 256
 
 Those that its members subscribe to now are forgotten last.
 """
-
-
-def begin_epoch(draft: Draft, group: ShareGroup, why: str, **fields: Any) -> None:
-    """Increase the group epoch, because the members, their topics or the partitions with state have changed."""
-    digest = draft.t.cluster.digest(group.names)
-    draft.put(schema.GROUP, "", schema.ShareGroupMetadataValue(epoch=group.epoch + 1, metadata_hash=digest))
-    draft.t.tell(group, events.REBALANCE, why=why, generation=group.epoch, members=len(group.members), **fields)
-    if not group.members:
-        epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
 
 
 def put_states(
@@ -80,7 +71,7 @@ def put_states(
     draft.put(schema.STATES, "", value)
 
 
-def _add_new_partitions(draft: Draft, group: ShareGroup) -> None:
+def add_new_partitions(draft: Draft, group: ShareGroup) -> None:
     """List the subscribed partitions that have no state as initializing.
 
     `share.auto.offset.reset` decides only about a topic that is older than the group's interest in it.  A partition
@@ -107,18 +98,9 @@ def _add_new_partitions(draft: Draft, group: ShareGroup) -> None:
     put_states(draft, group, initializing, group.initialized, group.deleting, read_from_start)
 
 
-def refresh(draft: Draft, group: ShareGroup) -> None:
-    """List the subscribed partitions that need state, and begin an epoch if a topic has changed.
-
-    Then compute the target if it is out of date, but only once in the group's assignment interval (KIP-1263).
-    """
-    t = draft.t
-    if group.checked != t.cluster.version:
-        _add_new_partitions(draft, group)
-        if t.cluster.digest(group.names) != group.digest:
-            begin_epoch(draft, group, "topics changed")
-        group.checked = t.cluster.version
-    if group.epoch > group.target_epoch and not (epochs.delay_ms(t, group) and _has_targets(group)):
+def assign_if_due(draft: Draft, group: ShareGroup) -> None:
+    """Compute the target if it is out of date, but only once in the group's assignment interval (KIP-1263)."""
+    if group.epoch > group.target_epoch and not (epochs.delay_ms(draft.t, group) and _has_targets(group)):
         _assign(draft, group)
 
 
@@ -137,11 +119,11 @@ def _assign(draft: Draft, group: ShareGroup) -> None:
     candidates = [assignor.ShareCandidate(member.metadata.subscribed_topic_names, member.target) for member in members]
     targets = assignor.assign(candidates, partitions)
     added = sum(map(len, targets)) - sum([len(member.target) for member in members])
-    if not epochs.has_room_for_target(t, group, PARTITION_BYTES * added, len(group.initialized)):
+    if not epochs.has_room_for_target(draft, group, PARTITION_BYTES * added, len(group.initialized)):
         return
 
     for member, target in zip(members, targets, strict=True):
         if schema.TARGET not in member.rows or dict.fromkeys(target) != member.target:
             draft.put(schema.TARGET, member.id, target_value(target))
-    epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
-    t.tell(group, events.GENERATION, generation=group.epoch, members=len(members), protocol=assignor.NAME)
+    epochs.put_target_epoch(draft, group)
+    draft.report(events.GENERATION, generation=group.epoch, members=len(members), protocol=assignor.NAME)

@@ -10,14 +10,13 @@ from enum import Enum
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.work import Sliced
-from odradek.core.features.groups.epochs import FIRST_EPOCH, count_row
-from odradek.core.features.groups.events import GroupHistory
+from odradek.core.features.groups.epoch_group import FIRST_EPOCH, EpochGroup, EpochMember, RecordKinds
+from odradek.core.features.groups.settings import STREAMS_SETTINGS
 from odradek.core.features.groups.state_records import RowKey
 from odradek.core.features.groups.streams import schema
 from odradek.core.features.groups.streams.creation import TopicCreation
 from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, WARMUP, Duties, Task
 from odradek.core.features.groups.streams.topology import TopicLayout, inputs_of
-from odradek.core.types import WallMs
 from odradek.core.wire.streams import EndpointToPartitions, StreamsGroupHeartbeatRequestTaskOffset
 
 STREAMS: Final = "streams"
@@ -37,7 +36,7 @@ _EPOCH_RANGE: Final = 1 << 31
 class TargetJob(NamedTuple):
     """The unfinished computation of a target assignment."""
 
-    begun: schema.StreamsGroupMetadataValue
+    epoch_record: schema.StreamsGroupMetadataValue
     """The record of the group epoch for which the target is computed."""
     members: dict[str, None]
     """The ids of the members for which the target is computed."""
@@ -56,76 +55,66 @@ class StreamsGroupState(Enum):
     STABLE = "Stable"
 
 
-class StreamsMember:
-    """One member of a streams group, which is one thread of an application.
+class StreamsMember(EpochMember[schema.StreamsGroupMemberMetadataValue]):
+    """One member of a streams group, which is one thread of an application."""
 
-    It is stored in three records: its metadata, its target assignment, and its current assignment with its epochs and
-    state. The values of its fields are replaced, and never mutated.
-    """
+    __slots__ = ("assigned", "state", "target")
 
-    __slots__ = ("assigned", "epoch", "id", "metadata", "previous_epoch", "revoking", "rows", "state", "target")
-
-    is_classic = False
-    session_timeout_ms = None
+    revoking: Duties
 
     def __init__(self, member_id: str) -> None:
-        self.id = member_id
-        self.rows: dict[int, None] = {}
-        """The kinds of record that exist for this member."""
-        self.metadata = NO_METADATA
+        super().__init__(member_id, NO_METADATA)
         self.target: Duties = {}
-        self.epoch = 0
-        self.previous_epoch = -1
         self.state = schema.STABLE
         self.assigned: Duties = {}
-        self.revoking: Duties = {}
-        """The tasks that the member must give up, and still owns until it confirms that."""
+
+    @property
+    def instance_id(self) -> str | None:
+        """The instance id of a static member; None for any other."""
+        return self.metadata.instance_id
 
 
-class StreamsGroup:
+class StreamsGroup(EpochGroup[StreamsMember]):
     """A streams group at its coordinator: its topology, its members, and the tasks that they have.
 
     The fields from `layout` on are only in memory, and are not restored from the log.
     """
 
     __slots__ = (
-        "begun", "checked", "creation", "delayed_until", "digest", "endpoints", "endpoints_epoch", "epoch", "history",
-        "holders", "id", "inputs", "job", "kind", "layout", "members", "offsets", "owners", "readers", "shutdown_by",
-        "static", "target_at", "target_epoch", "topology", "weight",
+        "creation",
+        "delayed_until",
+        "endpoints",
+        "endpoints_epoch",
+        "epoch_record",
+        "holders",
+        "inputs",
+        "job",
+        "layout",
+        "offsets",
+        "owners",
+        "readers",
+        "shutdown_by",
+        "topology",
     )  # fmt: skip
 
-    protocol_type = STREAMS
+    KINDS = RecordKinds(schema.GROUP, schema.TARGET_EPOCH, schema.MEMBER, schema.TARGET, schema.CURRENT)
+    SETTINGS = STREAMS_SETTINGS
 
     def __init__(self, group_id: str, history: int) -> None:
-        self.id = group_id
-        self.kind = STREAMS
-        self.history = GroupHistory(history)
-        self.weight = 0
-        self.begun = NO_EPOCH
+        super().__init__(group_id, STREAMS, history)
+        self.epoch_record = NO_EPOCH
         """The record of the group epoch, with the topics' hash and the settings with which the epoch began."""
-        self.epoch = FIRST_EPOCH
-        self.target_epoch = FIRST_EPOCH
-        """The group epoch for which the target assignment was computed."""
-        self.target_at: WallMs = 0
-        """When the target was computed; in an empty group, when it became empty."""
         self.topology = NO_TOPOLOGY
         self.inputs: dict[str, list[str]] = {}
         """The input topics of each subtopology."""
         self.readers: dict[str, str] = {}
         """The subtopology that reads each input topic."""
-        self.members: dict[str, StreamsMember] = {}
-        self.static: dict[str, str] = {}
-        """The ids of the static members, by instance id."""
         self.owners: dict[Task, str] = {}
         """The id of the member that owns each active task."""
         self.holders: dict[Task, dict[str, None]] = {}
         """The ids of the members that have each task, in any role."""
         self.layout = NO_LAYOUT
-        """The topology as it is laid out on the topics of the cluster."""
-        self.digest = 0
-        """The hash of the topics from which `layout` was computed."""
-        self.checked = -1
-        """The version of the cluster's metadata at which `digest` was last compared."""
+        """The topology as it is laid out on the topics of the cluster.  `digest` is the hash of these topics."""
         self.creation = TopicCreation(group_id)
         self.delayed_until = 0
         """The end of the initial rebalance delay. No target is computed before it."""
@@ -138,41 +127,34 @@ class StreamsGroup:
         """The partitions that each endpoint serves; None if not computed since `endpoints_epoch` last rose."""
         self.endpoints_epoch = 0
 
-    def apply(self, key: RowKey, value: Any) -> None:
-        """Apply one record of the group; a value of None is a tombstone (see `RowGroup`)."""
-        if key.kind == schema.GROUP:
-            self.begun = value or NO_EPOCH
-            self.epoch = self.begun.epoch
-        elif key.kind == schema.TARGET_EPOCH:
-            self.target_epoch = FIRST_EPOCH if value is None else value.assignment_epoch
-            self.target_at = 0 if value is None else value.assignment_timestamp
-        elif key.kind == schema.TOPOLOGY:
-            self.topology, self.layout, self.checked = value or NO_TOPOLOGY, NO_LAYOUT, -1
-            self.inputs = {part.subtopology_id: inputs_of(part) for part in self.topology.subtopologies}
-            self.readers = {name: part for part, names in self.inputs.items() for name in names}
-        else:
-            self._apply_to_member(key, value)
+    def _new_member(self, member_id: str) -> StreamsMember:
+        return StreamsMember(member_id)
 
-    def _apply_to_member(self, key: RowKey, value: Any) -> None:
-        member = self.members.get(key.name) or self.members.setdefault(key.name, StreamsMember(key.name))
-        if key.kind == schema.MEMBER:
-            self._describe(member, value or NO_METADATA)
-        elif key.kind == schema.TARGET:
-            member.target = {} if value is None else schema.duties_in(schema.lists_of(value))
-        else:
-            self._hold(member, value or schema.current_value(0, -1, schema.STABLE, {}, {}))
-        count_row(self.members, key, value is not None)
+    def _apply_epoch(self, value: schema.StreamsGroupMetadataValue | None) -> None:
+        self.epoch_record = value or NO_EPOCH
+        self.epoch = self.epoch_record.epoch
 
-    def _describe(self, member: StreamsMember, metadata: schema.StreamsGroupMemberMetadataValue) -> None:
-        old, member.metadata = member.metadata, metadata
-        if old.instance_id is not None and self.static.get(old.instance_id) == member.id:
-            del self.static[old.instance_id]
-        if metadata.instance_id is not None:
-            self.static[metadata.instance_id] = member.id
-        if old.user_endpoint != metadata.user_endpoint:
+    def _apply_other(self, key: RowKey, value: schema.StreamsGroupTopologyValue | None) -> None:
+        assert key.kind == schema.TOPOLOGY
+        self.topology = value or NO_TOPOLOGY
+        self.layout = NO_LAYOUT
+        self.checked = -1
+        self.inputs = {part.subtopology_id: inputs_of(part) for part in self.topology.subtopologies}
+        self.readers = {name: part for part, names in self.inputs.items() for name in names}
+
+    def _apply_metadata(self, member: StreamsMember, value: schema.StreamsGroupMemberMetadataValue | None) -> None:
+        old_endpoint = member.metadata.user_endpoint
+        member.metadata = value or NO_METADATA
+        if member.metadata.user_endpoint != old_endpoint:
             self.outdate_endpoints()
 
-    def _hold(self, member: StreamsMember, value: schema.StreamsGroupCurrentMemberAssignmentValue) -> None:
+    def _apply_target(self, member: StreamsMember, value: Any) -> None:
+        member.target = {} if value is None else schema.duties_in(schema.lists_of(value))
+
+    def _apply_assignment(
+        self, member: StreamsMember, value: schema.StreamsGroupCurrentMemberAssignmentValue | None
+    ) -> None:
+        value = value or schema.current_value(0, -1, schema.STABLE, {}, {})
         before, held_before = member.assigned, member.assigned | member.revoking
         member.epoch, member.previous_epoch, member.state = value.member_epoch, value.previous_member_epoch, value.state
         member.assigned = schema.duties_in(schema.lists_of(value), member.epoch)
@@ -204,7 +186,7 @@ class StreamsGroup:
         """The state that clients see, which is derived from the epochs."""
         if not self.members:
             return StreamsGroupState.EMPTY
-        if self.begun.validated_topology_epoch != self.topology.epoch:
+        if self.epoch_record.validated_topology_epoch != self.topology.epoch:
             return StreamsGroupState.NOT_READY
         if self.epoch > self.target_epoch:
             return StreamsGroupState.ASSIGNING
@@ -215,19 +197,6 @@ class StreamsGroup:
         """Whether a member has its part of the current target."""
         return member.epoch == self.target_epoch and member.state == schema.STABLE
 
-    @property
-    def is_empty(self) -> bool:
-        """Whether the group has no members."""
-        return not self.members
-
-    is_idle = is_empty
-
     def topics(self) -> tuple[str, ...]:
         """The source and repartition topics, while the group has members."""
         return tuple(self.readers) if self.members else ()
-
-    retained = topics
-
-    def age_from(self, committed: WallMs) -> WallMs:
-        """Return when the retention of an offset begins: as in other groups, not before the group became empty."""
-        return committed if self.members else max(committed, self.target_at)

@@ -4,6 +4,7 @@ The caller has authorized the request, and `responses.py` builds the response.
 Invariant: an epoch or an assignment is sent only after its record is committed. A rejected heartbeat changes nothing.
 """
 
+from functools import partial
 from operator import attrgetter
 from typing import Final
 
@@ -11,9 +12,11 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import epochs
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.epochs import LEAVING, PAUSED
+from odradek.core.features.groups.settings import STREAMS_INITIAL_REBALANCE_DELAY_MS
 from odradek.core.features.groups.shard_context import Turn
 from odradek.core.features.groups.streams import members, responses, schema, targets, topology
 from odradek.core.features.groups.streams.group import NO_METADATA, NO_TOPOLOGY, STREAMS, StreamsGroup, StreamsMember
+from odradek.core.features.groups.streams.members import MEMBERSHIP
 from odradek.core.features.groups.streams.reconciling import reconcile
 from odradek.core.features.groups.streams.responses import StreamsBeat
 from odradek.core.features.groups.streams.schema import ACTIVE, Duties, StreamsGroupMemberMetadataValue
@@ -130,10 +133,10 @@ def _join(t: Turn, beat: StreamsBeat) -> StreamsGroup:
     draft = Draft(t, group)
     if old is not None and old is not group:
         group.history, draft.first = old.history, t.ledger.membership_tombstones(group.id)
-    epochs.check_join(t, group, request.member_id, request.instance_id)
+    epochs.check_join(draft, group, request.member_id, request.instance_id)
     _take_topology(draft, group, request)
     if not group.members:
-        group.delayed_until = t.now.mono + t.cluster.setting(group.id, "streams.initial.rebalance.delay.ms") * MS
+        group.delayed_until = t.now.mono + t.cluster.setting(group.id, STREAMS_INITIAL_REBALANCE_DELAY_MS) * MS
     _advance(draft, group, _said(NO_METADATA, beat), {}, beat)
     return group
 
@@ -161,47 +164,46 @@ def _advance(
     owned: Duties | None,
     beat: StreamsBeat,
 ) -> None:
-    """Update the member, the epoch and the target as far as needed; then let the member take its next step."""
-    t, request, shutdown_by = draft.t, beat.request, group.shutdown_by
-    is_new = t.table.groups.get(group.id) is not group
+    """Handle a heartbeat of a member that joins or stays."""
+    shutdown_by = group.shutdown_by
     try:
-        member = members.update(draft, group, request.member_id, metadata)
-        if request.task_offsets is not None or request.task_end_offsets is not None:
-            members.take_offsets(t, group, member.id, request.task_offsets, request.task_end_offsets)
-        assigned, revoking = member.assigned, member.revoking
-        delay = targets.refresh(draft, group)
-        if not group.is_reconciled(member):
-            reconcile(draft, group, member, owned)
-        _take_shutdown(t, group, request)
-        # A client that reports other tasks than it was given may have missed the response with them.
-        known = [tasks.keys() for tasks in (assigned, owned) if tasks is not None and tasks is not member.assigned]
-        needs_tasks = request.member_epoch != member.epoch or any(tasks != member.assigned.keys() for tasks in known)
-        body = responses.accepted(t, group, member, beat, needs_tasks, delay)
-        if draft.changes:
-            draft.write([(beat.ticket, body)])
-        else:
-            t.out.reply(beat.ticket, body, after_commit=needs_tasks or body.partitions_by_user_endpoint is not None)
+        MEMBERSHIP.advance(draft, group, beat.request.member_id, metadata, partial(_respond, draft, group, owned, beat))
     except Refused:
         group.shutdown_by = shutdown_by
-        members.discard(draft, group)
         raise
-    if is_new:
-        t.table.enter(t, group)
-    epochs.rearm(t, group, member)
-    targets.keep_computing(t, group)
-    if member.revoking is not revoking and member.revoking.keys() != revoking.keys():
-        epochs.await_revocation(t, group, member)
+    targets.keep_computing(draft.t, group)
 
 
-def _take_shutdown(t: Turn, group: StreamsGroup, request: StreamsGroupHeartbeatRequest) -> None:
+def _respond(draft: Draft, group: StreamsGroup, owned: Duties | None, beat: StreamsBeat, member: StreamsMember) -> None:
+    """Bring the epoch and the target up to date, let the member take its next step, and write the draft."""
+    t = draft.t
+    request = beat.request
+    if request.task_offsets is not None or request.task_end_offsets is not None:
+        members.take_offsets(t, group, member.id, request.task_offsets, request.task_end_offsets)
+    assigned = member.assigned
+    delay = MEMBERSHIP.refresh(draft, group)
+    if not group.is_reconciled(member):
+        reconcile(draft, group, member, owned)
+    _take_shutdown(draft, group, request)
+    # A client that reports other tasks than it was given may have missed the response with them.
+    known = [tasks.keys() for tasks in (assigned, owned) if tasks is not None and tasks is not member.assigned]
+    needs_tasks = request.member_epoch != member.epoch or any(tasks != member.assigned.keys() for tasks in known)
+    body = responses.accepted(t, group, member, beat, needs_tasks, delay)
+    draft.respond(beat.ticket, body, after_commit=needs_tasks or body.partitions_by_user_endpoint is not None)
+
+
+def _take_shutdown(draft: Draft, group: StreamsGroup, request: StreamsGroupHeartbeatRequest) -> None:
     if request.shutdown_application and group.shutdown_by is None:
         group.shutdown_by = request.member_id
-        t.tell(group, "member asked to shut down the application", member=request.member_id)
+        draft.report("member asked to shut down the application", member=request.member_id)
 
 
 def _leave(t: Turn, group: StreamsGroup, member: StreamsMember, beat: StreamsBeat) -> None:
     epoch = beat.request.member_epoch
     reply = (beat.ticket, StreamsGroupHeartbeatResponse(member_id=member.id, member_epoch=epoch, status=()))
-    epochs.leave(Draft(t, group), group, member, epoch == PAUSED, reply, members)
-    _take_shutdown(t, group, beat.request)
+    draft = Draft(t, group)
+    leave = MEMBERSHIP.pause if epoch == PAUSED else MEMBERSHIP.leave
+    leave(draft, group, member, reply)
+    _take_shutdown(draft, group, beat.request)
+    draft.publish_events()
     members.settle_shutdown(group)

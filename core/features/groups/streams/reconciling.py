@@ -79,17 +79,17 @@ def hold(
     if (epoch, state, assigned, revoking) == (member.epoch, member.state, member.assigned, member.revoking):
         return
     released = [duty for duty in member.assigned if duty not in assigned and duty not in revoking]
-    tell_moved(draft.t, group, member, events.REVOKED, [*released, *member.revoking])
-    tell_moved(draft.t, group, member, events.REVOKING, revoking)
-    tell_moved(draft.t, group, member, events.ASSIGNED, [duty for duty in assigned if duty not in member.assigned])
+    tell_moved(draft, group, member, events.REVOKED, [*released, *member.revoking])
+    tell_moved(draft, group, member, events.REVOKING, revoking)
+    tell_moved(draft, group, member, events.ASSIGNED, [duty for duty in assigned if duty not in member.assigned])
     previous = member.previous_epoch if epoch == member.epoch else member.epoch
     draft.put(schema.CURRENT, member.id, schema.current_value(epoch, previous, state, assigned, revoking))
 
 
-def tell_moved(t: Turn, group: StreamsGroup, member: StreamsMember, text: str, duties: Iterable[Duty]) -> None:
+def tell_moved(draft: Draft, group: StreamsGroup, member: StreamsMember, text: str, duties: Iterable[Duty]) -> None:
     """Log the event `text` with the input partitions of those of these tasks that are active."""
-    if partitions := tuple(partitions_of(t, group, duties, ACTIVE)):
-        t.tell(group, text, member=member.id, partitions=partitions)
+    if partitions := tuple(partitions_of(draft.t, group, duties, ACTIVE)):
+        draft.report(text, member=member.id, partitions=partitions)
 
 
 def partitions_of(t: Turn, group: StreamsGroup, duties: Iterable[Duty], role: int) -> list[tuple[str, int]]:

@@ -10,6 +10,7 @@ from odradek.core.config.groups import STANDBY_TAGS
 from odradek.core.coordinator.out import Ticket
 from odradek.core.features.groups import epochs
 from odradek.core.features.groups.classic.member import Client
+from odradek.core.features.groups.settings import STREAMS_ACCEPTABLE_RECOVERY_LAG, STREAMS_TASK_OFFSET_INTERVAL_MS
 from odradek.core.features.groups.shard_context import Turn
 from odradek.core.features.groups.streams import schema
 from odradek.core.features.groups.streams.group import StreamsGroup, StreamsMember
@@ -54,8 +55,8 @@ def accepted(
         member_id=member.id,
         member_epoch=member.epoch,
         heartbeat_interval_ms=epochs.interval_ms(t, group, _waits(group, member, not_created)),
-        task_offset_interval_ms=t.cluster.setting(group.id, "streams.task.offset.interval.ms"),
-        acceptable_recovery_lag=t.cluster.setting(group.id, "streams.acceptable.recovery.lag"),
+        task_offset_interval_ms=t.cluster.setting(group.id, STREAMS_TASK_OFFSET_INTERVAL_MS),
+        acceptable_recovery_lag=t.cluster.setting(group.id, STREAMS_ACCEPTABLE_RECOVERY_LAG),
         status=tuple([Status(status_code=code, status_detail=detail) for code, detail in statuses]),
         endpoint_information_epoch=group.endpoints_epoch,
         **(schema.task_lists(member.assigned, StreamsGroupHeartbeatResponseTaskIds) if with_tasks else {}),
@@ -70,7 +71,7 @@ def accepted(
 
 def _missing_tags(t: Turn, group: StreamsGroup, member: StreamsMember) -> list[str]:
     present = {tag.key for tag in member.metadata.client_tags}
-    return [key for key in t.cluster.list_setting(group.id, STANDBY_TAGS) if key not in present]
+    return [key for key in t.cluster.standby_tags(group.id) if key not in present]
 
 
 def _waits(group: StreamsGroup, member: StreamsMember, not_created: str) -> bool:

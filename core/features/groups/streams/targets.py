@@ -1,21 +1,21 @@
-"""This module maintains the epoch of a streams group, and computes the target assignment for it.
+"""This module computes the target assignment of a streams group.
 
 A large target would hold up the node, so it is computed in slices, from values that never change. The heartbeat that
 needs it does the first slice, and a timer the others. The result is written only if its epoch is still current.
 
-Invariant: the target epoch is never above the group epoch, and equals it in an empty group. Its record is written after
-those of the members' targets. While the topics do not fit the topology, every target is empty.
+Invariant: the record of the target epoch is written after those of the members' targets.  While the topics do not fit
+the topology, every target is empty.
 """
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.base.work import Sliced
-from odradek.core.config.groups import STANDBY_TAGS
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups import epochs, events
 from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.settings import STREAMS_NUM_STANDBY_REPLICAS
 from odradek.core.features.groups.shard_context import Timer, Turn
 from odradek.core.features.groups.streams import assignor, schema, topology
 from odradek.core.features.groups.streams.group import NO_LAYOUT, StreamsGroup, TargetJob, TargetRows, TaskOffsets
@@ -51,13 +51,14 @@ def look_at_topics(cluster: ClusterView, group: StreamsGroup) -> None:
 
 def _standbys(t: Turn, group: StreamsGroup) -> int:
     limit = t.cluster.config().group_streams_max_standby_replicas
-    return min(t.cluster.setting(group.id, f"streams.{schema.STANDBYS}"), limit)
+    return min(t.cluster.setting(group.id, STREAMS_NUM_STANDBY_REPLICAS), limit)
 
 
-def _epoch_record(t: Turn, group: StreamsGroup, epoch: int) -> schema.StreamsGroupMetadataValue:
+def epoch_record(t: Turn, group: StreamsGroup, epoch: int) -> schema.StreamsGroupMetadataValue:
+    """The record of a group epoch that begins with the present topics and settings."""
     look_at_topics(t.cluster, group)
     settings = [StreamsGroupHeartbeatRequestKeyValue(key=schema.STANDBYS, value=str(_standbys(t, group)))]
-    tags = t.cluster.list_setting(group.id, STANDBY_TAGS)
+    tags = t.cluster.standby_tags(group.id)
     if tags and level.reached(t.cluster.image, level.STREAMS_TAGS):
         settings.append(StreamsGroupHeartbeatRequestKeyValue(key=schema.TAGS, value=",".join(tags)))
     return schema.StreamsGroupMetadataValue(
@@ -68,34 +69,19 @@ def _epoch_record(t: Turn, group: StreamsGroup, epoch: int) -> schema.StreamsGro
     )
 
 
-def begin_epoch(draft: Draft, group: StreamsGroup, why: str, **fields: Any) -> None:
-    """Increase the group epoch, because the members, the topics or the settings have changed."""
-    draft.t.label(group.id, "Consumer", "BeginEpoch")
-    draft.put(schema.GROUP, "", _epoch_record(draft.t, group, group.epoch + 1))
-    draft.t.tell(group, events.REBALANCE, why=why, generation=group.epoch, members=len(group.members), **fields)
-    if not group.members:
-        epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
-
-
-def refresh(draft: Draft, group: StreamsGroup) -> str | None:
-    """Begin an epoch if a topic or a setting of the assignor has changed, and compute the target if it is out of date.
-
-    Returns the reason if the target is delayed, otherwise None.
-    """
+def assign_if_due(draft: Draft, group: StreamsGroup) -> str | None:
+    """Compute the target if it is out of date.  Returns the reason if the target is delayed, otherwise None."""
     t = draft.t
-    if _epoch_record(t, group, group.epoch) != group.begun:
-        same_topics = group.digest == group.begun.metadata_hash
-        begin_epoch(draft, group, "settings changed" if same_topics else "topics changed")
     if group.epoch == group.target_epoch:
         return None
     if t.now.mono < group.delayed_until:
         return "the configured initial rebalance delay"
     if epochs.delay_ms(t, group):
         return "the configured assignment interval"
-    if not _has_room(t, group):
+    if not _has_room(draft, group):
         return "a lack of memory in the coordinator (limits.groups.bytes)"
     if group.job is None or not _is_current(group, group.job):
-        group.job = TargetJob(group.begun, dict.fromkeys(group.members), _begin(t, group))
+        group.job = TargetJob(group.epoch_record, dict.fromkeys(group.members), _begin(t, group))
         if compute(draft, group, Budget(AT_ONCE_WORK // WORK_PER_RECORD)):
             return None
     return "the size of the assignment, which is being computed"
@@ -109,7 +95,7 @@ def keep_computing(t: Turn, group: StreamsGroup) -> None:
 
 def _is_current(group: StreamsGroup, job: TargetJob) -> bool:
     """Return whether the job's epoch and members are current. A static member is replaced without a new epoch."""
-    return job.begun is group.begun and job.members.keys() == group.members.keys()
+    return job.epoch_record is group.epoch_record and job.members.keys() == group.members.keys()
 
 
 def compute(draft: Draft, group: StreamsGroup, budget: Budget) -> bool:
@@ -130,18 +116,18 @@ def compute(draft: Draft, group: StreamsGroup, budget: Budget) -> bool:
         budget.spend(work // WORK_PER_RECORD)
         group.job = job
         return False
-    if not _has_room(draft.t, group):
+    if not _has_room(draft, group):
         return False
     _put_target(draft, group, records)
     budget.spend((work + sum([len(group.members[member_id].target) for member_id, _ in records])) // WORK_PER_RECORD)
     return True
 
 
-def _has_room(t: Turn, group: StreamsGroup) -> bool:
+def _has_room(draft: Draft, group: StreamsGroup) -> bool:
     tasks = 0 if group.layout.problem else sum(group.layout.tasks.values())
-    more = tasks * min(1 + _standbys(t, group), len(group.members))
+    more = tasks * min(1 + _standbys(draft.t, group), len(group.members))
     more -= sum([len(member.target) for member in group.members.values()])
-    return epochs.has_room_for_target(t, group, TASK_BYTES * more, tasks)
+    return epochs.has_room_for_target(draft, group, TASK_BYTES * more, tasks)
 
 
 def _begin(t: Turn, group: StreamsGroup) -> Sliced[TargetRows]:
@@ -195,8 +181,8 @@ def _rows(
 def _put_target(draft: Draft, group: StreamsGroup, records: TargetRows) -> None:
     for member_id, record in records:
         draft.put(schema.TARGET, member_id, record)
-    epochs.put_target_epoch(draft, group, schema.TARGET_EPOCH)
+    epochs.put_target_epoch(draft, group)
     if draft.t.labels is not None:
         active = {member_id: schema.active(group.members[member_id].target) for member_id in sorted(group.members)}
         draft.t.label(group.id, "Consumer", "Assign", active)
-    draft.t.tell(group, events.GENERATION, generation=group.epoch, members=len(group.members), protocol=assignor.NAME)
+    draft.report(events.GENERATION, generation=group.epoch, members=len(group.members), protocol=assignor.NAME)

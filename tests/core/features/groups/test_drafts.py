@@ -21,7 +21,7 @@ class Names:
 
 @pytest.fixture
 def draft(make_lab, monkeypatch):
-    monkeypatch.setitem(ROW_KINDS, 999, RowKind("test", True, "groups.schema.GroupMetadataValue"))
+    monkeypatch.setitem(ROW_KINDS, 999, RowKind("test", True, "schema.GroupMetadataValue"))
     lab = make_lab(batch_bytes_max=300)
     return Draft(lab.shard.turn(lab.now, ShardOut()), Names())
 

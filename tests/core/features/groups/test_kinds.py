@@ -1,13 +1,16 @@
 import pytest
 
-from odradek.core.features.groups.kinds import RULES, GroupRules, rules_of
+from odradek.core.coordinator.out import ShardOut
+from odradek.core.features.groups.kinds import GROUP_TYPES, rules_of
 from odradek.core.features.groups.state_records import ROW_KINDS
 
 
-@pytest.mark.parametrize("kind", RULES)
-def test_every_type_of_group_has_all_rules(kind):
-    assert [name for name in vars(GroupRules) if name[0] != "_" and not hasattr(rules_of(kind), name)] == []
+@pytest.mark.parametrize("kind", GROUP_TYPES)
+def test_the_rules_of_a_type_make_groups_of_that_type(make_lab, kind):
+    lab = make_lab()
+
+    assert rules_of(kind).blank(lab.shard.turn(lab.now, ShardOut()), "g").kind == kind
 
 
 def test_every_kind_of_row_belongs_to_a_type():
-    assert {kind.group_type for kind in ROW_KINDS.values()} <= set(RULES)
+    assert {kind.group_type for kind in ROW_KINDS.values()} <= set(GROUP_TYPES)

@@ -1,0 +1,59 @@
+"""This module decides which changes of a share group begin an epoch, and enforces the limits of a group.
+
+`membership.py` has the steps that all types of group share.  The record locks of a member that is removed are left to
+the leaders of its partitions.
+"""
+
+from typing import Final
+
+from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.membership import Membership
+from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.share import schema, targets
+from odradek.core.features.groups.share.group import ShareGroup, ShareMember
+
+NAMES_MAX: Final = 2_000
+"""The most different topics that the members of one group may subscribe to."""
+
+
+class ShareMembership(Membership[ShareGroup, ShareMember, schema.ShareGroupMemberMetadataValue]):
+    """The rules for the members and the epochs of share groups."""
+
+    def _metadata_changed(
+        self,
+        draft: Draft,
+        group: ShareGroup,
+        member: ShareMember,
+        old_metadata: schema.ShareGroupMemberMetadataValue | None,
+    ) -> None:
+        if old_metadata is None:
+            self.begin_epoch(draft, group, "member joined", member=member.id)
+        elif old_metadata.subscribed_topic_names != member.metadata.subscribed_topic_names:
+            self.begin_epoch(draft, group, "member changed its subscription", member=member.id)
+
+    def _epoch_record(self, t: Turn, group: ShareGroup, epoch: int) -> schema.ShareGroupMetadataValue:
+        return schema.ShareGroupMetadataValue(epoch=epoch, metadata_hash=t.cluster.digest(group.names))
+
+    def _outside_change(self, draft: Draft, group: ShareGroup) -> str | None:
+        """Also list the subscribed partitions that need state."""
+        cluster = draft.t.cluster
+        if group.checked == cluster.version:
+            return None
+        targets.add_new_partitions(draft, group)
+        group.checked = cluster.version
+        return None if cluster.digest(group.names) == group.digest else "topics changed"
+
+    def _assign_if_due(self, draft: Draft, group: ShareGroup) -> None:
+        targets.assign_if_due(draft, group)
+
+    def _check_bounds(self, draft: Draft, group: ShareGroup) -> None:
+        if len(group.names) > NAMES_MAX:
+            raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED, f"A share group subscribes to at most {NAMES_MAX} topics.")
+        super()._check_bounds(draft, group)
+
+    def _drop_caches(self, group: ShareGroup) -> None:
+        group.checked = -1
+
+
+MEMBERSHIP: Final = ShareMembership()
