@@ -68,7 +68,7 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     **dict.fromkeys(
         [
             f"core/features/groups/share/{name}.py"
-            for name in ("group", "heartbeats", "provision", "rules", "targets", "describe")
+            for name in ("group", "heartbeats", "members", "provision", "rules", "targets", "describe")
         ],
         "tests/core/features/groups/share/test_handlers.py",
     ),
@@ -92,6 +92,8 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/features/telemetry/handlers.py": "tests/core/features/telemetry/test_service.py",
     "core/config/setting.py": "tests/core/test_configs.py",
     "core/config/topic.py": "tests/core/test_configs.py",
+    "core/features/groups/epoch_group.py": "tests/core/features/groups/consumer/test_group.py",
+    "core/features/groups/epoch_rules.py": "tests/core/features/groups/consumer/test_rules.py",
     "core/features/groups/service.py": "tests/core/coordinator/test_host.py",
     "core/features/groups/output.py": "tests/core/features/groups/test_shard.py",
     "core/coordinator/hosts.py": "tests/core/coordinator/test_host.py",

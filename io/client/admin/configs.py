@@ -4,7 +4,7 @@ IncrementalAlterConfigs.
 Invariant: a request about one broker goes to that broker, as Apache Kafka requires.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from odradek.core.types import batched
@@ -84,7 +84,7 @@ def describe_configs(
 
 
 def _described(
-    client: Client, kind: int, names: list[str], synonyms: bool, keys: tuple[str, ...] | None
+    client: Client, kind: int, names: Sequence[str], synonyms: bool, keys: tuple[str, ...] | None
 ) -> Results[str, list[ConfigEntry]]:
     resources = [
         DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys) for name in names

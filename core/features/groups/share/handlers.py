@@ -24,6 +24,7 @@ from odradek.core.features.groups.shard import Shard
 from odradek.core.features.groups.share import describe as viewing
 from odradek.core.features.groups.share import heartbeats
 from odradek.core.features.groups.share.group import ShareGroup
+from odradek.core.features.groups.share.members import NAMES_MAX
 from odradek.core.features.groups.share.provision import Provision
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.features import SHARE_VERSION
@@ -48,7 +49,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     try:
         check_shares(broker)
         if 0 < len(body.member_id) <= heartbeats.MEMBER_ID_CHARS_MAX:  # Kafka checks only this before the rights.
-            check_may_describe(broker, call, (body.subscribed_topic_names or ())[: heartbeats.NAMES_MAX], out)
+            check_may_describe(broker, call, (body.subscribed_topic_names or ())[:NAMES_MAX], out)
         heartbeats.check(body, broker.limits)
     except Refused as refused:
         broker.reply(call, _refusal(refused.code, refused.message), out)
