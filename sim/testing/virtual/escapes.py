@@ -53,7 +53,7 @@ class Escapes:
         """Return a sentence that says which process did this, and at which line."""
         active = Scheduler.active
         who = active.current.process.name if active and active.current else "the application"
-        return f"{who} {what}, at {_location(frame or sys._getframe())}"
+        return f"{who} {what}, at {application_line(frame)}"
 
     def record(self, description: str) -> None:
         """End the run with this escape, unless it has an earlier one."""
@@ -103,8 +103,11 @@ def trusted() -> Iterator[None]:
         thread.trusted = False
 
 
-def _location(frame: FrameType) -> str:
-    """The innermost line that belongs neither to the simulator nor to Python's library."""
+def application_line(frame: FrameType | None = None) -> str:
+    """Return the innermost line of the running thread that belongs neither to the simulator nor to Python's library."""
+    thread = Scheduler.active.current if Scheduler.active else None
+    if thread is not None and thread.origin:
+        return thread.origin
     stack = [entry for entry in traceback.extract_stack(frame) if not entry.filename.startswith(OWN_CODE)]
     own = [
         caller for caller in stack if not caller.filename.startswith(LIBRARIES) or "-packages" in caller.filename

@@ -119,6 +119,10 @@ class SimulatedThread:
         self.ident = 0
         self.trusted = False
         """Whether it runs code of the simulator that may use the operating system (`escapes.trusted`)."""
+        self.defers_interrupts = False
+        """Whether it waits inside C code, where no signal handler may run."""
+        self.origin = ""
+        """For a thread of a library in C: the line of the application that made the library start it."""
         self._thread = thread
         self._ended = ended
         self._scheduler = scheduler()
@@ -164,6 +168,11 @@ class SimulatedThread:
             self.wake(math.ceil(max(timeout_s, 0) * SECOND))
         self._scheduler.baton.release()
         self._baton.acquire()
+        if self._interrupts and not self.defers_interrupts:
+            self.handle_interrupts()
+
+    def handle_interrupts(self) -> None:
+        """Run the signal handlers that are due. Only the thread itself calls this."""
         while self._interrupts:
             self._interrupts.pop(0)()
 
