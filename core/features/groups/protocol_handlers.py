@@ -17,7 +17,6 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers import GatheredPart, ask_each
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker
-from odradek.core.quorum import level
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import Now
 from odradek.core.wire.refusal import refusal
@@ -39,10 +38,9 @@ class DescribeApi(NamedTuple):
 
 
 def check_feature(broker: Broker, what: str, feature: str) -> None:
-    """Raise `Refused(UNSUPPORTED_VERSION)`, which clients take as final, unless the cluster has this feature."""
-    image = broker.metadata.image
-    level.require(image, level.CONSUMER_GROUPS, what)
-    if not image.features.get(feature):
+    """Raise `Refused(UNSUPPORTED_VERSION)`, which clients take as final, unless the cluster has this feature of
+    Kafka.  The level of `odradek.version` is checked before the handler, as the API declares it."""
+    if not broker.metadata.image.features.get(feature):
         raise Refused(ErrorCode.UNSUPPORTED_VERSION, f"{what} needs {feature}=1: run 'odradek cluster upgrade'.")
 
 

@@ -18,7 +18,6 @@ from odradek.core.features.transactions.markers import write_marker
 from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.producer_txns import TxnMarker
-from odradek.core.quorum import level
 from odradek.core.types import MS, Now
 from odradek.core.wire.refusal import refusal
 from odradek.core.wire.transactions import (
@@ -73,9 +72,7 @@ class MarkersCall:
 
     def _write_one(self, to: TxnPartition, marker: TxnMarker, now: Now, out: Out) -> WritableTxnMarkerPartitionResult:
         result = WritableTxnMarkerPartitionResult(partition_index=to[1], error_code=ErrorCode.REQUEST_TIMED_OUT)
-        if not level.reached(self.broker.metadata.image, level.TRANSACTIONS):
-            result.error_code = ErrorCode.UNSUPPORTED_VERSION
-        elif marker.producer_id < 0 or marker.epoch < 0:
+        if marker.producer_id < 0 or marker.epoch < 0:
             result.error_code = ErrorCode.INVALID_REQUEST
         elif (leader := self.broker.led(*to)) and leader.log.mirrored and not self.by_broker:
             result.error_code = leader.log.mirrored[0]  # Only the source, or the promotion, ends a copied transaction.
