@@ -109,9 +109,6 @@ class DeadLetters:
             return
         if batches is None:
             self.is_reading = True
-            if self.reading.asked is None:
-                # A download is rejected without a later notice if too many are waiting.
-                partition.shares.broker.timers.set(self, now.mono + RETRY_MS * MS)
         elif batches.size:
             self.is_reading = True
             self.reading.load(batches, now.mono, out)

@@ -19,13 +19,13 @@ Invariant: an acknowledgement succeeds only when it is stored. A call gets exact
 
 from collections import deque
 from collections.abc import Sequence
+from enum import Enum, auto
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced, Task
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.groups.epochs import STRING_BYTES_MAX
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.heartbeats import MEMBER_ID_CHARS_MAX
@@ -36,7 +36,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.log.log import Slice
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.types import MS, Instant, Now, Offset, TopicId
+from odradek.core.types import MS, Instant, Now, Offset, TopicId, TopicPartition, batched, made
 from odradek.core.wire import share as wire
 from odradek.core.wire.schema import maker
 
@@ -80,26 +80,39 @@ _acquired = maker(wire.AcquiredRecords)
 _NO_LEADER: Final = wire.ShareFetchResponseLeaderIdAndEpoch()
 
 
+class ShareCallStage(Enum):
+    """The steps of a `ShareCall`, in their order."""
+
+    ACKNOWLEDGING = auto()
+    """The acknowledgements of the request are being applied."""
+    CLOSING = auto()
+    """The records of the session that the request has closed are being released."""
+    STORING = auto()
+    """The call waits until the share coordinator has stored its acknowledgements."""
+    ACQUIRING = auto()
+    """The call acquires records, or waits for some."""
+
+
 class ShareCall:
     """One ShareFetch or ShareAcknowledge request in progress. It runs as a task (see `work.Task`)."""
 
     __slots__ = (
         "broker", "busy", "call", "due", "ending", "failed", "holder", "limit", "named", "pages", "partial", "queued",
-        "registered", "results", "seen", "session", "turn_ends", "unproven", "unsaved", "until", "used",
+        "registered", "results", "seen", "session", "stage", "turn_ends", "unproven", "unsaved", "until", "used",
     )  # fmt: skip
 
     def __init__(
-        self, broker: Broker, call: Call, session: ShareSession, named: dict[Place, list[Any]], now: Now
+        self, broker: Broker, call: Call, session: ShareSession, named: dict[TopicPartition, list[Any]], now: Now
     ) -> None:
         body = call.body
         fetches = call.api_key == SHARE_FETCH and body.share_session_epoch != CLOSING and body.max_records > 0
         self.broker = broker
         self.call = call
         self.session = session
-        self.named: deque[tuple[Place, list[Any]]] | None = deque(named.items())
-        """The request's partitions whose acknowledgements are not applied yet; None after that step."""
-        wanted = list(session.wanted) if fetches else []
-        self.pages = [wanted[at : at + PAGE_MAX] for at in range(0, len(wanted), PAGE_MAX)]
+        self.stage = ShareCallStage.ACKNOWLEDGING
+        self.named = deque(named.items())
+        """The request's partitions whose acknowledgements are not applied yet."""
+        self.pages = list(batched(session.wanted, PAGE_MAX)) if fetches else []
         """The partitions of the session, in pages. Empty if the request does not fetch."""
         self.due = dict.fromkeys(range(len(self.pages)))
         """The indexes of the pages that must be examined."""
@@ -121,29 +134,29 @@ class ShareCall:
         """When the call also stops waiting for the share coordinator and for reads."""
         self.turn_ends: Instant | None = None
         """When busy partitions stop holding back the others (see TURN_MS)."""
-        self.results: dict[Place, wire.ShareFetchResponsePartitionData] = {}
+        self.results: dict[TopicPartition, wire.ShareFetchResponsePartitionData] = {}
         """The partitions of the response. They have the form of ShareFetch, also for ShareAcknowledge."""
         self.unsaved: dict[SharePartition, int] = {}
         """The share partitions with acknowledgements to store, each with the number of the write to wait for."""
         self.seen: dict[SharePartition, tuple[int, Offset]] = {}
         """For each share partition, as of its first use by this call: the number of its next state request, and the
         offset up to which its log was written."""
-        self.used: dict[Place, SharePartition] = {}
+        self.used: dict[TopicPartition, SharePartition] = {}
         """The share partitions of this call.  Unlike its session, the call keeps those that have ended."""
         self.registered: dict[SharePartition, int] = {}
         """The share partitions in whose queues the call may be waiting, each with its page."""
         self.unproven: dict[SharePartition, None] = {}
         """The share partitions that cannot deliver until a state request has succeeded."""
 
-    def result(self, topic_partition: Place) -> wire.ShareFetchResponsePartitionData:
+    def result(self, topic_partition: TopicPartition) -> wire.ShareFetchResponsePartitionData:
         """Return the entry of a partition in the response, and add it if it is missing."""
         if topic_partition not in self.results:
             self.results[topic_partition] = _data(
-                partition_index=topic_partition[1], current_leader=_NO_LEADER, records=b""
+                partition_index=topic_partition.partition, current_leader=_NO_LEADER, records=b""
             )
         return self.results[topic_partition]
 
-    def _use(self, topic_partition: Place, now: Now, out: Out) -> tuple[SharePartition, int]:
+    def _use(self, topic_partition: TopicPartition, now: Now, out: Out) -> tuple[SharePartition, int]:
         """Return a share partition, and the number of the state request that its session must wait for.
 
         The ACLs are checked each time, because a session keeps its partitions when an ACL is deleted. Raises `Refused`.
@@ -151,7 +164,7 @@ class ShareCall:
         broker = self.broker
         if not self.session.is_open:
             raise Refused(ErrorCode.INVALID_RECORD_STATE, "The share session has ended.")
-        topic_id = topic_partition[0]
+        topic_id = topic_partition.topic_id
         if broker.authorizer.enabled and (topic := broker.topics_by_id.get(topic_id)) is not None:  # noqa: SIM102
             if not broker.authorizer.admits(self.call, Operation.READ, ResourceType.TOPIC, topic.name, out):
                 raise Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
@@ -168,7 +181,7 @@ class ShareCall:
             broker.turns.left -= CHANGE_WORK * (partition.flight is None)
         return partition, number
 
-    def _acknowledge(self, topic_partition: Place, batches: Sequence[Any], now: Now, out: Out) -> None:
+    def _acknowledge(self, topic_partition: TopicPartition, batches: Sequence[Any], now: Now, out: Out) -> None:
         result = self.result(topic_partition)
         self.broker.turns.left -= LOOK_WORK
         if not batches:
@@ -211,21 +224,25 @@ class ShareCall:
     def _step(self, now: Now, out: Out) -> Instant | None:
         """Do the next piece of work. Returns the time to wait until (now, if there is more to do), or None to
         respond."""
-        if self.named is not None:
+        if self.stage is ShareCallStage.ACKNOWLEDGING:
             while self.named:
                 if self.broker.turns.left <= 0:
                     return now.mono
                 self._acknowledge(*self.named.popleft(), now, out)
-            self.named = None
             if self.call.body.share_session_epoch == CLOSING:
                 self.ending = self.broker.shares.sessions.close(self.session, now, out)
-        elif self.ending is not None and self.ending.advance(now, out):
-            self.ending = None
-        if self.ending is not None:
+            self.stage = ShareCallStage.STORING if self.ending is None else ShareCallStage.CLOSING
+        elif self.stage is ShareCallStage.CLOSING:
+            assert self.ending is not None
+            if self.ending.advance(now, out):
+                self.stage = ShareCallStage.STORING
+        if self.stage is ShareCallStage.CLOSING:
             return now.mono
-        if self.unsaved and self._waits_for_store(now):
-            return self.limit
-        self._time_out_acknowledgements()
+        if self.stage is ShareCallStage.STORING:
+            if self.unsaved and self._waits_for_store(now):
+                return self.limit
+            self._time_out_acknowledgements()
+            self.stage = ShareCallStage.ACQUIRING
         return self._collect(now, out) if self.pages and self.session.wanted else None
 
     def expire(self, now: Now, out: Out) -> None:
@@ -263,13 +280,13 @@ class ShareCall:
             if partition.proven < number:
                 fenced = partition.failure is ErrorCode.FENCED_STATE_EPOCH
                 code = ErrorCode.NOT_LEADER_OR_FOLLOWER if fenced else partition.failure
-                self.result(partition.key[1:]).acknowledge_error_code = code or 0
+                self.result(partition.key.topic_partition).acknowledge_error_code = code or 0
         return False
 
     def _time_out_acknowledgements(self) -> None:
         for partition, number in self.unsaved.items():
             if partition.proven < number:
-                self.result(partition.key[1:]).acknowledge_error_code = ErrorCode.REQUEST_TIMED_OUT
+                self.result(partition.key.topic_partition).acknowledge_error_code = ErrorCode.REQUEST_TIMED_OUT
         self.unsaved.clear()
 
     def _collect(self, now: Now, out: Out) -> Instant | None:
@@ -333,7 +350,7 @@ class ShareCall:
         return False
 
     def _offers(
-        self, topic_partitions: list[Place], now: Now, out: Out
+        self, topic_partitions: list[TopicPartition], now: Now, out: Out
     ) -> tuple[dict[SharePartition, Offset], dict[SharePartition, None]]:
         """Return the partitions that have records, with their first offsets, and those that await a state request."""
         offers, busy = {}, dict[SharePartition, None]()
@@ -374,7 +391,7 @@ class ShareCall:
         if now.mono >= self.limit:
             withheld += [partition for busy in self.busy.values() for partition in busy]
         for partition in withheld:
-            result = self.result(partition.key[1:])
+            result = self.result(partition.key.topic_partition)
             if partition.trouble is ErrorCode.INVALID_REQUEST:
                 result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             elif not result.error_code:
@@ -404,7 +421,7 @@ class ShareCall:
         records, size, served = body.max_records, min(body.max_bytes, broker.limits.fetch_bytes_max), False
         since = self.call.received - broker.limits.fetch_trust_ms * MS
         for partition in offers:
-            topic_partition, exact = partition.key[1:], body.share_acquire_mode == RECORD_LIMIT
+            topic_partition, exact = partition.key.topic_partition, body.share_acquire_mode == RECORD_LIMIT
             budget = ShareWish(self.session.member, records, max(0, size), exact, not served, since)
             broker.turns.left -= CHANGE_WORK
             try:
@@ -428,7 +445,7 @@ class ShareCall:
         return served
 
     def _take(self, partition: SharePartition, delivery: Any) -> None:
-        result = self.result(partition.key[1:])
+        result = self.result(partition.key.topic_partition)
         result.records = delivery.slices
         result.acquired_records = tuple(
             [
@@ -527,7 +544,7 @@ def _check_batches(batches: Sequence[Any], may_renew: bool) -> None:
         last = batch.last_offset
 
 
-def _named(broker: Broker, body: Any) -> dict[Place, list[Any]]:
+def _named(broker: Broker, body: Any) -> dict[TopicPartition, list[Any]]:
     """The partitions of a request, each with its acknowledgements.  Raises `Refused` for a malformed request."""
     group, member = body.group_id, body.member_id
     if not group or not member or len(member) > MEMBER_ID_CHARS_MAX or len(group.encode()) > STRING_BYTES_MAX:
@@ -537,18 +554,19 @@ def _named(broker: Broker, body: Any) -> dict[Place, list[Any]]:
     lists = (*body.topics, *getattr(body, "forgotten_topics_data", ()))
     if sum([1 + len(topic.partitions) for topic in lists]) > 2 * broker.limits.fetch_partitions_max:
         raise Refused(ErrorCode.INVALID_REQUEST, "The request names too many partitions.")
-    named: dict[Place, list[Any]] = {}
+    named: dict[TopicPartition, list[Any]] = {}
     count = 0
     for topic in body.topics:
         for partition in topic.partitions:
-            named.setdefault((topic.topic_id, partition.partition_index), []).extend(partition.acknowledgement_batches)
+            key = made(TopicPartition, (topic.topic_id, partition.partition_index))
+            named.setdefault(key, []).extend(partition.acknowledgement_batches)
             count += sum([1 + len(batch.acknowledge_types) for batch in partition.acknowledgement_batches])
     if count > ACKNOWLEDGED_MAX:
         raise Refused(ErrorCode.INVALID_REQUEST, f"A request has at most {ACKNOWLEDGED_MAX} acknowledgements.")
     return named
 
 
-def _session_of(broker: Broker, call: Call, named: dict[Place, list[Any]], now: Now, out: Out) -> ShareSession:
+def _session_of(broker: Broker, call: Call, named: dict[TopicPartition, list[Any]], now: Now, out: Out) -> ShareSession:
     body, sessions, fetches = call.body, broker.shares.sessions, call.api_key == SHARE_FETCH
     if fetches and body.is_renew_ack and (body.max_wait_ms or body.min_bytes or body.max_bytes or body.max_records):
         raise Refused(ErrorCode.INVALID_REQUEST, "With IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords are 0.")
@@ -563,7 +581,9 @@ def _session_of(broker: Broker, call: Call, named: dict[Place, list[Any]], now: 
     else:
         session = sessions.open(body.group_id, body.member_id, call.session.conn)
     if fetches and body.share_session_epoch != CLOSING:
-        forgotten = [(topic.topic_id, index) for topic in body.forgotten_topics_data for index in topic.partitions]
+        forgotten = [
+            TopicPartition(topic.topic_id, index) for topic in body.forgotten_topics_data for index in topic.partitions
+        ]
         try:
             sessions.change(session, named, forgotten)
         except Refused:

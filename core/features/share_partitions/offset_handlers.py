@@ -10,7 +10,7 @@ from typing import Any, Final
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.consumer.schema import Place, by_topic
+from odradek.core.features.groups.consumer.schema import by_topic
 from odradek.core.features.groups.handlers import GatheredCall, GatheredPart, ShardQuestions
 from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.features.groups.share.handlers import check_shares
@@ -18,7 +18,7 @@ from odradek.core.features.groups.share.provision import Provision
 from odradek.core.features.share_partitions.start_offsets import LATEST
 from odradek.core.kernel.broker import Broker
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, NodeId, Now, TopicId
+from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, NodeId, Now, TopicId, TopicPartition
 from odradek.core.wire import share_offsets as wire
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic
 from odradek.core.wire.refusal import refusal
@@ -41,13 +41,16 @@ def _check(broker: Broker, group_id: str) -> None:
         raise Refused(ErrorCode.INVALID_GROUP_ID)
 
 
-def _place(broker: Broker, name: str, index: int) -> Place | None:
+def _place(broker: Broker, name: str, index: int) -> TopicPartition | None:
     topic = broker.metadata.image.topics.get(name)
-    return (topic.topic_id, index) if topic is not None and 0 <= index < len(topic.partitions) else None
+    if topic is None or not 0 <= index < len(topic.partitions):
+        return None
+    return TopicPartition(topic.topic_id, index)
 
 
 def _id_of(broker: Broker, name: str) -> TopicId:
-    return (_place(broker, name, 0) or (NO_TOPIC_ID, 0))[0]
+    first = _place(broker, name, 0)
+    return NO_TOPIC_ID if first is None else first.topic_id
 
 
 class ShareOffsetsView:
@@ -65,7 +68,7 @@ class ShareOffsetsView:
         self.ticket = ticket
         """The part of the response that gets `entry` when it is complete."""
         self.entry = wire.DescribeShareGroupOffsetsResponseGroup(group_id=group_id)
-        self.shown: dict[Place, Shown] = {}
+        self.shown: dict[TopicPartition, Shown] = {}
         """The response's entry for each partition that exists and that the client may describe."""
         self.ends: dict[tuple[str, int], tuple[Shown, int]] = {}
         """For each partition, its entry and the offset at which the log would end if there were no lag."""
@@ -82,7 +85,7 @@ class ShareOffsetsView:
             return 1
         self.entry.topics = tuple([self._topic(name, indexes, out) for name, indexes in named.items()])
         entries = {
-            topic_partition: ReadShareGroupStateSummaryRequestPartitionData(partition=topic_partition[1])
+            topic_partition: ReadShareGroupStateSummaryRequestPartitionData(partition=topic_partition.partition)
             for topic_partition in self.shown
         }
         self.broker.shares.persister.ask_all(self.entry.group_id, entries, self._summarized, now, out)
@@ -118,10 +121,13 @@ class ShareOffsetsView:
             topic_name=name, topic_id=topic_id, partitions=tuple(partitions)
         )
 
-    def _summarized(self, results: dict[Place, Any], now: Now, out: Out) -> None:
+    def _summarized(self, results: dict[TopicPartition, Any], now: Now, out: Out) -> None:
         by_leader: dict[NodeId, dict[str, list[ListOffsetsPartition]]] = {}
         for (topic_id, index), result in results.items():
-            entry, topic = self.shown[topic_id, index], self.broker.metadata.image.topics_by_id.get(topic_id)
+            entry, topic = (
+                self.shown[TopicPartition(topic_id, index)],
+                self.broker.metadata.image.topics_by_id.get(topic_id),
+            )
             entry.error_code, entry.error_message = result.error_code, result.error_message
             if result.error_code:
                 continue
@@ -134,7 +140,7 @@ class ShareOffsetsView:
         for node, topics in by_leader.items():
             listed = tuple([ListOffsetsTopic(name=name, partitions=tuple(lookups)) for name, lookups in topics.items()])
             self.broker.shares.peers.ask(node, ListOffsetsRequest(replica_id=-1, topics=listed), self, now, out)
-        self.unanswered(None, now, out)
+        self._count_completed(now, out)
 
     def answered(self, body: ListOffsetsResponse, now: Now, out: Out) -> None:
         """Compute the lag from the end offsets that a leader has reported."""
@@ -142,10 +148,14 @@ class ShareOffsetsView:
             for end in topic.partitions:
                 if not end.error_code and (known := self.ends.get((topic.name, end.partition_index))) is not None:
                     known[0].lag = max(0, end.offset - known[1])
-        self.unanswered(None, now, out)
+        self._count_completed(now, out)
 
     def unanswered(self, why: object, now: Now, out: Out) -> None:
-        """Count one ListOffsets request as completed, with or without a response. Without one, the lag stays -1."""
+        """A leader has not responded, so the lag of its partitions stays -1."""
+        self._count_completed(now, out)
+
+    def _count_completed(self, now: Now, out: Out) -> None:
+        """Count one ListOffsets request, or the sending of all, as completed.  Finish after the last."""
         self.awaited -= 1
         if not self.awaited:
             self.ticket.told(self.entry, out)

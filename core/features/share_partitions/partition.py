@@ -14,6 +14,7 @@ that fails is retried, and a write that is fenced ends this object.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
@@ -84,13 +85,26 @@ class ShareDelivery(NamedTuple):
     """For each acquired range: its first offset, the offset after its last, and its delivery count."""
 
 
+class SharePartitionState(Enum):
+    """The stages of a `SharePartition`, in their order.  It may end in any of them."""
+
+    LOADING = auto()
+    """The stored state is being read, or the first offset is being looked up.  `flight` is None."""
+    STORING_START = auto()
+    """`flight` begins at an offset that was just chosen.  Nothing is delivered until that offset is stored."""
+    ACTIVE = auto()
+    """Records may be delivered."""
+    ENDED = auto()
+    """The object was fenced, its leader has resigned, or nobody uses it.  `failure` says which."""
+
+
 class SharePartition:
     """One partition as one share group consumes it: its records in flight, and the requests that wait for it."""
 
     __slots__ = (
         "asking", "begun", "dirty", "expecting", "failure", "flight", "kept_start", "key", "leader", "letters",
-        "lost_from", "needed", "needs_epoch_check", "proven", "reading", "ready", "resting_until", "sent", "settings",
-        "shares", "sieved", "state_epoch", "stirred", "trouble", "users", "waiting", "wake_at", "weight",
+        "lost_from", "needed", "needs_epoch_check", "proven", "reading", "resting_until", "sent", "settings", "shares",
+        "sieved", "state", "state_epoch", "stirred", "trouble", "users", "waiting", "wake_at", "weight",
     )  # fmt: skip
 
     def __init__(self, shares: Shares, key: ShareKey, leader: Leader) -> None:
@@ -103,6 +117,7 @@ class SharePartition:
         """The records in flight. None until the state is loaded, and after this object has ended."""
         self.letters: DeadLetters | None = None
         """The writer of dead letters, created when the first one is needed."""
+        self.state = SharePartitionState.LOADING
         self.state_epoch = 0
         self.begun = 0
         """The number of the last state request that was sent."""
@@ -114,8 +129,6 @@ class SharePartition:
         """The number of share sessions that use this partition."""
         self.weight = 0
         """The bytes that are charged to the node's memory budget for this partition."""
-        self.ready = False
-        """Whether the state is loaded and its start offset is stored, so that records may be delivered."""
         self.dirty = False
         """Whether `flight` has changes that the next write must store."""
         self.asking = False
@@ -135,7 +148,7 @@ class SharePartition:
         self.trouble: ErrorCode | None = None
         """The error of the last state request, until a read or a write succeeds."""
         self.failure: ErrorCode | None = None
-        """The error with which this object has ended; None while it is in use."""
+        """The error that requests get in the state ENDED; None in all other states."""
         self.waiting: dict[ShareWaiter, None] = {}
         """The fetches that wait for records, in the order in which they are served."""
         self.expecting: dict[ShareWaiter, None] = {}
@@ -157,7 +170,7 @@ class SharePartition:
     def pick(self, max_records: int, now: Now, out: Out) -> FlightPick | None:
         """Return the range that a fetch of `max_records` would acquire now, or None if there is none."""
         flight = self.flight
-        if flight is None or not self.ready:
+        if flight is None or self.state is not SharePartitionState.ACTIVE:
             return None
         if self.leader.log.earliest > flight.start:
             self._skip_deleted(flight, now, out)
@@ -220,7 +233,12 @@ class SharePartition:
 
     def has_read(self, read: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
         """Archive the offsets that a completed read shows to have no records, and resume the waiting requests."""
-        if read is not None and self.flight is not None and self.failure is None and read.next <= self.end:
+        if (
+            read is not None
+            and self.flight is not None
+            and self.state is not SharePartitionState.ENDED
+            and read.next <= self.end
+        ):
             empty_ranges = reading.void_ranges(self.leader.log, read, data, self.settings.read_committed)
             self.sieved = read.next
             if sum([self.flight.skip(first, after) for first, after in empty_ranges]):
@@ -263,7 +281,11 @@ class SharePartition:
 
     def release(self, member: str, now: Now, out: Out) -> None:
         """Release the locks of a member whose session has ended. Those deliveries are counted (KAFKA-19972)."""
-        if self.failure is None and self.flight is not None and self.flight.release(member, -1, self.settings):
+        if (
+            self.state is not SharePartitionState.ENDED
+            and self.flight is not None
+            and self.flight.release(member, -1, self.settings)
+        ):
             self.changed(now, out)
 
     def expire(self, now: Now, out: Out) -> None:
@@ -279,7 +301,11 @@ class SharePartition:
         self.settle(now, out)
 
     def _wake_by(self, due: Instant | None) -> None:
-        if due is not None and self.failure is None and (self.wake_at is None or due < self.wake_at):
+        if (
+            due is not None
+            and self.state is not SharePartitionState.ENDED
+            and (self.wake_at is None or due < self.wake_at)
+        ):
             self.wake_at = due
             self.shares.broker.timers.set(self, due)
 
@@ -301,7 +327,7 @@ class SharePartition:
     def settle(self, now: Now, out: Out) -> None:
         """Send the next state request if one is due. End this object if it is unused and nothing depends on it."""
         flight, key, epoch = self.flight, self.key, self.leader.epoch
-        if self.asking or self.failure is not None:
+        if self.asking or self.state is SharePartitionState.ENDED:
             return
         if not self.users and not self.dirty:
             if flight is None or not (flight.sizes[ACQUIRED] or flight.sizes[ARCHIVING]):
@@ -320,13 +346,17 @@ class SharePartition:
                 state_batches=states.batches_of(self.sent[1], wire.WriteShareGroupStateRequestStateBatch),
             )
             self._ask(entry, self._written, now, out)
-        elif self.needed > self.proven or (not self.ready and (self.trouble is None or self.waiting)):
+        elif self.needed > self.proven or self._needs_loading():
             if self.needs_epoch_check:  # This comes first, because a read replaces the stored leader epoch.
                 summary = wire.ReadShareGroupStateSummaryRequestPartitionData(partition=key.partition)
                 self._ask(summary, self._compare_with_log, now, out)
                 return
             read = wire.ReadShareGroupStateRequestPartitionData(partition=key.partition, leader_epoch=epoch)
             self._ask(read, self._read, now, out)
+
+    def _needs_loading(self) -> bool:
+        """Whether to read the stored state in order to become active.  After a failure, only a waiting fetch does."""
+        return self.state is not SharePartitionState.ACTIVE and (self.trouble is None or bool(self.waiting))
 
     def _ask(self, entry: Any, then: Any, now: Now, out: Out) -> None:
         self.asking = True
@@ -380,6 +410,7 @@ class SharePartition:
 
     def _take(self, flight: Flight, now: Now, out: Out) -> None:
         self.flight = flight
+        self.state = SharePartitionState.STORING_START
         if self.shares.labels is not None:
             flight.labels = [("Load",)]
             self.shares.labels.append((self, flight))
@@ -399,7 +430,7 @@ class SharePartition:
         self.asking = False
         if start is None:
             self.resting_until = now.mono + RETRY_MS * MS
-        elif self.failure is None:
+        elif self.state is not SharePartitionState.ENDED:
             chosen = {"reset": self.settings.reset, "start": start, "skipped": max(0, start - self.leader.log.earliest)}
             out.note("first offset of a share partition chosen", **self._log_fields(), **chosen)
             self._take(Flight(start), now, out)
@@ -423,8 +454,10 @@ class SharePartition:
     def _succeeded(self, result: Any, now: Now, out: Out) -> bool:
         """Return whether to go on after a state request. Fencing ends this object; other errors begin a pause."""
         self.asking, code = False, ErrorCode(result.error_code)
-        if self.failure is not None or not code:
-            return self.failure is None
+        if self.state is SharePartitionState.ENDED:
+            return False
+        if not code:
+            return True
         if code is ErrorCode.FENCED_LEADER_EPOCH:
             out.note("share partition fenced by a newer leader", level="debug")
             self.stop(ErrorCode.NOT_LEADER_OR_FOLLOWER, now, out)
@@ -442,7 +475,9 @@ class SharePartition:
 
     def _confirm_request(self, stored: list[StateRange], now: Now, out: Out) -> None:
         """Record that the last state request succeeded, and resume the requests that waited for it."""
-        self.proven, self.ready, self.trouble = self.begun, True, None
+        self.proven = self.begun
+        self.trouble = None
+        self.state = SharePartitionState.ACTIVE
         if self.flight is not None and self.flight.sizes[ARCHIVING]:
             self.letters = self.letters or self.shares.letters_of(self)
             self.letters.want([state_range for state_range in stored if state_range[2] == ARCHIVING], now, out)
@@ -478,9 +513,10 @@ class SharePartition:
 
     def stop(self, code: ErrorCode, now: Now, out: Out) -> None:
         """End this object, and drop all locks. After FENCED_STATE_EPOCH the next fetch may load the state again."""
-        if self.failure is not None:
+        if self.state is SharePartitionState.ENDED:
             return
-        self.failure, self.ready = code, False
+        self.state = SharePartitionState.ENDED
+        self.failure = code
         self.leader.unlisten(self)
         self.shares.broker.timers.cancel(self)
         self.shares.forget(self)
@@ -493,7 +529,7 @@ class SharePartition:
         """Update the charge of this partition against the node's memory budget."""
         flight = self.flight
         weight = 0
-        if flight is not None and self.failure is None:
+        if flight is not None and self.state is not SharePartitionState.ENDED:
             held = flight.sizes[ACQUIRED] + min(flight.sizes[AVAILABLE] + flight.sizes[ARCHIVING], 2 * ACQUIRED_MAX)
             weight = PARTITION_BYTES + RECORD_BYTES * (held + len(flight.spans))
         self.shares.room.take(weight - self.weight)

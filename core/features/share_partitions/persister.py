@@ -18,12 +18,11 @@ from odradek.core.base.machine import Out
 from odradek.core.base.work import Chore
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.share_partitions.coordinator_shard import StateResult
 from odradek.core.features.share_partitions.states import ShareKey
 from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
-from odradek.core.types import MS, Instant, NodeId, Now, TopicId
+from odradek.core.types import MS, Instant, NodeId, Now, TopicId, TopicPartition
 from odradek.core.wire import share_state as wire
 
 if TYPE_CHECKING:
@@ -102,11 +101,11 @@ class SharePersister:
             out.tell(Returned(self, None))
         self._queue.append(PendingStateEntry(key, entry, then, now.mono + PATIENCE_MS * MS))
 
-    def ask_all(self, group: str, entries: dict[Place, Any], then: Then, now: Now, out: Out) -> None:
+    def ask_all(self, group: str, entries: dict[TopicPartition, Any], then: Then, now: Now, out: Out) -> None:
         """Queue entries of one group. `then` gets all results by partition; at once if there are no entries."""
-        results: dict[Place, Any] = {}
+        results: dict[TopicPartition, Any] = {}
 
-        def taker(partition: Place) -> Then:
+        def taker(partition: TopicPartition) -> Then:
             def take(result: Any, now: Now, out: Out) -> None:
                 results[partition] = result
                 if len(results) == len(entries):
@@ -150,12 +149,12 @@ class SharePersister:
         self._failed = []
         self.answered(None, now, out)
 
-    def take(self, batch: list[PendingStateEntry], results: dict[Place, Any], now: Now, out: Out) -> None:
+    def take(self, batch: list[PendingStateEntry], results: dict[TopicPartition, Any], now: Now, out: Out) -> None:
         """Deliver the results of one request as a task, because one commit may complete any number of requests."""
 
         def end(now: Now, out: Out) -> None:
             for pending in batch:
-                self._ended(pending, results.get(pending.key[1:], _UNAVAILABLE), now, out)
+                self._ended(pending, results.get(pending.key.topic_partition, _UNAVAILABLE), now, out)
 
         turns = self._peers.broker.turns
         turns.run(self, Chore(turns, RESULT_WORK * len(batch), end), now, out)
@@ -180,7 +179,9 @@ class SentStateRequest:
 
     def answered(self, body: Any, now: Now, out: Out) -> None:
         results = {
-            (bytes(topic.topic_id), result.partition): result for topic in body.results for result in topic.partitions
+            TopicPartition(bytes(topic.topic_id), result.partition): result
+            for topic in body.results
+            for result in topic.partitions
         }
         self.persister.take(self.questions, results, now, out)
 

@@ -15,7 +15,6 @@ from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.cluster_view import ClusterView
-from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.groups.memory_budget import Room
 from odradek.core.features.share_partitions.coordinator_shard import CHECKPOINT_KEY, ShareShard
 from odradek.core.features.share_partitions.dead_letters import DeadLetters
@@ -29,7 +28,7 @@ from odradek.core.quorum.features import SHARE_VERSION
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.replica.leader import Leader
-from odradek.core.types import Offset, TopicId
+from odradek.core.types import Offset, TopicId, TopicPartition
 
 if TYPE_CHECKING:
     from odradek.core.kernel.broker import Broker
@@ -103,7 +102,7 @@ class Shares:
             settings = self._settings[cache_key] = settings_of(ClusterView(image, lambda: broker.config), group)
         return settings
 
-    def partition_of(self, group: str, topic_partition: Place) -> SharePartition:
+    def partition_of(self, group: str, topic_partition: TopicPartition) -> SharePartition:
         """Return a share partition that this node leads, or create it without loading its state. Raises `Refused`."""
         key, leader = ShareKey(group, *topic_partition), self.broker.leader_by_key(("", *topic_partition))
         partition = self.partitions.get(key)

@@ -12,9 +12,8 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep, Task
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.share_partitions.partition import SharePartition
-from odradek.core.types import ConnId, Now
+from odradek.core.types import ConnId, Now, TopicPartition
 
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.service import Shares
@@ -40,9 +39,9 @@ class ShareSession:
         self.epoch = 1
         """The session epoch that the next request must have."""
         self.is_open = True
-        self.wanted: dict[Place, None] = {}
+        self.wanted: dict[TopicPartition, None] = {}
         """The partitions that are fetched, in the order in which they are served."""
-        self.used: dict[Place, tuple[SharePartition, int]] = {}
+        self.used: dict[TopicPartition, tuple[SharePartition, int]] = {}
         """The share partitions in which the member may hold records.
 
         Each comes with the number of its first state request after the session began to use it. A fetch waits for that
@@ -94,7 +93,9 @@ class ShareSessions:
         session.epoch = session.epoch % EPOCH_MAX + 1
         return session
 
-    def change(self, session: ShareSession, added: Iterable[Place], forgotten: Iterable[Place]) -> None:
+    def change(
+        self, session: ShareSession, added: Iterable[TopicPartition], forgotten: Iterable[TopicPartition]
+    ) -> None:
         """Change the partitions that are fetched.  Raises `Refused` if there are too many: end the session then."""
         wanted, before, limits = session.wanted, len(session.wanted), self._shares.broker.limits
         wanted |= dict.fromkeys(added)
@@ -104,7 +105,7 @@ class ShareSessions:
         if len(wanted) > before and (len(wanted) > limits.fetch_partitions_max or self.entries > limits.share_entries):
             raise Refused(ErrorCode.SHARE_SESSION_LIMIT_REACHED, "The share sessions have too many partitions.")
 
-    def use(self, session: ShareSession, topic_partition: Place) -> tuple[SharePartition, int]:
+    def use(self, session: ShareSession, topic_partition: TopicPartition) -> tuple[SharePartition, int]:
         """The entry of `used` for a partition, which is made if it is missing.  Raises `Refused`."""
         entry = session.used.get(topic_partition)
         if (
@@ -125,7 +126,7 @@ class ShareSessions:
         """Remove a share partition from all sessions, which would keep its leader and its log in memory."""
         for member in self._members.pop(partition, ()):
             session = self.by_member.get((partition.key.group, member))
-            if session is not None and session.used.pop(partition.key[1:], None) is not None:
+            if session is not None and session.used.pop(partition.key.topic_partition, None) is not None:
                 self.entries -= 1
 
     def close(self, session: ShareSession, now: Now, out: Out) -> Task | None:
@@ -158,7 +159,7 @@ class ShareSessions:
         successor = self.by_member.get((partition.key.group, member))
         self.entries -= 1
         partition.users -= 1
-        if successor is None or partition.key[1:] not in successor.used:
+        if successor is None or partition.key.topic_partition not in successor.used:
             self._members.get(partition, {}).pop(member, None)
             partition.release(member, now, out)
         partition.settle(now, out)

@@ -14,7 +14,7 @@ from struct import Struct
 from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, TopicId, WallMs
+from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, TopicId, TopicPartition, WallMs, made
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.schema import array, int8, int16, int32, int64, record, struct
 from odradek.core.wire.structs import decode_versioned, encode_versioned
@@ -40,6 +40,11 @@ class ShareKey(NamedTuple):
     group: str
     topic_id: TopicId
     partition: int
+
+    @property
+    def topic_partition(self) -> TopicPartition:
+        """The partition, without the group."""
+        return made(TopicPartition, (self.topic_id, self.partition))
 
     @property
     def text(self) -> str:

@@ -20,10 +20,10 @@ from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.groups.consumer.group import ConsumerGroup
-from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.groups.output import GroupAction
 from odradek.core.features.groups.streams.group import StreamsGroup
 from odradek.core.features.groups.streams.schema import ACTIVE, Task
+from odradek.core.types import TopicPartition
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.sim.world import World
@@ -43,12 +43,12 @@ def module() -> Spec:
     return Spec.load(Path(specs.__path__[0]) / "GroupConsumer.tla")
 
 
-def _part(place: Place | Task) -> Value:
+def _part(place: TopicPartition | Task) -> Value:
     name, index = place
     return (name if isinstance(name, str) else name.hex(), index)
 
 
-def _parts(places: Iterable[Place | Task]) -> frozenset[Value]:
+def _parts(places: Iterable[TopicPartition | Task]) -> frozenset[Value]:
     return frozenset(map(_part, places))
 
 

@@ -16,7 +16,7 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from odradek.core.features.groups.cluster_view import Racks, TopicShape
-from odradek.core.features.groups.consumer.schema import Place
+from odradek.core.types import TopicPartition, made
 
 PASSES_MAX: Final = 16
 LEVELLING_WORK_MAX: Final = 200_000
@@ -28,10 +28,10 @@ class Subscriber(NamedTuple):
 
     topics: frozenset[str]
     rack: str | None
-    target: Mapping[Place, None]
+    target: Mapping[TopicPartition, None]
 
 
-Targets = list[list[Place]]
+Targets = list[list[TopicPartition]]
 """The partitions of each member, in the order in which the members were given."""
 
 Assignor = Callable[[Sequence[Subscriber], Mapping[str, TopicShape]], Targets]
@@ -58,7 +58,7 @@ def uniform(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -> 
                 for number in range(topic.partitions)
             ]
         )
-        partitions = [(pool.topics[at].id, number) for _, at, number in units]
+        partitions = [made(TopicPartition, (pool.topics[at].id, number)) for _, at, number in units]
         racks = [pool.topics[at].racks[number] for _, at, number in units] if pool.topics[0].racks else []
         owners = [_if_subscribed(members, previous.get(partition), pool) for partition in partitions]
         dealt.append((partitions, racks, owners, _counted(owners, loads)))
@@ -88,21 +88,24 @@ def in_ranges(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -
         for topic in pool.topics:
             by_size.setdefault(topic.partitions, []).append(topic)
         for size, alike in by_size.items():
-            known = next((topic for topic in alike if (topic.id, 0) in previous), alike[0])
-            owners = [_if_subscribed(members, previous.get((known.id, number)), pool) for number in range(size)]
+            known = next((topic for topic in alike if TopicPartition(topic.id, 0) in previous), alike[0])
+            owners = [
+                _if_subscribed(members, previous.get(made(TopicPartition, (known.id, number))), pool)
+                for number in range(size)
+            ]
             racks = [_common(replica_racks) for replica_racks in zip(*[topic.racks for topic in alike], strict=True)]
             loads = [0] * len(members)
             quotas = _counted(owners, loads)
             _level(pool.members, size, quotas, loads)
             for number, owner in enumerate(_deal(members, quotas, owners, racks)):
-                targets[owner] += [(topic.id, number) for topic in alike]
+                targets[owner] += [made(TopicPartition, (topic.id, number)) for topic in alike]
     return targets
 
 
 ASSIGNORS: Final[dict[str, Assignor]] = {"uniform": uniform, "range": in_ranges}
 
 
-def _last_owners(members: Sequence[Subscriber]) -> dict[Place, int]:
+def _last_owners(members: Sequence[Subscriber]) -> dict[TopicPartition, int]:
     return {partition: index for index, member in enumerate(members) for partition in member.target}
 
 

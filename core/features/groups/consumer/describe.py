@@ -8,6 +8,7 @@ from odradek.core.features.groups.consumer import schema, targets
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.kinds import AnyGroup
 from odradek.core.features.groups.subscription import CONSUMER
+from odradek.core.types import TopicPartition
 from odradek.core.wire.consumer_groups import (
     ConsumerGroupDescribeResponseAssignment,
     ConsumerGroupDescribeResponseTopicPartitions,
@@ -49,7 +50,7 @@ def _member(cluster: ClusterView, member: ConsumerMember) -> Member:
 
 
 def _assignment(
-    cluster: ClusterView, topic_partitions: Iterable[schema.Place]
+    cluster: ClusterView, topic_partitions: Iterable[TopicPartition]
 ) -> ConsumerGroupDescribeResponseAssignment:
     topics = [
         ConsumerGroupDescribeResponseTopicPartitions(topic_id=topic_id, topic_name=name, partitions=partitions)

@@ -13,11 +13,12 @@ from typing import Any, Final
 
 from odradek.core.features.groups.cluster_view import Viewer
 from odradek.core.features.groups.consumer import schema
-from odradek.core.features.groups.consumer.schema import ConsumerGroupMemberMetadataValue, Held, Place
+from odradek.core.features.groups.consumer.schema import ConsumerGroupMemberMetadataValue, Held
 from odradek.core.features.groups.epoch_group import EpochGroup, EpochMember, RecordKinds
 from odradek.core.features.groups.settings import CONSUMER_SETTINGS
 from odradek.core.features.groups.state_records import RowKey
 from odradek.core.features.groups.subscription import CONSUMER
+from odradek.core.types import TopicPartition
 
 NO_METADATA: Final = ConsumerGroupMemberMetadataValue()
 
@@ -46,7 +47,7 @@ class ConsumerMember(EpochMember[ConsumerGroupMemberMetadataValue]):
         super().__init__(member_id, NO_METADATA)
         self.by_name: frozenset[str] = frozenset()
         """The topics that the member subscribes to by name."""
-        self.target: dict[Place, None] = {}
+        self.target: dict[TopicPartition, None] = {}
         self.state = schema.STABLE
         self.assigned: Held = {}
         self.viewer: Viewer | None = None
@@ -91,7 +92,7 @@ class ConsumerGroup(EpochGroup[ConsumerMember]):
 
     def __init__(self, group_id: str, history: int) -> None:
         super().__init__(group_id, CONSUMER, history)
-        self.owners: dict[Place, str] = {}
+        self.owners: dict[TopicPartition, str] = {}
         """The id of the member that owns each partition."""
         self.names: Counter[str] = Counter()
         """The number of members that subscribe to each topic by name."""

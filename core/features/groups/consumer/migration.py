@@ -17,7 +17,6 @@ from odradek.core.features.groups.classic.member import Client, GroupMember, Pro
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.consumer import members, schema
 from odradek.core.features.groups.consumer.group import ConsumerGroup
-from odradek.core.features.groups.consumer.schema import Place
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.epoch_group import FIRST_EPOCH
 from odradek.core.features.groups.kinds import AnyGroup
@@ -25,6 +24,7 @@ from odradek.core.features.groups.schema import GroupKey, MemberMetadata, group_
 from odradek.core.features.groups.settings import CONSUMER_SETTINGS
 from odradek.core.features.groups.shard_context import Turn
 from odradek.core.features.groups.subscription import CONSUMER
+from odradek.core.types import TopicPartition
 from odradek.core.wire.embedded import (
     ConsumerProtocolAssignment,
     ConsumerProtocolSubscription,
@@ -67,11 +67,11 @@ def classic_metadata(
     return metadata, subscription
 
 
-def places_of(t: Turn, topics: Iterable[ConsumerProtocolTopicPartition]) -> dict[Place, None]:
+def places_of(t: Turn, topics: Iterable[ConsumerProtocolTopicPartition]) -> dict[TopicPartition, None]:
     """Convert partitions from topic names to topic ids, and leave out those that do not exist."""
     shapes = [(t.cluster.topic(topic.topic), topic.partitions) for topic in topics]
     return {
-        (shape.id, index): None
+        TopicPartition(shape.id, index): None
         for shape, indexes in shapes
         if shape is not None
         for index in indexes
@@ -79,7 +79,7 @@ def places_of(t: Turn, topics: Iterable[ConsumerProtocolTopicPartition]) -> dict
     }
 
 
-def assignment_bytes(t: Turn, partitions: Iterable[Place], subscription: bytes) -> bytes:
+def assignment_bytes(t: Turn, partitions: Iterable[TopicPartition], subscription: bytes) -> bytes:
     """Encode an assignment for a classic member, in the version of its subscription."""
     named = [(t.cluster.name_of(topic_id), indexes) for topic_id, indexes in schema.by_topic(partitions).items()]
     topics = [
@@ -144,7 +144,7 @@ def _take_over(draft: Draft, old: Group, epoch: int) -> None:
         _read(t, old, member, last.get(member.instance_id or member.id) or MemberMetadata())
         for member in old.members.values()
     ]
-    owners: dict[Place, str] = {}
+    owners: dict[TopicPartition, str] = {}
     for member_id, partitions in [(fields[0], fields[3]) for fields in converted] + [
         (fields[0], fields[2]) for fields in converted
     ]:
@@ -163,7 +163,7 @@ def _take_over(draft: Draft, old: Group, epoch: int) -> None:
 
 def _read(
     t: Turn, old: Group, member: GroupMember, stored: MemberMetadata
-) -> tuple[str, schema.ConsumerGroupMemberMetadataValue, dict[Place, None], dict[Place, None]]:
+) -> tuple[str, schema.ConsumerGroupMemberMetadataValue, dict[TopicPartition, None], dict[TopicPartition, None]]:
     """Return a member's id, its metadata record, its assigned partitions, and those that it reported as owned."""
     chosen = old.protocol if old.protocol in member.protocols else next(iter(member.protocols), None)
     timeouts_ms = (member.session_timeout_ms, member.rebalance_timeout_ms)

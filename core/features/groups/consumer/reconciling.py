@@ -12,12 +12,15 @@ from collections.abc import Collection, Iterable
 from odradek.core.features.groups import events
 from odradek.core.features.groups.consumer import schema, targets
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
-from odradek.core.features.groups.consumer.schema import STABLE, UNRELEASED, UNREVOKED, Held, Place
+from odradek.core.features.groups.consumer.schema import STABLE, UNRELEASED, UNREVOKED, Held
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.shard_context import Turn
+from odradek.core.types import TopicPartition
 
 
-def reconcile(draft: Draft, group: ConsumerGroup, member: ConsumerMember, owned: Collection[Place] | None) -> None:
+def reconcile(
+    draft: Draft, group: ConsumerGroup, member: ConsumerMember, owned: Collection[TopicPartition] | None
+) -> None:
     """Take the member's next step. `owned` are the partitions that its request reports; None if it has no such list."""
     if _still_owns(owned, member.revoking):
         return
@@ -34,16 +37,16 @@ def reconcile(draft: Draft, group: ConsumerGroup, member: ConsumerMember, owned:
     hold(draft, member, group.target_epoch, STABLE if len(free) == len(wanted) else UNRELEASED, assigned, {})
 
 
-def _still_owns(owned: Collection[Place] | None, partitions: Held) -> bool:
+def _still_owns(owned: Collection[TopicPartition] | None, partitions: Held) -> bool:
     return bool(partitions) and (owned is None or any(partition in owned for partition in partitions))
 
 
-def wanted_by(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> dict[Place, None]:
+def wanted_by(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> dict[TopicPartition, None]:
     """Return the member's target. If that is out of date, leave out topics it has unsubscribed from (KAFKA-19431)."""
     if group.epoch == group.target_epoch:
         return member.target
     topics = member.by_name.union(targets.matched(t.cluster, group, member))
-    return {partition: None for partition in member.target if t.cluster.name_of(partition[0]) in topics}
+    return {partition: None for partition in member.target if t.cluster.name_of(partition.topic_id) in topics}
 
 
 def hold(draft: Draft, member: ConsumerMember, epoch: int, state: int, assigned: Held, revoking: Held) -> None:
@@ -69,7 +72,7 @@ def hold(draft: Draft, member: ConsumerMember, epoch: int, state: int, assigned:
     draft.put(schema.CURRENT, member.id, schema.current_value(epoch, previous, state, assigned, revoking))
 
 
-def tell_moved(draft: Draft, member: ConsumerMember, text: str, *collections: Iterable[Place]) -> None:
+def tell_moved(draft: Draft, member: ConsumerMember, text: str, *collections: Iterable[TopicPartition]) -> None:
     """Log the event `text` with these partitions, by topic name. A deleted topic is shown by its id."""
     partitions = dict.fromkeys([key for collection in collections for key in collection])
     if partitions:

@@ -8,11 +8,12 @@ from typing import Final
 from odradek.core.coordinator.out import Budget, Ticket
 from odradek.core.features.groups import epochs
 from odradek.core.features.groups.classic.joining import ClassicRequest, Join
-from odradek.core.features.groups.consumer import classic_members, members, migration, regexes, schema
+from odradek.core.features.groups.consumer import classic_members, members, migration, regexes
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.epoch_rules import EpochRules
 from odradek.core.features.groups.shard_context import Timer, Turn
+from odradek.core.types import TopicPartition
 from odradek.core.wire.commits import OffsetCommitRequest
 from odradek.core.wire.membership import HeartbeatRequest, SyncGroupRequest
 
@@ -56,9 +57,9 @@ class ConsumerRules(EpochRules[ConsumerGroup]):
     ) -> None:
         """Validate an offset commit against the partitions that its member holds (see `epochs.check_commit`)."""
 
-        def place_of(topic: str, partition: int) -> schema.Place:
+        def place_of(topic: str, partition: int) -> TopicPartition:
             shape = t.cluster.topic(topic)
-            return b"" if shape is None else shape.id, partition
+            return TopicPartition(b"" if shape is None else shape.id, partition)
 
         def held_since(member: ConsumerMember, topic: str, partition: int) -> int | None:
             key = place_of(topic, partition)

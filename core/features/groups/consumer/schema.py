@@ -6,7 +6,7 @@ Invariant: partitions are written in ascending order, so equal assignments have 
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from odradek.core.types import TopicId
+from odradek.core.types import TopicId, TopicPartition, made
 from odradek.core.wire.schema import array, bytes_, int8, int32, int64, nested, record, string, struct, uuid
 
 GROUP, MEMBER, TARGET_EPOCH, TARGET, CURRENT, REGEX = 3, 5, 6, 7, 8, 16
@@ -15,10 +15,7 @@ GROUP, MEMBER, TARGET_EPOCH, TARGET, CURRENT, REGEX = 3, 5, 6, 7, 8, 16
 STABLE, UNREVOKED, UNRELEASED = 0, 1, 2
 """States of a member: it has its target; it must give up partitions; it waits for others to give them up."""
 
-Place = tuple[TopicId, int]
-"""A partition, identified by its topic id and its index."""
-
-Held = dict[Place, int]
+Held = dict[TopicPartition, int]
 """Partitions of a member, each with the member epoch in which it was assigned (KIP-1251)."""
 
 _ROW: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
@@ -117,7 +114,7 @@ class ConsumerGroupRegularExpressionValue:
     timestamp: int = int64()
 
 
-def by_topic(topic_partitions: Iterable[Place]) -> dict[TopicId, tuple[int, ...]]:
+def by_topic(topic_partitions: Iterable[TopicPartition]) -> dict[TopicId, tuple[int, ...]]:
     """Sort partitions and group them by topic id, as messages and records list them."""
     indexes: dict[TopicId, list[int]] = {}
     for topic_id, partition in sorted(topic_partitions):
@@ -125,12 +122,14 @@ def by_topic(topic_partitions: Iterable[Place]) -> dict[TopicId, tuple[int, ...]
     return {topic_id: tuple(partitions) for topic_id, partitions in indexes.items()}
 
 
-def places_in(topics: Iterable[Any]) -> dict[Place, None]:
+def places_in(topics: Iterable[Any]) -> dict[TopicPartition, None]:
     """The partitions in a list of structs with `topic_id` and `partitions`."""
-    return {(topic.topic_id, partition): None for topic in topics for partition in topic.partitions}
+    return {
+        made(TopicPartition, (topic.topic_id, partition)): None for topic in topics for partition in topic.partitions
+    }
 
 
-def target_value(partitions: Iterable[Place]) -> ConsumerGroupTargetAssignmentMemberValue:
+def target_value(partitions: Iterable[TopicPartition]) -> ConsumerGroupTargetAssignmentMemberValue:
     """Return the record value of a member's target assignment."""
     topics = [
         TargetPartitions(topic_id=topic_id, partitions=indexes) for topic_id, indexes in by_topic(partitions).items()
@@ -139,7 +138,11 @@ def target_value(partitions: Iterable[Place]) -> ConsumerGroupTargetAssignmentMe
 
 
 def current_value(
-    epoch: int, previous: int, state: int, assigned: Mapping[Place, int], revoking: Mapping[Place, int]
+    epoch: int,
+    previous: int,
+    state: int,
+    assigned: Mapping[TopicPartition, int],
+    revoking: Mapping[TopicPartition, int],
 ) -> ConsumerGroupCurrentMemberAssignmentValue:
     """Return the record value of a member's epochs, state and partitions."""
     return ConsumerGroupCurrentMemberAssignmentValue(
@@ -151,11 +154,13 @@ def current_value(
     )
 
 
-def _with_epochs(held: Mapping[Place, int]) -> tuple[HeldPartitions, ...]:
+def _with_epochs(held: Mapping[TopicPartition, int]) -> tuple[HeldPartitions, ...]:
     return tuple(
         [
             HeldPartitions(
-                topic_id=topic, partitions=indexes, assignment_epochs=tuple([held[topic, index] for index in indexes])
+                topic_id=topic,
+                partitions=indexes,
+                assignment_epochs=tuple([held[made(TopicPartition, (topic, index))] for index in indexes]),
             )
             for topic, indexes in by_topic(held).items()
         ]
@@ -169,5 +174,7 @@ def held_in(topics: Iterable[HeldPartitions], member_epoch: int) -> Held:
         epochs = topic.assignment_epochs or ()
         if len(epochs) != len(topic.partitions):
             epochs = (max(member_epoch, 0),) * len(topic.partitions)
-        held.update({(topic.topic_id, index): epoch for index, epoch in zip(topic.partitions, epochs, strict=True)})
+        held.update(
+            zip([made(TopicPartition, (topic.topic_id, index)) for index in topic.partitions], epochs, strict=True)
+        )
     return held

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from odradek.core.features.groups.consumer.schema import Place
+from odradek.core.types import TopicPartition
 
 NAME: Final = "simple"
 
@@ -17,11 +17,13 @@ class ShareCandidate(NamedTuple):
 
     topics: tuple[str, ...]
     """The topics that the member subscribes to."""
-    had: Collection[Place]
+    had: Collection[TopicPartition]
     """The member's previous target assignment."""
 
 
-def assign(members: Sequence[ShareCandidate], partitions: Mapping[str, list[Place]]) -> list[list[Place]]:
+def assign(
+    members: Sequence[ShareCandidate], partitions: Mapping[str, list[TopicPartition]]
+) -> list[list[TopicPartition]]:
     """Return the target assignment of each member. `partitions` lists the partitions by topic name.
 
     If all subscriptions are equal, all partitions are distributed together. Otherwise the partitions of each topic are
@@ -36,12 +38,12 @@ def assign(members: Sequence[ShareCandidate], partitions: Mapping[str, list[Plac
     for number, member in enumerate(members):
         for name in member.topics:
             subscribers.setdefault(name, []).append(number)
-    targets: list[list[Place]] = [[] for _ in members]
-    names = {of_topic[0][0]: name for name, of_topic in partitions.items() if of_topic}
-    held: dict[tuple[int, str | None], list[Place]] = {}
+    targets: list[list[TopicPartition]] = [[] for _ in members]
+    names = {of_topic[0].topic_id: name for name, of_topic in partitions.items() if of_topic}
+    held: dict[tuple[int, str | None], list[TopicPartition]] = {}
     for number, member in enumerate(members):
         for partition in sorted(member.had):
-            held.setdefault((number, names.get(partition[0])), []).append(partition)
+            held.setdefault((number, names.get(partition.topic_id)), []).append(partition)
     for name, of_topic in partitions.items():
         numbers = subscribers.get(name, [])
         previous = [held.get((number, name), []) for number in numbers]
@@ -50,12 +52,14 @@ def assign(members: Sequence[ShareCandidate], partitions: Mapping[str, list[Plac
     return targets
 
 
-def _share_out(previous: Sequence[Collection[Place]], partitions: list[Place]) -> list[list[Place]]:
+def _share_out(
+    previous: Sequence[Collection[TopicPartition]], partitions: list[TopicPartition]
+) -> list[list[TopicPartition]]:
     """Distribute partitions among members, which keep their `previous` partitions as far as the balance allows.
 
     As in Kafka, the number of members for each partition is members / partitions, rounded up.
     """
-    shares: list[list[Place]] = [[] for _ in previous]
+    shares: list[list[TopicPartition]] = [[] for _ in previous]
     if not previous or not partitions:
         return shares
     sharing = -(-len(previous) // len(partitions))

@@ -8,12 +8,12 @@ from collections import Counter
 from enum import Enum
 from typing import Any, Final
 
-from odradek.core.features.groups.consumer.schema import Place, places_in
+from odradek.core.features.groups.consumer.schema import places_in
 from odradek.core.features.groups.epoch_group import EpochGroup, EpochMember, RecordKinds
 from odradek.core.features.groups.settings import SHARE_SETTINGS
 from odradek.core.features.groups.share import schema
 from odradek.core.features.groups.state_records import RowKey
-from odradek.core.types import TopicId
+from odradek.core.types import TopicId, TopicPartition
 
 SHARE: Final = "share"
 
@@ -34,8 +34,8 @@ class ShareMember(EpochMember[schema.ShareGroupMemberMetadataValue]):
 
     def __init__(self, member_id: str) -> None:
         super().__init__(member_id, NO_METADATA)
-        self.target: dict[Place, None] = {}
-        self.assigned: dict[Place, None] = {}
+        self.target: dict[TopicPartition, None] = {}
+        self.assigned: dict[TopicPartition, None] = {}
 
 
 class ShareGroup(EpochGroup[ShareMember]):
@@ -53,9 +53,9 @@ class ShareGroup(EpochGroup[ShareMember]):
         super().__init__(group_id, SHARE, history)
         self.names: Counter[str] = Counter()
         """The number of members that subscribe to each topic."""
-        self.initializing: dict[Place, None] = {}
+        self.initializing: dict[TopicPartition, None] = {}
         """The partitions whose state is being created at the share coordinators."""
-        self.initialized: dict[Place, None] = {}
+        self.initialized: dict[TopicPartition, None] = {}
         """The partitions that have state."""
         self.deleting: dict[TopicId, None] = {}
         """The topics whose state is being deleted."""

@@ -130,7 +130,7 @@ def _take_target(draft: Draft, group: ShareGroup, member: ShareMember) -> None:
     """Assign the member its target, without the topics that it no longer subscribes to (KAFKA-19431)."""
     topics = map(draft.t.cluster.topic, member.metadata.subscribed_topic_names)
     subscribed = {topic.id for topic in topics if topic is not None}
-    partitions = {partition: None for partition in member.target if partition[0] in subscribed}
+    partitions = {partition: None for partition in member.target if partition.topic_id in subscribed}
     if member.epoch == group.target_epoch and partitions == member.assigned:
         return
     value = schema.ShareGroupCurrentMemberAssignmentValue(

@@ -20,13 +20,13 @@ from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import epochs
-from odradek.core.features.groups.consumer.schema import Place, by_topic
+from odradek.core.features.groups.consumer.schema import by_topic
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.shard_context import Turn
 from odradek.core.features.groups.share import heartbeats, targets
 from odradek.core.features.groups.share.group import SHARE, ShareGroup
 from odradek.core.features.groups.share.members import MEMBERSHIP
-from odradek.core.types import NO_OFFSET, Now, Offset, TopicId
+from odradek.core.types import NO_OFFSET, Now, Offset, TopicId, TopicPartition
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.membership import HeartbeatResponse
 
@@ -54,15 +54,15 @@ class Provision:
         self.then = then
         """The callback that gets this object when the change has ended."""
         self.group: ShareGroup | None = None
-        self.starts: dict[Place, Offset] = {}
+        self.starts: dict[TopicPartition, Offset] = {}
         """The partitions to initialize, each with its start offset."""
-        self.doomed: list[Place] = []
+        self.doomed: list[TopicPartition] = []
         """The partitions whose state is to be deleted."""
-        self.to_check: list[Place] = []
+        self.to_check: list[TopicPartition] = []
         """The initialized partitions for which to verify that their share coordinators still have the state."""
-        self.lost: dict[Place, None] = {}
+        self.lost: dict[TopicPartition, None] = {}
         """The partitions of `to_check` that turned out to have no state."""
-        self.failures: dict[Place, Any] = {}
+        self.failures: dict[TopicPartition, Any] = {}
         """The results of the partitions that failed."""
         self.refusal: Refused | None = None
         """Why the change failed as a whole, if it did."""
@@ -73,7 +73,7 @@ class Provision:
         """Carry out the initializations and deletions that the group's record lists as unfinished."""
         self._in_shard(self._completing, now, out)
 
-    def reset(self, starts: dict[Place, Offset], now: Now, out: Out) -> None:
+    def reset(self, starts: dict[TopicPartition, Offset], now: Now, out: Out) -> None:
         """Set the start offsets of a group without members, which is created if it does not exist."""
         self.starts = starts
         self._in_shard(self._resetting, now, out)
@@ -111,15 +111,15 @@ class Provision:
     def _completing(self, t: Turn) -> Draft:
         group = heartbeats.group_to_change(t, self.group_id)
         draft = Draft(t, group)
-        for topic_id, index in group.initializing:
-            from_start = group.topic_names[topic_id] in group.read_from_start
-            self.starts[topic_id, index] = 0 if from_start else NO_OFFSET
+        for partition in group.initializing:
+            from_start = group.topic_names[partition.topic_id] in group.read_from_start
+            self.starts[partition] = 0 if from_start else NO_OFFSET
         if 0 in self.starts.values() and group.epoch <= group.used_state_epoch:
             # A request with a start offset replaces state of its own epoch.  With a new epoch, a delayed request of an
             # earlier attempt is fenced, and cannot undo acknowledgements.
             MEMBERSHIP.begin_epoch(draft, group, "partitions are initialized again")
         if group.needs_state_check:
-            self.to_check = [partition for partition in group.initialized if t.cluster.name_of(partition[0])]
+            self.to_check = [partition for partition in group.initialized if t.cluster.name_of(partition.topic_id)]
         group.needs_state_check = False
         self._doom(t, group.deleting)
         return draft
@@ -143,7 +143,7 @@ class Provision:
         self._doom(t, gone)
         if gone:
             kept = [
-                [partition for partition in partitions if partition[0] not in gone]
+                [partition for partition in partitions if partition.topic_id not in gone]
                 for partitions in (group.initializing, group.initialized)
             ]
             gone_names = {group.topic_names.get(topic_id) for topic_id in gone}
@@ -154,7 +154,9 @@ class Provision:
 
     def _doom(self, t: Turn, topics: Iterable[TopicId]) -> None:
         known = [topic for topic in map(t.cluster.image.topics_by_id.get, topics) if topic is not None]
-        self.doomed = [(topic.topic_id, index) for topic in known for index in range(len(topic.partitions))]
+        self.doomed = [
+            TopicPartition(topic.topic_id, index) for topic in known for index in range(len(topic.partitions))
+        ]
 
     def told(self, body: HeartbeatResponse, out: Out) -> None:
         """Take the shard's notice that the records are committed, or have failed (see `ShardAsker`)."""
@@ -168,23 +170,23 @@ class Provision:
         assert self.group is not None
         self.asked, epoch = True, self.group.epoch
         self.group.used_state_epoch = epoch
-        entries: dict[Place, Any] = {
+        entries: dict[TopicPartition, Any] = {
             partition: wire.InitializeShareGroupStateRequestPartitionData(
-                partition=partition[1], state_epoch=epoch, start_offset=start
+                partition=partition.partition, state_epoch=epoch, start_offset=start
             )
             for partition, start in self.starts.items()
         }
         entries |= {
-            partition: wire.DeleteShareGroupStateRequestPartitionData(partition=partition[1])
+            partition: wire.DeleteShareGroupStateRequestPartitionData(partition=partition.partition)
             for partition in self.doomed
         }
         entries |= {
-            partition: wire.ReadShareGroupStateSummaryRequestPartitionData(partition=partition[1])
+            partition: wire.ReadShareGroupStateSummaryRequestPartitionData(partition=partition.partition)
             for partition in self.to_check
         }
         self.broker.shares.persister.ask_all(self.group_id, entries, self._changed, now, out)
 
-    def _changed(self, results: dict[Place, Any], now: Now, out: Out) -> None:
+    def _changed(self, results: dict[TopicPartition, Any], now: Now, out: Out) -> None:
         self.failures = {partition: result for partition, result in results.items() if result.error_code}
         for result in list(self.failures.values())[:1]:
             why = result.error_message or ErrorCode(result.error_code).name

@@ -10,12 +10,12 @@ from collections.abc import Iterable
 from typing import Final
 
 from odradek.core.features.groups import epochs, events
-from odradek.core.features.groups.consumer.schema import Place, by_topic, target_value
+from odradek.core.features.groups.consumer.schema import by_topic, target_value
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.share import assignor, schema
 from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.quorum.names import why_invalid
-from odradek.core.types import NO_TOPIC_ID, TopicId
+from odradek.core.types import NO_TOPIC_ID, TopicId, TopicPartition
 
 PARTITION_BYTES: Final = 400
 """The memory of one partition in a target and in an assignment."""
@@ -30,8 +30,8 @@ Those that its members subscribe to now are forgotten last.
 def put_states(
     draft: Draft,
     group: ShareGroup,
-    initializing: Iterable[Place],
-    initialized: Iterable[Place],
+    initializing: Iterable[TopicPartition],
+    initialized: Iterable[TopicPartition],
     deleting: Iterable[TopicId],
     read_from_start: Iterable[str],
 ) -> None:
@@ -44,7 +44,7 @@ def put_states(
     cluster = draft.t.cluster
     deleted_names: list[str] = []
 
-    def entries(partitions: Iterable[Place]) -> list[schema.SharedPartitions]:
+    def entries(partitions: Iterable[TopicPartition]) -> list[schema.SharedPartitions]:
         topics = []
         for topic_id, indexes in by_topic(partitions).items():
             if name := cluster.name_of(topic_id):
@@ -86,7 +86,7 @@ def add_new_partitions(draft: Draft, group: ShareGroup) -> None:
             if not why_invalid(name):
                 read_from_start[name] = read_from_start.pop(name, None)  # This moves it to the end.
         elif topic.id not in group.deleting:
-            partitions = [(topic.id, index) for index in range(topic.partitions)]
+            partitions = [TopicPartition(topic.id, index) for index in range(topic.partitions)]
             new = [
                 partition
                 for partition in partitions
@@ -111,11 +111,11 @@ def _has_targets(group: ShareGroup) -> bool:
 def _assign(draft: Draft, group: ShareGroup) -> None:
     t = draft.t
     members = [group.members[member_id] for member_id in sorted(group.members)]
-    partitions: dict[str, list[Place]] = {}
+    partitions: dict[str, list[TopicPartition]] = {}
     for topic_id, indexes in by_topic(group.initialized).items():
         name = t.cluster.name_of(topic_id)
         if name is not None and name in group.names:
-            partitions[name] = [(topic_id, index) for index in indexes]
+            partitions[name] = [TopicPartition(topic_id, index) for index in indexes]
     candidates = [assignor.ShareCandidate(member.metadata.subscribed_topic_names, member.target) for member in members]
     targets = assignor.assign(candidates, partitions)
     added = sum(map(len, targets)) - sum([len(member.target) for member in members])

@@ -7,7 +7,7 @@ from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions import fetch_handlers
 from odradek.core.features.share_partitions.fetch_handlers import ShareCall
-from odradek.core.features.share_partitions.partition import SharePartition
+from odradek.core.features.share_partitions.partition import SharePartition, SharePartitionState
 from odradek.core.limits import Limits
 from odradek.core.node import Node
 from odradek.core.quorum.image import GROUP_RESOURCE
@@ -310,7 +310,7 @@ def test_a_fetch_of_many_partitions_does_not_look_at_all_for_each_that_is_loaded
     lab.sleep(100)
 
     assert not any(one.error_code for one in a.client.take().responses[0].partitions)
-    assert [one.ready for one in lab.node.broker.shares.partitions.values()] == [True] * 200
+    assert [one.state for one in lab.node.broker.shares.partitions.values()] == [SharePartitionState.ACTIVE] * 200
     assert len(looks) < 20
 
 
@@ -511,7 +511,7 @@ def test_one_commit_for_more_new_share_partitions_than_a_step_has_facts_does_not
     lab.release()
 
     lab.sleep(100)
-    assert [one.ready for one in lab.node.broker.shares.partitions.values()] == [True] * 600
+    assert [one.state for one in lab.node.broker.shares.partitions.values()] == [SharePartitionState.ACTIVE] * 600
 
 
 @pytest.mark.parametrize("what", ["joins", "acknowledgements"])

@@ -4,10 +4,11 @@ from collections import Counter
 from random import Random
 
 from odradek.core.features.groups.share.assignor import ShareCandidate, assign
+from odradek.core.types import TopicPartition
 
 
 def places(name, count):
-    return [(name.encode(), index) for index in range(count)]
+    return [TopicPartition(name.encode(), index) for index in range(count)]
 
 
 def test_targets_are_balanced_whatever_members_had_and_stay_if_nothing_changes():
