@@ -15,6 +15,7 @@ Invariant: every block of `README.md` and `docs/` runs, or has its reason in `NO
 A command that serves until ^C goes on in the background as soon as it is ready (`session.bash`).
 """
 
+import json
 import re
 from collections.abc import Sequence
 from contextlib import ExitStack
@@ -91,6 +92,20 @@ class Page:
     def wait_for(self, text: str, command: str) -> None:
         """Repeat a command, whatever its exit code, until it prints the text."""
         wait_until(lambda: text in self.shell(f"{command} || true"), f"`{command}` does not print {text!r}")
+
+    def advice(self, finding: str, broker: str = "localhost:9092") -> list[str]:
+        """Wait for a finding of `odradek cluster health`, and return the commands that it recommends, as printed.
+        They are made to run in a shell that does not know the cluster."""
+        found: list[list[str]] = []
+
+        def is_reported() -> bool:
+            printed = self.shell(f"ODRADEK_BROKERS= odradek cluster health -b {broker} -o json 2>/dev/null || true")
+            findings = json.loads(printed.splitlines()[-1])["findings"] if printed else []
+            found.extend(row["commands"] for row in findings if row["finding"] == finding)
+            return bool(found)
+
+        wait_until(is_reported, f"health does not report {finding}")
+        return [f"ODRADEK_BROKERS= {command}" for command in found[0]]
 
     def serve(self, options: str = "") -> None:
         """Start a broker at `localhost:9092`, with its data in `odradek-data`."""

@@ -1,4 +1,8 @@
-"""Every `odradek …` command in a message of the product or in the manual is accepted by the real parser."""
+"""Every `odradek …` command in a message or in the manual is accepted by the real parser, and those in messages run.
+
+The commands of findings also run in the states that cause them: in `tests/io/tools/health/test_outages.py`, and in the
+scenarios of the runbooks.
+"""
 
 import argparse
 import ast
@@ -6,13 +10,18 @@ import io
 import re
 import shlex
 from contextlib import redirect_stderr, redirect_stdout, suppress
+from functools import cache
 from unittest.mock import patch
 
 import pytest
+from confluent_kafka import Producer
 
-from odradek.io.base.advice import CLUSTER_COMMAND, with_connection_options
+from odradek.io.base.advice import CLUSTER_COMMAND, recommended_commands, with_connection_options
 from odradek.io.cli.commands import COMMANDS, main
 from odradek.io.cli.terminal import Parser, connection_options, reaching
+from odradek.io.client import Client
+from odradek.io.testing import Broker
+from odradek.io.web.registry.service import SchemaRegistry
 from tests.docs.markdown import ROOT
 
 NAMES = "|".join(COMMANDS)
@@ -73,10 +82,17 @@ def messages():
                 yield node.value
 
 
-def test_the_commands_that_messages_recommend_are_accepted_with_the_options_that_are_added():
+@cache
+def recommended():
+    """The commands in all messages."""
     texts = list(messages())
     quoted = {found[2] for text in texts for found in QUOTED.finditer(text)}
     quoted |= {text for text in texts if re.fullmatch(rf"odradek (?:{NAMES}) [a-z][^\n]* --?[a-z][^\n]*", text)}
+    return quoted
+
+
+def test_the_commands_that_messages_recommend_are_accepted_with_the_options_that_are_added():
+    quoted = recommended()
     complaints = {command: complaint_about(command) for command in quoted - MENTIONS}
     for command in filter(CLUSTER_COMMAND.match, quoted):
         completed = with_connection_options(f"`{command}`", [("-b", "127.0.0.1:1")]).strip("`")
@@ -85,6 +101,116 @@ def test_the_commands_that_messages_recommend_are_accepted_with_the_options_that
 
     assert len(quoted) > 20
     assert {command: complaint for command, complaint in complaints.items() if complaint} == {}
+
+
+FILLED_IN = {
+    "odradek acl": "odradek acl list",
+    "odradek acl add": "odradek acl add --allow-principal User:shop --operation Read --topic t",
+    "odradek broker alter --defaults -c {}={}": "odradek broker alter --defaults -c min.insync.replicas=1",
+    "odradek group explain": "odradek group explain readers",
+    "odradek group reset-offsets": "odradek group reset-offsets readers --topic t --to-earliest --execute",
+    "odradek consume -o json": "odradek consume t -e -o json",
+    "odradek log recover-quorum": "odradek log recover-quorum DIR --config FILE",
+    "odradek log recover-quorum {} --config FILE": "odradek log recover-quorum DIR --config FILE",
+    "odradek log repair": "odradek log repair DIR",
+    "odradek log repair {}": "odradek log repair DIR",
+    "odradek log verify {} -v": "odradek log verify DIR -v",
+    "odradek produce": "odradek produce t",
+    "odradek quota": "odradek quota list",
+    "odradek quota set --default-client": "odradek quota set --default-client producer_byte_rate=100000000",
+    "odradek schema check --against": "odradek schema check SCHEMA --against SCHEMA",
+    "odradek schema list SUBJECT": "odradek schema list t-value",
+    "odradek topic alter": "odradek topic alter t -p 2",
+    "odradek topic alter {} --replicas {}": "odradek topic alter t --replicas 1",
+    "odradek topic alter {} -c cleanup.policy=compact": "odradek topic alter _schemas -c cleanup.policy=compact",
+    "odradek topic alter TOPIC -c max.message.bytes=N": "odradek topic alter t -c max.message.bytes=2000000",
+    "odradek topic delete-records {} --before {} --execute": "odradek topic delete-records t:0 --before 1 --execute",
+    "odradek txn abort ID": "odradek txn abort billing",
+    "odradek txn describe-producers --topic={} --partition {}": "odradek txn describe-producers -t t --partition 0",
+    "odradek user": "odradek user list",
+}
+"""What a reader types for a command that has placeholders, or that a message only names.  All others run unchanged."""
+
+RUN_ELSEWHERE = (
+    "odradek cluster add-controller",  # The scenarios add_remove_nodes and replace_disk.
+    "odradek cluster remove-controller",  # The scenario replace_disk.
+    "odradek mirror promote",  # The scenario moving_from_kafka.
+    "odradek txn abort --topic",  # tests/io/tools/health/test_outages.py
+)
+"""The beginnings of the commands that need a state which one healthy node does not have."""
+
+WITH_LOGINS = {
+    "listeners": "SASL_PLAINTEXT://127.0.0.1:0",
+    "sasl.enabled.mechanisms": "PLAIN",
+    "sasl.jaas.config": 'PlainLoginModule required user_admin="secret";',
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:admin",
+    "delegation.token.secret.key": "a key of the test",
+    "offsets.topic.num.partitions": "1",
+    "transaction.state.log.num.partitions": "1",
+}
+LOGIN = {
+    "security.protocol": "SASL_PLAINTEXT",
+    "sasl.mechanism": "PLAIN",
+    "sasl.username": "admin",
+    "sasl.password": "secret",
+}
+
+
+@pytest.fixture
+def node(odradek, tmp_path):
+    """A node with the topic `t` and the group `readers`.  Only `node.options` reach it: its address and a login."""
+    (tmp_path / "login").write_text("".join(f"{name}={value}\n" for name, value in LOGIN.items()))
+    with Broker(config=WITH_LOGINS) as broker:
+        broker.options = ("-b", broker.bootstrap_servers, "--command-config", str(tmp_path / "login"))
+        odradek.ok("produce", "t", *broker.options, stdin=b"first\n")
+        odradek.ok("consume", "t", "-g", "readers", "-o", "start", "-e", *broker.options)
+        yield broker
+
+
+@pytest.mark.extended
+def test_the_commands_that_messages_recommend_succeed(odradek, node, tmp_path):
+    schema = tmp_path / "schema.avsc"
+    schema.write_text('"string"')
+    paths = {"DIR": node.data_dir, "FILE": f"{node.home}/server.properties", "SCHEMA": schema}
+    commands = {FILLED_IN.get(command, command) for command in recommended() if not command.startswith(RUN_ELSEWHERE)}
+    offline = {command for command in commands if command.startswith("odradek log ")}
+    failures = {}
+
+    def run(command, *options):
+        outcome = odradek(*(paths.get(word, word) for word in shlex.split(command)[1:]), *options)
+        if outcome.code:
+            failures[command] = outcome.err or outcome.out
+
+    producer = Producer({"bootstrap.servers": node.bootstrap_servers, "transactional.id": "billing"} | LOGIN)
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("t", b"open")
+    producer.flush(60)
+    with SchemaRegistry(lambda: Client(node.bootstrap_servers, security=LOGIN)) as registry:
+        odradek.ok("schema", "register", "t-value", schema, "--registry", registry.url)
+        for command in sorted(commands - offline):
+            run(command, *(node.options if CLUSTER_COMMAND.match(command) else ("--registry", registry.url)))
+    node.stop()
+    for command in sorted(offline):
+        run(command)
+
+    assert failures == {}
+
+
+@pytest.mark.extended
+def test_the_advice_of_a_failed_command_runs_as_printed(odradek, node):
+    """It must have the address and the login of the command that failed."""
+    for mistake in (
+        "topic describe missing",
+        "acl remove --allow-principal User:nobody --operation Read --topic t",
+        "txn describe missing",
+        "token expire missing",
+    ):
+        (advice,) = recommended_commands(odradek(*mistake.split(), *node.options).err)
+        listing = odradek.ok(mistake.split()[0], "list", *node.options).out
+
+        assert odradek.ok(*shlex.split(advice)[1:]).out == listing
 
 
 def test_the_commands_in_the_text_of_the_manual_are_accepted():

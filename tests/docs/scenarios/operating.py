@@ -9,6 +9,7 @@ from pathlib import Path
 import yaml
 
 from odradek.io.base.properties import read_properties
+from odradek.io.main import main
 from odradek.io.testing import SERVE, Broker, Cluster
 from tests.docs.scenarios.records import AWKWARD, read, values, write, write_until_refused
 from tests.support.losses import SHORT_SESSIONS, cut_after_an_election
@@ -122,7 +123,7 @@ def logs(page):
 
 
 def lag(page):
-    page.serve()
+    cluster = page.cluster(config=SHORT_SESSIONS | {"offsets.topic.num.partitions": "1"})
     page.shell("seq 5 | odradek produce events; odradek consume events -g readers -n 2")
     page.replace("--status", "--status --watch 1")
 
@@ -130,6 +131,10 @@ def lag(page):
 
     page.shell("until curl -fsS http://127.0.0.1:9308/readyz; do sleep 0.1; done")
     assert re.search(r"(?m)^kafka_consumergroup_lag\{.*readers.*\} 3$", page.shell("curl -fsS 127.0.0.1:9308/metrics"))
+
+    cluster.nodes[0].stop()  # The monitor was given only this node.
+    assert page.shell(f"odradek consume events -g readers -e -b {cluster.bootstrap_servers}") == "3\n4\n5\n"
+    page.wait_for('topic="events"} 0', "curl -fsS 127.0.0.1:9308/metrics | grep '^kafka_consumergroup_lag{'")
 
 
 def balance(page):
@@ -169,19 +174,27 @@ def backup(page):
 
 def moving_from_kafka(page):
     page.serve()
-    page.shell("odradek topic create orders -p 3 -c retention.ms=-1; odradek topic create payments")
+    page.shell("odradek topic create orders -p 3 -c retention.ms=-1; echo paid | odradek produce payments")
     write(page.session.broker, "orders")
     page.shell("odradek consume orders -g billing -e >/dev/null; echo unread | odradek produce orders -p 2")
 
-    with Broker(config={"offsets.topic.num.partitions": "2"}) as new:
-        page.replace("new:9092", new.bootstrap_servers)
+    with Cluster(config={"offsets.topic.num.partitions": "2"}) as cluster:
+        new = cluster.bootstrap_servers
+        page.replace("new:9092", new)
+        too_early = page.lines("odradek mirror promote --from", "odradek mirror promote --force")
+        assert too_early.count("refused\n") == 2, too_early
         assert sorted(page.run("The move").splitlines()[-2:]) == ["order 7", "unread"]
 
-        copied = [one for one in read(new.bootstrap_servers, "orders") if b"order 7" not in one]
-        assert copied == read(page.session.broker, "orders")
-        page.shell(f"odradek mirror run --from old:9092 -b {new.bootstrap_servers} --topic payments")
-        page.shell(f"odradek mirror status -b {new.bootstrap_servers} --topic payments --wait 100")
+        # The reader starts the mirror again, and for both topics.  It must not touch the promoted one.
+        page.shell(f"odradek mirror run --from old:9092 -b {new} --interval 0.2")
+        page.shell(f"odradek mirror status -b {new} --topic payments --wait 100; odradek topic delete payments")
+        (status,) = page.advice("mirror-stopped", new)
+        assert "the source has deleted the topic" in page.shell(f"{status} || true")
         page.run()
+
+        orders = read(new, "orders")
+        assert [record for record in orders if b"order 7" not in record] == read(page.session.broker, "orders")
+        assert (len(orders), values(new, "payments")) == (len(AWKWARD) + 2, [b"paid"])
 
 
 def data_files(page):
@@ -233,22 +246,28 @@ def _quorum_that_can_change(page):
 def add_remove_nodes(page):
     _quorum_that_can_change(page)
     page.replace("--execute", "--execute --sample 0")
+    page.shell("odradek topic create lone -r 1; odradek partition reassign lone:0=3 --wait")
+    page.shell("echo only-copy | odradek produce lone")
 
     page.run("Adding a node")
-    page.wait_for("controller 4 does not vote", "odradek cluster health")
-    (advice,) = re.findall(r"`(odradek cluster add-controller .*?)`", page.shell("odradek cluster health || true"))
-    page.shell(f"ODRADEK_BROKERS= {advice.replace('FILE', 'node4.properties')} --dry-run")
+    (add_controller,) = page.advice("controller-not-voter")
+    page.shell(add_controller.replace("FILE", "node4.properties"))
+    page.shell("odradek cluster remove-controller 4")  # It has become a voter.  The page makes it one again.
     assert "leads 4 voters" in page.run("Adding a voter")
     page.lines("odradek cluster unregister")  # Too early: node 3 runs, votes and has replicas.
+    page.shell("kill ${servers[2]}; wait ${servers[2]}")
+    page.lines("odradek cluster unregister")  # Still too early: it has the only copy of a topic.
+    page.shell("odradek serve --config node3.properties")
     page.lines("odradek cluster rebalance --remove-broker", "odradek cluster rebalance --remove-broker")
     page.run("Removing a voter")
     page.step()
-    page.shell("kill ${servers[2]}; wait ${servers[2]}")
+    page.shell("kill ${servers[4]}; wait ${servers[4]}")
 
     assert "HEALTHY: 3 of 3 nodes answered" in page.run()
     for row in page.shell("odradek partition list events -o json").splitlines():
         assert sorted(json.loads(row)["isr"]) == [1, 2, 4]
     assert sorted(values(page.session.broker, "events")) == [b"0", b"1", b"2", b"3"]
+    assert values(page.session.broker, "lone") == [b"only-copy"]
 
 
 def replace_disk(page):
@@ -259,8 +278,13 @@ def replace_disk(page):
 
     page.run("Before")
     page.run("The new disk")
-    page.wait_for("voter-lost: voter 3 is gone", "odradek cluster health")
-    page.run("If the node was a voter")
+    remove_controller, add_controller = page.advice("voter-lost")
+    assert "refused" in page.lines("odradek cluster add-controller"), "the old voter is not removed yet"
+    for node in (1, 3):  # The reader formats again, once on the wrong machine.
+        page.shell(f'odradek format --config node{node}.properties --cluster-id "$CLUSTER_ID" -N && exit 1 || true')
+    page.shell(f"{remove_controller}\n{add_controller.replace('FILE', 'node3.properties')}")
+    page.wait_for("HEALTHY", "odradek cluster health")
+    page.run("If the node was a voter")  # The reader does it once more, from the page.
     assert "HEALTHY" in page.run()
 
     page.shell("kill ${servers[0]}; wait ${servers[0]}")
@@ -288,6 +312,7 @@ def disk_full(page):
 
     page.shell("echo again | odradek produce events")
     assert page.shell("odradek consume events -e") == "again\n"
+    assert "refused" in page.shell("odradek backup saved-events --topic events || echo refused"), "it is the last copy"
     with Broker() as other:
         page.shell(f"odradek restore saved-events -r 1 -b {other.bootstrap_servers}")
         assert set(acknowledged) <= set(values(other.bootstrap_servers, "events"))
@@ -331,7 +356,11 @@ def _damage_without_a_copy(page):
     assert "events-0" in page.step("Repair a partition")
     page.stop_servers()
     page.lines("odradek log verify")
+    repair = "odradek log repair odradek-data --execute\n"
+    page.replace(repair, repair * 2)
     page.run("Repair a partition")
+    assert "refused" in page.shell("odradek backup before-repair || echo refused"), "it would replace the first one"
+    assert any(b"\x06249\x00" in path.read_bytes() for path in page.session.directory.glob("*/damaged/**/*.log"))
 
     page.shell("echo 400 | odradek produce events; odradek restore before-repair --prefix old- --topic other")
     kept = (*range(100, 200), *range(300, 401))
@@ -371,7 +400,10 @@ def _damage_in_a_cluster(page):
     assert _overwrite(directory / "data3", b"orders")
     refusal = page.shell("timeout 60 odradek serve --config node3.properties || true")
     assert "the metadata log cannot be used" in refusal
+    assert "refused" in page.lines("odradek format"), "the old directory is not moved away yet"
+    page.shell("odradek log repair data3 --execute || true")  # The step for a single node.
     assert "HEALTHY" in page.run("An empty directory")
+    assert _has_all(directory / "data3.damaged", acknowledged)
     assert _has_all(directory / "data3", acknowledged)
     assert values(broker, "orders") == acknowledged
 
@@ -438,6 +470,31 @@ def no_quorum(page):
     for path in page.session.home.glob("var/lib/odradek/*/*.log"):
         path.write_bytes(path.read_bytes().replace(b"before", b"BEFORE"))
     assert "skipped topic=events" in page.shell("odradek log repair /var/lib/odradek"), "other nodes have a copy"
+    _no_quorum_in_the_wrong_order(page)
+
+
+def _no_quorum_in_the_wrong_order(page):
+    """Node 3 is lost too, and node 2 survives.  The reader follows the finding, but begins with the new machine, tries
+    to format and to recover the running survivor, recovers twice, and asks for an unclean election at once."""
+    page.shell("kill -9 ${pids[3]}; wait ${pids[3]} || true; rm -r /var/lib/odradek3")
+    (preview,) = page.advice("no-quorum", "node2:9092")
+    preview = preview.replace("FILE", "node2.properties")
+    page.shell("""
+        sed -i.old 's/^controller.quorum.voters=.*/controller.quorum.bootstrap.servers=node2:9093/' node3.properties
+        odradek format --config node3.properties --cluster-id "$CLUSTER_ID" --no-initial-controllers
+        odradek serve --config node3.properties &
+    """)
+    for too_early in ('odradek format --config node2.properties --cluster-id "$CLUSTER_ID" -N', f"{preview} --execute"):
+        assert page.shell(f"{too_early} || echo refused").endswith("refused\n"), too_early
+
+    page.stop_servers()
+    assert "Nothing was changed" in page.shell(preview)
+    page.shell(f"{preview} --execute\n{preview} --execute || true\nodradek serve --config node2.properties")
+    page.shell("odradek partition elect --unclean --all -b node2:9092")
+    page.shell("until odradek cluster add-controller --config node3.properties -b node2:9092; do sleep 0.2; done")
+
+    page.shell("echo recovered | odradek produce events -b node2:9092")
+    assert page.shell("odradek consume events -e -b node3:9092") == "before\nduring\nafter\nrecovered\n"
 
 
 def lost_records(page):
@@ -446,6 +503,13 @@ def lost_records(page):
     page.wait_for("events-0 offsets 1 to 5", "odradek cluster health")
     rows = [json.loads(row) for row in page.shell("odradek partition losses -o json").splitlines()]
     (file,) = [row["file"] for row in rows if row["file"]]
+
+    # Before saving the records, the reader dismisses the loss, elects again, and tries to repair the node.
+    page.step()
+    page.shell("odradek partition elect --unclean --all")
+    cluster.nodes[1].stop()
+    assert main(["log", "repair", cluster.nodes[1].data_dir, "--execute"]) == 0
+    cluster.nodes[1].start()
     shutil.copytree(Path(file).parent, page.session.directory / "set-aside")  # A session stays in its directory.
     page.shell(f"FILE=set-aside/{Path(file).name}")
 
@@ -459,7 +523,8 @@ def lost_records(page):
 def tiered_storage(page):
     page.step()
     settings = read_properties(str(page.session.directory / "server.properties"))
-    page.cluster(1, settings | {"remote.storage.url": (page.session.directory / "bucket").as_uri()})
+    page.cluster(3, settings | {"remote.storage.url": (page.session.directory / "bucket").as_uri()})
     page.run()
 
     page.shell("""until odradek topic size events --json | grep -q 'remote_bytes": *[1-9]'; do sleep 0.2; done""")
+    assert values(page.session.broker, "events") == [b"%d" % number for number in range(1, 1001)]
