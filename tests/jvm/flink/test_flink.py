@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-import pytest
-
 from tests.jvm.pipeline import pipeline
 from tests.support.jvm import compiled
 
@@ -11,8 +9,12 @@ LONG_TRANSACTIONS = {"transaction.max.timeout.ms": "3600000"}
 """The sink asks for an hour by default."""
 
 
-@pytest.mark.parametrize("api", ["datastream", "sql"])
-def test_a_count_is_exact_through_kills(api, tmp_path):
+def test_a_count_is_exact_through_kills(tmp_path):
+    """`by_command.py` does the same with Flink SQL, which has the same sink."""
+    count_through_kills("datastream", tmp_path)
+
+
+def count_through_kills(api, tmp_path):
     class_path = compiled(Path(__file__).with_name("FlinkCount.java"), using="flink")
     with pipeline(tmp_path, config=LONG_TRANSACTIONS) as run:
         quiet = ("-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",)

@@ -26,6 +26,8 @@ from tests.support.mirroring import MirrorProcess, mirror_command
 BOTH = FEW_SHARDS | {"group.initial.rebalance.delay.ms": "1", "log.cleaner.backoff.ms": "300"}
 BOTH |= {"transaction.max.timeout.ms": "3600000"}
 QUICK_RETURN = {"broker.session.timeout.ms": "4000", "broker.heartbeat.interval.ms": "500"}
+SMALL_CLEANER = {"log.cleaner.dedupe.buffer.size": "2097152"}
+"""Kafka's cleaner clears this buffer before each pass, and its default size is 128 MiB."""
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": "500", "min.cleanable.dirty.ratio": "0.01"}
 TOPICS = {"numbers": {}, "ledger": {}, "prices": COMPACTED, "counts": {}}
 
@@ -65,7 +67,7 @@ class Move:
     """`fed` counts the records of `numbers`, whose values are the numbers from 0."""
 
     def __init__(self, folder: Path, stack: ExitStack) -> None:
-        self.kafka = stack.enter_context(ApacheKafka(BOTH | QUICK_RETURN))
+        self.kafka = stack.enter_context(ApacheKafka(BOTH | QUICK_RETURN | SMALL_CLEANER))
         self.cluster = stack.enter_context(Cluster(config=BOTH))
         self.old, self.new = self.kafka.bootstrap_servers, self.cluster.bootstrap_servers
         self.both = ("--from", self.old, "-b", self.new)
