@@ -27,8 +27,11 @@ BACKGROUND_WORKERS = 2
 BACKGROUND_NICENESS = 10
 BACKGROUND_TIMEOUT_S = 1800
 
-COMPUTING = ("tests/core/", "tests/specs/", "tests/sim/", "tests/fuzz/")
-"""The tests in these folders do not depend on real time, except those in `NOT_COMPUTING`."""
+COMPUTING = (
+    *("tests/core/", "tests/specs/", "tests/sim/", "tests/fuzz/"),
+    *("tests/security/test_frames.py", "tests/security/test_settings.py"),
+)
+"""The tests in these folders and files do not depend on real time, except those in `NOT_COMPUTING`."""
 NOT_COMPUTING = ("tests/sim/testing/",)
 
 LONG_FILES = (
