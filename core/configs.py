@@ -433,7 +433,8 @@ def check_topic_settings(overrides: Mapping[str, str], broker: BrokerConfig, int
         name = "min.compaction.lag.ms"
         raise ConfigError(name, f"{name} ({least}) is more than max.compaction.lag.ms ({most})")
     if config.remote_storage_enable:
-        check_tiered(config, broker, "compact" in overrides.get("cleanup.policy", broker.log_cleanup_policy))
+        compacts = "compact" in overrides.get("cleanup.policy", broker.log_cleanup_policy)
+        check_tiered(config, broker.remote_storage_url, compacts)
     return config
 
 

@@ -5,12 +5,7 @@ Invariant: a table, buffer or queue in core is bounded by a field of `Limits` or
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import attrs
-
-if TYPE_CHECKING:
-    from odradek.core.configs import BrokerConfig
 
 KIB = 1024
 MIB = 1024 * KIB
@@ -427,25 +422,3 @@ class Limits:
 
     stop_ms_max: int = 30_000
     """Maximum time between `Stopping` and `Halt`."""
-
-
-def bounded_by(limits: Limits, config: BrokerConfig) -> Limits:
-    """The bounds in force: those of the code, reduced by Kafka's settings; -1 in a setting means no bound.  A total
-    that is set replaces that of the code.
-
-    Settings that may change while the broker runs (`max.connections`) are applied where they are used.
-    """
-    idle = config.connections_max_idle_ms
-    queued = config.queued_max_request_bytes
-    totals = {
-        field: getattr(config, name.replace(".", "_")) for name, field in SETTINGS.items() if name in config.properties
-    }
-    return attrs.evolve(
-        limits,
-        **totals,
-        frame_bytes_max=min(limits.frame_bytes_max, config.socket_request_max_bytes),
-        idle_ms_max=idle if idle >= 0 else IDLE_FOREVER_MS,
-        queued_request_bytes=min(limits.queued_request_bytes, queued) if queued > 0 else limits.queued_request_bytes,
-        fetch_bytes_max=min(limits.fetch_bytes_max, config.fetch_max_bytes),
-        fetch_sessions=min(limits.fetch_sessions, config.max_incremental_fetch_session_cache_slots),
-    )

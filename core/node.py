@@ -15,7 +15,7 @@ from typing import Any
 
 from odradek.core import events as ev
 from odradek.core.base.facts import HighMoved, IsrWanted, ReplicaDamaged, Returned
-from odradek.core.base.machine import Out
+from odradek.core.base.machine import Out, ReadFor
 from odradek.core.base.work import Chore
 from odradek.core.cluster.controllers import Controllers
 from odradek.core.cluster.damaged_replicas import DamagedReplicas
@@ -29,10 +29,10 @@ from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.features.groups.service import group_coordinator
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
-from odradek.core.kernel.broker import Broker, ReadFor
+from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.lifecycle import Life, Stage
-from odradek.core.kernel.machine_settings import group_config
-from odradek.core.limits import Limits, bounded_by
+from odradek.core.kernel.machine_settings import bounded_by, group_config
+from odradek.core.limits import Limits
 from odradek.core.log import facts as log_facts
 from odradek.core.log.store import Store
 from odradek.core.log.tier import CACHE

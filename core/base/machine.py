@@ -3,7 +3,7 @@
 Invariant: a machine only adds to an `Out`; it never reads one.
 """
 
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from odradek.core.effects import Effect, Note
 from odradek.core.types import Now, made
@@ -39,3 +39,12 @@ class FileReader(Protocol):
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """The bytes cannot be read."""
+
+
+class ReadFor(NamedTuple):
+    """This token of a `Read` effect identifies the machine that waits for the bytes (see `DiskServices.expect_read`).
+
+    A crash loses the token.  If the reader has stopped waiting, the ticket no longer leads to it.
+    """
+
+    ticket: int

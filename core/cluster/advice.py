@@ -10,7 +10,7 @@ Invariant: a warning is written when its cause appears, and not again while the 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.internal_topics import FACTOR_SETTINGS, ReplicaShortfall, shortfalls
@@ -20,9 +20,7 @@ from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.configs import BROKER, BrokerConfig
 from odradek.core.quorum.image import BROKER_RESOURCE, Image
 from odradek.core.quorum.placement import machine_count
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+from odradek.core.services import NodeServices
 
 TOO_FEW_REPLICAS: Final = "an internal topic has too few replicas: its clients stop when one broker does"
 NOT_READ: Final = "a setting has no effect on a node with this role"
@@ -51,7 +49,7 @@ class Advice:
 
     __slots__ = ("_broker", "_misplaced", "_told", "shortfalls")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: NodeServices) -> None:
         self._broker = broker
         self._misplaced = list(_misplaced(broker.config))
         """The findings about settings that have no effect on this node. They never change."""

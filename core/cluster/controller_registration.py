@@ -6,10 +6,11 @@ Invariant: the request is repeated until it succeeds or is rejected permanently;
 from __future__ import annotations
 
 from random import Random
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.ports import ClusterServices
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.brokers import UNWELCOME, unwelcome
 from odradek.core.quorum.features import supported
@@ -20,9 +21,6 @@ from odradek.core.wire.brokers import (
     ControllerRegistrationRequestListener,
     ControllerRegistrationResponse,
 )
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 RETRY_MS: Final = 1_000
 
@@ -39,7 +37,7 @@ class ControllerRegistration:
 
     __slots__ = ("_asked", "_broker", "_host", "_request", "done")
 
-    def __init__(self, broker: Broker, rng: Random, host: ControllerHost) -> None:
+    def __init__(self, broker: ClusterServices, rng: Random, host: ControllerHost) -> None:
         config = broker.config
         self._broker = broker
         self._host = host

@@ -9,19 +9,17 @@ Invariant: every request ends exactly once, and never inside `ask`, as with `lin
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from odradek.core.base.facts import Returned
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Asker, Unanswered
+from odradek.core.cluster.ports import ClusterServices, PeerServices
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Chunks
 from odradek.core.types import ConnId, Now
 from odradek.core.wire.frames import decode_response, payload
 from odradek.core.wire.registry import APIS
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 LANE: Final = "control"
 """The lane (see `links`) for requests whose response comes at once, or when their decision is committed."""
@@ -35,7 +33,9 @@ class InternalSession(Session):
 
     __slots__ = ("asker", "hand_back")
 
-    def __init__(self, asker: Asker, broker: Broker, hand_back: Callable[[Any, Any, Out], None] | None = None) -> None:
+    def __init__(
+        self, asker: Asker, broker: PeerServices, hand_back: Callable[[Any, Any, Out], None] | None = None
+    ) -> None:
         super().__init__(INSIDE, ("", 0), ("", 0), in_flight_max=1, backlog=broker.backlog)
         self.asker = asker
         """The sender of the request, which receives the decoded response."""
@@ -57,7 +57,7 @@ class Controllers:
 
     __slots__ = ("_broker", "_serve")
 
-    def __init__(self, broker: Broker, serve: Callable[[Call, Now, Out], None]) -> None:
+    def __init__(self, broker: ClusterServices, serve: Callable[[Call, Now, Out], None]) -> None:
         self._broker = broker
         self._serve = serve
 

@@ -14,11 +14,12 @@ replica is eligible.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.ports import ClusterServices
 from odradek.core.errors import ErrorCode
 from odradek.core.log.store import log_name
 from odradek.core.quorum.damage import LOST, can_do_without
@@ -31,9 +32,6 @@ from odradek.core.wire.log_dirs import (
     AssignReplicasToDirsRequestTopicData,
     AssignReplicasToDirsResponse,
 )
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 COPIED: Final = "a replica is damaged: it serves nothing until it is copied again from another broker; check this disk"
 ALONE: Final = (
@@ -50,7 +48,7 @@ class DamagedReplicas:
 
     __slots__ = ("_broker", "_noted", "_told", "_waiting")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: ClusterServices) -> None:
         self._broker = broker
         self._waiting: dict[TopicPartition, None] = {}
         """The replicas that are to be considered for the next request."""

@@ -9,11 +9,12 @@ response, or is sent again.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from odradek.core.base.facts import IsrWanted
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.ports import ClusterServices
 from odradek.core.errors import ErrorCode
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
@@ -25,9 +26,6 @@ from odradek.core.wire.placement import (
     BrokerState,
 )
 
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
-
 ANSWER_MS: Final = 10_000
 RETRY_MS: Final = 50
 
@@ -37,7 +35,7 @@ class IsrChanges:
 
     __slots__ = ("_broker", "_rests_until", "_under_way", "_waiting")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: ClusterServices) -> None:
         self._broker = broker
         self._waiting: dict[TopicPartition, IsrWanted] = {}
         """The changes for the next request."""

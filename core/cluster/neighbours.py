@@ -5,16 +5,14 @@ Invariant: every request ends exactly once, and never inside `ask`, as with `lin
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from odradek.core.base.facts import Returned
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Asker, Unanswered
+from odradek.core.cluster.ports import PeerServices
 from odradek.core.quorum.image import ListenerAddress
 from odradek.core.types import NodeId, Now
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 
 class Neighbour:
@@ -22,7 +20,7 @@ class Neighbour:
 
     __slots__ = ("_broker", "_lane", "_node")
 
-    def __init__(self, broker: Broker, node: NodeId, lane: str) -> None:
+    def __init__(self, broker: PeerServices, node: NodeId, lane: str) -> None:
         self._broker = broker
         self._node = node
         self._lane = lane

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from odradek.core.cluster.internal_topics import FACTOR_SETTINGS, USUAL_FACTOR, set_factor
 from odradek.core.quorum.placement import machine_count
+from odradek.core.quorum.ports import ImageServices
 from odradek.core.quorum.topics import default_shape, internal_settings
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 CREATE_MS: Final = 5_000
 """The timeout of an automatic creation. The response then comes even if not every broker knows of the topic."""
 
 
-def wanted_topic(broker: Broker, name: str) -> CreatableTopic:
+def wanted_topic(broker: ImageServices, name: str) -> CreatableTopic:
     """Return the entry of a CreateTopics request for a topic that is created automatically.
 
     As in Kafka, the broker that needs an internal topic decides its number of partitions and its replication factor.

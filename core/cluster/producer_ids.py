@@ -7,16 +7,14 @@ rest of a block is lost in a restart (KIP-730).
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.ports import ClusterServices
 from odradek.core.quorum.controller import ProducerIdBlock
 from odradek.core.types import Now
 from odradek.core.wire.producers import AllocateProducerIdsRequest, AllocateProducerIdsResponse
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 ALLOCATE_MS = 5_000
 """How long a request waits for a new block."""
@@ -37,7 +35,7 @@ class ProducerIds:
 
     __slots__ = ("_block", "_broker", "_coming", "_waiting")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: ClusterServices) -> None:
         self._broker = broker
         self._block = ProducerIdBlock(0, 0)
         """The ids of the current block that have not been handed out yet."""

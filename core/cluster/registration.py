@@ -14,10 +14,11 @@ from __future__ import annotations
 
 from enum import Enum
 from random import Random
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.ports import ClusterServices
 from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.brokers import EMPTY_DIRECTORY, UNWELCOME, unwelcome
@@ -33,9 +34,6 @@ from odradek.core.wire.brokers import (
     BrokerRegistrationRequestListener,
     BrokerRegistrationResponse,
 )
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 RETRY_MS: Final = 100
 """A request without a result is repeated after this time, or at once when a new controller is known."""
@@ -85,7 +83,7 @@ class BrokerRegistration:
         "request",
     )
 
-    def __init__(self, broker: Broker, request: BrokerRegistrationRequest, host: BrokerHost) -> None:
+    def __init__(self, broker: ClusterServices, request: BrokerRegistrationRequest, host: BrokerHost) -> None:
         self._broker = broker
         self._host = host
         self._asked = False
@@ -242,7 +240,7 @@ class BrokerRegistration:
         self._host.joined(now, out)
 
 
-def registration(broker: Broker, directory_id: bytes, whole: bool, rng: Random) -> BrokerRegistrationRequest:
+def registration(broker: ClusterServices, directory_id: bytes, whole: bool, rng: Random) -> BrokerRegistrationRequest:
     """Build the BrokerRegistration request of this process.
 
     If `whole` is true, the request contains the previous broker epoch, which asserts that the logs still have every

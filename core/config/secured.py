@@ -8,7 +8,8 @@ issuer and the audience of tokens, without which earlier releases started: see `
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
+from typing import Protocol
 
 from odradek.core.config.authentication import (
     EXPECTED,
@@ -24,21 +25,38 @@ from odradek.core.config.authentication import (
     unprefixed,
 )
 from odradek.core.config.jaas import JAAS, UNSIGNED_USER, known_mechanism, options, plain_users
+from odradek.core.config.node import Listener
 from odradek.core.config.principal_rules import rules_of
 from odradek.core.config.setting import ConfigError
-
-if TYPE_CHECKING:
-    from odradek.core.configs import BrokerConfig
 
 ENABLED = "sasl.enabled.mechanisms"
 
 
-def accepting(config: BrokerConfig, layer: str) -> list[ListenerSettings]:
+class NetworkSettings(Protocol):
+    """The fields of a `BrokerConfig` that say which listeners a node has, and how they are secured."""
+
+    @property
+    def alone(self) -> bool: ...
+    @property
+    def listeners(self) -> tuple[Listener, ...]: ...
+    @property
+    def controller_listeners(self) -> tuple[Listener, ...]: ...
+    @property
+    def controller_listener_names(self) -> tuple[str, ...]: ...
+    @property
+    def inter_broker_listener_name(self) -> str: ...
+    @property
+    def secured(self) -> Mapping[str, str]: ...
+    @property
+    def properties(self) -> Mapping[str, str]: ...
+
+
+def accepting(config: NetworkSettings, layer: str) -> list[ListenerSettings]:
     """The listeners of this node whose protocol has this layer: "SSL" or "SASL"."""
     return _having(config, layer, [listener.name for listener in (*config.listeners, *config.controller_listeners)])
 
 
-def dialled(config: BrokerConfig, layer: str) -> list[ListenerSettings]:
+def dialled(config: NetworkSettings, layer: str) -> list[ListenerSettings]:
     """The listeners of other nodes that this node connects to, and whose protocol has this layer: "SSL" or "SASL".
 
     The list is empty for a node without a controller listener, because no other node can join it.
@@ -47,7 +65,7 @@ def dialled(config: BrokerConfig, layer: str) -> list[ListenerSettings]:
     return _having(config, layer, [config.inter_broker_listener_name, names[0]] if names else [])
 
 
-def _having(config: BrokerConfig, layer: str, names: list[str]) -> list[ListenerSettings]:
+def _having(config: NetworkSettings, layer: str, names: list[str]) -> list[ListenerSettings]:
     return [ListenerSettings(config.properties, name) for name in names if layer in config.secured.get(name, "")]
 
 
@@ -56,7 +74,7 @@ def mechanisms(settings: ListenerSettings) -> tuple[str, ...]:
     return tuple(known_mechanism(settings.source(ENABLED), name) for name in settings[ENABLED])
 
 
-def own_logins(config: BrokerConfig) -> list[ListenerSettings]:
+def own_logins(config: NetworkSettings) -> list[ListenerSettings]:
     """The settings, with their mechanisms, with which this node logs in to others.  A single node need not have any.
     Raises `ConfigError`."""
     logins = []
@@ -85,7 +103,7 @@ def missing_for_login(settings: ListenerSettings) -> str:
     return f"{settings.mechanism} needs sasl.username and sasl.password, or {JAAS}"
 
 
-def check(config: BrokerConfig) -> None:
+def check(config: NetworkSettings) -> None:
     """Raise `ConfigError` if a listener lacks what its protocol needs."""
     for settings in accepting(config, "SSL"):
         rules_of(settings)
@@ -121,7 +139,7 @@ def unverified(settings: ListenerSettings) -> list[str]:
     return [claim for claim in ("issuer", "audience") if settings[KEYS_URL] and not settings[EXPECTED + claim]]
 
 
-def unused(config: BrokerConfig) -> list[str]:
+def unused(config: NetworkSettings) -> list[str]:
     """The settings that no listener of this node uses."""
     names = []
     for name in filter(row_of, config.properties):

@@ -5,12 +5,9 @@ The error messages are Kafka's.  The settings of the object store are in `config
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from odradek.core.config.setting import LONG_MAX, ConfigError, ConfigType, Setting
-
-if TYPE_CHECKING:
-    from odradek.core.configs import BrokerConfig, TopicConfig
 
 ENABLE: Final = "remote.storage.enable"
 SAME_AS_TOTAL: Final = -2
@@ -101,15 +98,36 @@ OF_BROKERS: Final = (
 )
 
 
-def local_retention(topic: TopicConfig) -> tuple[int, int]:
+class TieredTopicSettings(Protocol):
+    """The fields of a `TopicConfig` that the rules of this module read."""
+
+    @property
+    def retention_ms(self) -> int: ...
+    @property
+    def retention_bytes(self) -> int: ...
+    @property
+    def local_retention_ms(self) -> int: ...
+    @property
+    def local_retention_bytes(self) -> int: ...
+    @property
+    def remote_copy_lag_ms(self) -> int: ...
+    @property
+    def remote_copy_lag_bytes(self) -> int: ...
+    @property
+    def remote_log_copy_disable(self) -> bool: ...
+    @property
+    def remote_log_delete_on_disable(self) -> bool: ...
+
+
+def local_retention(topic: TieredTopicSettings) -> tuple[int, int]:
     """Milliseconds and bytes for which uploaded records stay on the disk; -1 is no limit."""
     ms, size = topic.local_retention_ms, topic.local_retention_bytes
     return (topic.retention_ms if ms == SAME_AS_TOTAL else ms, topic.retention_bytes if size == SAME_AS_TOTAL else size)
 
 
-def check_tiered(topic: TopicConfig, broker: BrokerConfig, compacts: bool) -> None:
+def check_tiered(topic: TieredTopicSettings, remote_storage_url: str | None, compacts: bool) -> None:
     """Raise `ConfigError` unless a topic with these settings may be tiered."""
-    if not broker.remote_storage_url:
+    if not remote_storage_url:
         raise ConfigError(
             ENABLE,
             "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log "
@@ -142,7 +160,7 @@ def _check_unit(unit: str, total: int, local: int, lag: int, paused: bool) -> No
         )
 
 
-def check_untiered(topic: TopicConfig) -> None:
+def check_untiered(topic: TieredTopicSettings) -> None:
     """Raise `ConfigError` unless a tiered topic may get these settings, with which it is not tiered."""
     if not topic.remote_log_delete_on_disable:
         raise ConfigError(

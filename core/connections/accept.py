@@ -6,19 +6,14 @@ with it.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
 from odradek.core.config.connections import limits_by_address
+from odradek.core.connections.ports import AcceptorServices
 from odradek.core.connections.rate import ConnectionRate
 from odradek.core.connections.session import Handlers, Session
 from odradek.core.effects import Close
-from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.types import MS, Instant, Now
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 
 class Acceptor:
@@ -26,7 +21,7 @@ class Acceptor:
 
     __slots__ = ("_broker", "_for_clients", "_for_nodes", "_idle_check_set", "_rate")
 
-    def __init__(self, broker: Broker, for_clients: Handlers, for_nodes: Handlers) -> None:
+    def __init__(self, broker: AcceptorServices, for_clients: Handlers, for_nodes: Handlers) -> None:
         self._broker = broker
         self._for_clients = for_clients
         self._for_nodes = for_nodes
@@ -87,7 +82,7 @@ class Acceptor:
         if session is None:
             return
         if session.handlers is self._for_nodes:
-            broker.metadata.closed(event.conn, now, out)
+            broker.node_disconnected(event.conn, now, out)
         self._rate.closed(session)
         broker.closed[session.listener] = broker.closed.get(session.listener, 0) + 1
         host = session.peer[0]
@@ -100,8 +95,7 @@ class Acceptor:
                 broker.unpark(call)
                 parked.abandon(out)
         session.closed(out)
-        if SHARE_STATE_TOPIC in broker.coordinators:
-            broker.shares.sessions.disconnected(event.conn, now, out)
+        broker.session_closed(event.conn, now, out)
         if session.login is not None:
             session.login.closed()
 

@@ -9,22 +9,19 @@ from __future__ import annotations
 import hmac
 from base64 import b64encode
 from functools import lru_cache
-from typing import TYPE_CHECKING
 
+from odradek.core.connections.ports import LoginServices
 from odradek.core.quorum.records import RegisterBrokerRecord
 from odradek.core.quorum.tokens import TokenRules
 from odradek.core.security.sasl.exchange import Proven
 from odradek.core.security.sasl.records import UserRecord, UserScramCredentialRecord
 from odradek.core.security.sasl.scram import ITERATIONS_MIN, Account, Scram, ScramKeys
 
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
-
 
 class Accounts:
     """Looks up the credentials for SCRAM logins.  `tokens` is None if delegation tokens are switched off."""
 
-    def __init__(self, broker: Broker, tokens: TokenRules | None) -> None:
+    def __init__(self, broker: LoginServices, tokens: TokenRules | None) -> None:
         self._broker = broker
         self._tokens = tokens
         self._token_keys = lru_cache(2 * broker.limits.tokens_max)(self._derive)

@@ -8,7 +8,6 @@ Invariant: a connection that belongs to no known listener is closed.  A node wit
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
@@ -18,6 +17,7 @@ from odradek.core.config.principal_rules import RULES, rules_of, user_of
 from odradek.core.config.secured import accepting, mechanisms, own_logins
 from odradek.core.connections.accounts import Accounts
 from odradek.core.connections.login import Login
+from odradek.core.connections.ports import LoginServices
 from odradek.core.connections.session import Session
 from odradek.core.quorum.tokens import SECRET, TokenRules
 from odradek.core.security.repeats import Repeats
@@ -28,9 +28,6 @@ from odradek.core.security.sasl.plain import PlainVerifier
 from odradek.core.security.sasl.proving import OwnCredentials
 from odradek.core.security.sasl.scram import SCRAMS, ScramVerifier
 from odradek.core.types import Now
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 
 class SaslListener:
@@ -61,7 +58,7 @@ class SaslListener:
 class Authenticator:
     """The authentication of one node.  `secret` is the key from which all nonces are derived."""
 
-    def __init__(self, broker: Broker, secret: bytes) -> None:
+    def __init__(self, broker: LoginServices, secret: bytes) -> None:
         config, settings = broker.config, ListenerSettings(broker.config.properties)
         self.broker = broker
         self._entropy = Entropy(secret)

@@ -11,18 +11,16 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable
 from math import floor
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.config.access import connection_rates
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.session import Session
+from odradek.core.connections.throttling import SECOND, Allowance
 from odradek.core.quorum.image import BROKER_RESOURCE
-from odradek.core.security.throttling import SECOND, Allowance
+from odradek.core.quorum.ports import ImageServices
 from odradek.core.types import Instant, Now
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 NODE: Final = ""
 """The key of the rate of the whole node, in place of the name of a listener."""
@@ -39,7 +37,7 @@ class ConnectionRate:
     """
 
     def __init__(
-        self, broker: Broker, is_exempt: Callable[[Session], bool], admit: Callable[[Session, Now, Out], None]
+        self, broker: ImageServices, is_exempt: Callable[[Session], bool], admit: Callable[[Session, Now, Out], None]
     ) -> None:
         self._broker = broker
         self._is_exempt = is_exempt

@@ -8,7 +8,7 @@ independently of their content.
 from collections.abc import Callable
 from typing import Any, Final
 
-from odradek.core.security.throttling import Quota
+from odradek.core.connections.throttling import Quota
 from odradek.core.types import MS, Instant
 
 TIMED_PER_SECOND: Final = 100

@@ -7,17 +7,16 @@ in which they become ready.
 
 from collections import deque
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.served import ServedApi
+from odradek.core.connections.throttling import Account
 from odradek.core.effects import Chunks, Close, Pause, Resume, Send
-from odradek.core.security.throttling import Account
-from odradek.core.types import ConnId, Instant, made
+from odradek.core.types import ConnId, Instant, Now, made
 
 if TYPE_CHECKING:
     from odradek.core.connections.login import Login
-    from odradek.core.requests.repeated import ExpectedProduce
 
 LOGGED_IN: Final = "logged in"
 """The note after which the driver lets the connection in its field `conn` send frames of the full size."""
@@ -156,8 +155,9 @@ class Session:
         """The name of the listener that accepted the connection."""
         self.handlers: Handlers = {}
         """The APIs that are served on that listener."""
-        self.expected: ExpectedProduce | None = None
-        """The form of the client's earlier produce requests, which lets equal ones skip decoding."""
+        self.expected: object = None
+        """The form of the client's earlier produce requests, which lets equal ones skip decoding.  It belongs to
+        `requests/repeated.py`, and the session only keeps it."""
         self.unlike = 0
         """The number of produce requests that took the general path, and were decoded in full."""
         self.login: Login | None = None
@@ -299,3 +299,13 @@ class Backlog:
                 waiting.resume_if_drained(out)
         elif self.starved and not self.full:
             self.starved.pop(next(iter(self.starved))).resume_if_drained(out)
+
+
+class Parked(Protocol):
+    """A parked request waits for a condition or for its timeout, like a delayed operation in Kafka."""
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Send the response now, because the timeout has passed."""
+
+    def abandon(self, out: Out) -> None:
+        """The connection closed: stop waiting."""

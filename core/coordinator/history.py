@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.coordinator.checkpoint import ShardCheckpoint, checkpoint_batch
 from odradek.core.coordinator.out import Budget, Record, work_of
+from odradek.core.coordinator.ports import CoordinatorServices
 from odradek.core.errors import Refused
 from odradek.core.quorum import level
 from odradek.core.records.batch import parse
@@ -24,7 +25,6 @@ from odradek.core.types import Now, Offset
 
 if TYPE_CHECKING:
     from odradek.core.coordinator.host import HostedShard
-    from odradek.core.kernel.broker import Broker
 
 BATCH_BYTES: Final = 512 * 1024
 """Largest batch of a restatement, unless one record is larger: a size that every reader accepts."""
@@ -55,7 +55,7 @@ class ShardHistory:
 
     __slots__ = ("_broker", "_first", "_key", "_leader", "_trim_to", "restating", "since")
 
-    def __init__(self, broker: Broker, leader: Leader, key: bytes, since: HistorySpan) -> None:
+    def __init__(self, broker: CoordinatorServices, leader: Leader, key: bytes, since: HistorySpan) -> None:
         self._broker = broker
         self._leader = leader
         self._key = key

@@ -19,21 +19,19 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Hashable
 from random import Random
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
 from odradek.core.base.machine import Out
 from odradek.core.coordinator.history import HistorySpan, ShardHistory
 from odradek.core.coordinator.loader import ShardLoader
 from odradek.core.coordinator.out import Budget, Record, Reply, ShardAppend, ShardOut, Ticket
 from odradek.core.coordinator.pacer import DiscardedTables
+from odradek.core.coordinator.ports import CoordinatorServices
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record as LogRecord
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 READ_WAIT_MS = 1_000
 """How long a read waits for the commit of the records before it.  Then it is served from the committed state."""
@@ -160,7 +158,7 @@ class ShardHost(Generic[S]):
         "steps",
     )
 
-    def __init__(self, broker: Broker, leader: Leader, kind: ShardKind[S], rng: Random) -> None:
+    def __init__(self, broker: CoordinatorServices, leader: Leader, kind: ShardKind[S], rng: Random) -> None:
         self._broker = broker
         self._rng = rng
         self._loader: ShardLoader | None = None

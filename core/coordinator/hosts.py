@@ -8,17 +8,15 @@ Invariant: a shard belongs to one leader epoch of its partition.
 from __future__ import annotations
 
 from random import Random
-from typing import TYPE_CHECKING, Generic
+from typing import Generic
 
 from odradek.core.base.machine import Out
 from odradek.core.coordinator.host import S, ShardHost, ShardKind
+from odradek.core.coordinator.ports import CoordinatorServices
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.memory_budget import Room
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 
 class ShardHosts(Generic[S]):
@@ -26,7 +24,7 @@ class ShardHosts(Generic[S]):
 
     __slots__ = ("_broker", "_rng", "hosts", "kind", "room")
 
-    def __init__(self, broker: Broker, kind: ShardKind[S], rng: Random, room: Room) -> None:
+    def __init__(self, broker: CoordinatorServices, kind: ShardKind[S], rng: Random, room: Room) -> None:
         self._broker = broker
         self._rng = rng
         self.kind = kind

@@ -17,11 +17,11 @@ from odradek.core.coordinator.replay import Replay
 from odradek.core.errors import Refused
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record, records
+from odradek.core.services import DiskServices
 from odradek.core.types import Now, Offset
 
 if TYPE_CHECKING:
     from odradek.core.coordinator.host import ShardHost
-    from odradek.core.kernel.broker import Broker
 
 READ_BYTES: Final = 64 * 1024
 
@@ -38,7 +38,7 @@ class ShardLoader:
         "tombstones",
     )  # fmt: skip
 
-    def __init__(self, broker: Broker, host: ShardHost[Any]) -> None:
+    def __init__(self, broker: DiskServices, host: ShardHost[Any]) -> None:
         log = host.leader.log
         self._host = host
         self._replay: Replay | None = Replay(broker, log, self, self._paused)

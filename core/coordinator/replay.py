@@ -9,17 +9,15 @@ order, before `finished` is called.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log, Probe
 from odradek.core.records.batch import Header, check_crc, scan
+from odradek.core.services import DiskServices
 from odradek.core.types import MS, Now, Offset
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 WRITE_POLL_MS: Final = 2
 """How often a replay checks whether the records that it needs next have reached their file."""
@@ -47,7 +45,9 @@ class Replay:
 
     __slots__ = ("_broker", "_log", "_paused", "_probe", "_sink", "_stopped", "_upto", "next", "read_bytes", "until")
 
-    def __init__(self, broker: Broker, log: Log, sink: Sink, paused: Callable[[Now, Out], None] | None = None) -> None:
+    def __init__(
+        self, broker: DiskServices, log: Log, sink: Sink, paused: Callable[[Now, Out], None] | None = None
+    ) -> None:
         self._broker = broker
         self._log = log
         self._sink = sink

@@ -12,33 +12,31 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property, partial
 from random import Random
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.core.base.facts import Returned
-from odradek.core.base.machine import FileReader, Out
+from odradek.core.base.machine import FileReader, Out, ReadFor
 from odradek.core.base.timers import Timers
 from odradek.core.base.traffic import Traffic
 from odradek.core.base.work import Chore, Turns
 from odradek.core.cluster.links import Links
-from odradek.core.config.topic import DECOMPRESSED_MAX
-from odradek.core.configs import BrokerConfig, TopicConfig
+from odradek.core.configs import BrokerConfig
 from odradek.core.connections.fetch_sessions import FetchSessions, Key
-from odradek.core.connections.session import Backlog, Call, Handlers, Session
+from odradek.core.connections.session import Backlog, Call, Handlers, Parked, Session
+from odradek.core.connections.throttling import Throttler
 from odradek.core.coordinator.pacer import Pacer
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import CertificateLoaded, SpaceMeasured
 from odradek.core.limits import Limits
 from odradek.core.log.store import Store
 from odradek.core.quorum.names import SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
-from odradek.core.records.batch import CREATE_TIME, GZIP, LOG_APPEND_TIME, LZ4, ZSTD
-from odradek.core.records.validate import ZSTD_PRODUCE_VERSION, Rules, codec_named
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.read_ahead import ReadAhead
 from odradek.core.replica.replicas import Replicas
+from odradek.core.replica.topic import Topic
 from odradek.core.security.access import AccessRules
 from odradek.core.security.authorizer import Authorizer
-from odradek.core.security.throttling import Throttler
 from odradek.core.types import ConnId, Instant, NodeId, Now, TopicId, TopicPartition, made
 from odradek.core.wire.frames import encode_response
 
@@ -61,16 +59,6 @@ RETURN_WORK = 10
 """The units of work (see `work`) that are charged for one callback that `Broker.hand_back` has deferred."""
 
 
-class Parked(Protocol):
-    """A parked request waits for a condition or for its timeout, like a delayed operation in Kafka."""
-
-    def expire(self, now: Now, out: Out) -> None:
-        """Send the response now, because the timeout has passed."""
-
-    def abandon(self, out: Out) -> None:
-        """The connection closed: stop waiting."""
-
-
 class Clocked(Protocol):
     """A clocked machine keeps its own deadline, instead of an entry in `Broker.timers`."""
 
@@ -80,83 +68,6 @@ class Clocked(Protocol):
 
     def wake(self, now: Now, out: Out) -> None:
         """Do the work that is due, now that the deadline has come."""
-
-
-class ReadFor(NamedTuple):
-    """This token of a `Read` effect identifies the machine that waits for the bytes (see `Broker.expect_read`).
-
-    A crash loses the token.  If the reader has stopped waiting, the ticket no longer leads to it.
-    """
-
-    ticket: int
-
-
-class Topic:
-    """A topic as this node serves it to clients: its settings, the partitions that are led here, and its counters."""
-
-    __slots__ = (
-        "config",
-        "copied",
-        "id",
-        "internal",
-        "leaders",
-        "log_append_time",
-        "name",
-        "rules",
-        "rules_before_zstd",
-        "traffic",
-    )
-
-    def __init__(self, name: str, topic_id: TopicId, internal: bool, config: TopicConfig, limits: Limits) -> None:
-        self.name = name
-        self.id = topic_id
-        self.internal = internal
-        self.leaders: list[Leader | None] = []
-        """The leader of each partition, by partition index; None where this node is not the leader."""
-        self.traffic = Traffic()
-        """The traffic of producers and consumers."""
-        self.copied = Traffic()
-        """The replication traffic: what this node fetches from leaders, and what followers fetch from it."""
-        self.configure(config, limits)
-
-    def configure(self, config: TopicConfig, limits: Limits) -> None:
-        """Apply new settings, and derive from them the rules by which the next batches are validated."""
-        self.config = config
-        self.log_append_time = config.message_timestamp_type == "LogAppendTime"
-        self.rules = self._rules(ZSTD_PRODUCE_VERSION, limits)
-        self.rules_before_zstd = self._rules(ZSTD_PRODUCE_VERSION - 1, limits)
-
-    def _rules(self, version: int, limits: Limits) -> Rules:
-        config = self.config
-        target = codec_named(config.compression_type)
-        unpacked = min(limits.decompressed_bytes_factor * config.max_message_bytes, limits.decompressed_bytes_max)
-        capped = config.max_decompressed_message_bytes < DECOMPRESSED_MAX
-        return Rules(
-            max_message_bytes=config.max_message_bytes,
-            record_bytes_max=config.max_decompressed_message_bytes if capped else None,
-            walk=capped,
-            timestamp_type=LOG_APPEND_TIME if self.log_append_time else CREATE_TIME,
-            before_max_ms=config.message_timestamp_before_max_ms,
-            after_max_ms=config.message_timestamp_after_max_ms,
-            keys_required="compact" in config.cleanup_policy,
-            target=target,
-            level=self._level(target),
-            produce_version=version,
-            decompressed_bytes_max=max(unpacked, config.max_message_bytes),
-            zstd_window_log_max=limits.zstd_window_log_max,
-            walked_records_max=limits.walked_records_max,
-            walked_headers_max=limits.walked_headers_max,
-        )
-
-    def _level(self, codec: int | None) -> int | None:
-        """The topic's compression level for a codec; None for the codec's default."""
-        config = self.config
-        levels = {
-            GZIP: config.compression_gzip_level,
-            LZ4: config.compression_lz4_level,
-            ZSTD: config.compression_zstd_level,
-        }
-        return None if codec is None else levels.get(codec)
 
 
 class Broker:
@@ -441,6 +352,17 @@ class Broker:
             out.tell(Returned(asker, body))
         else:
             self.turns.add(Returned, Chore(self.turns, RETURN_WORK, partial(asker.answered, body)))
+
+    # Connections that close --------------------------------------------------------------------------------------
+
+    def node_disconnected(self, conn: ConnId, now: Now, out: Out) -> None:
+        """A connection to a listener of the controllers has closed, so the process of another node may have ended."""
+        self.metadata.closed(conn, now, out)
+
+    def session_closed(self, conn: ConnId, now: Now, out: Out) -> None:
+        """A session has ended: the features release what they keep for its connection."""
+        if SHARE_STATE_TOPIC in self.coordinators:
+            self.shares.sessions.disconnected(conn, now, out)
 
     # Reading files -----------------------------------------------------------------------------------------------
 

@@ -17,7 +17,7 @@ from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.configs import TopicConfig, topic_config, with_dynamic
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.service import GroupCoordinator, topic_deleted
-from odradek.core.kernel.broker import Broker, Topic
+from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.machine_settings import log_config, replica_config
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.log.log import Log
@@ -44,6 +44,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.replicas import Replicas
 from odradek.core.replica.throttle import throttled
+from odradek.core.replica.topic import Topic
 from odradek.core.security.records import AccessRecord
 from odradek.core.security.sasl.records import CredentialRecord
 from odradek.core.types import NodeId, Now, TopicId, TopicPartition

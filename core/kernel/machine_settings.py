@@ -2,14 +2,15 @@
 
 from typing import Final
 
+import attrs
+
 from odradek.core.config.tiering import local_retention
 from odradek.core.configs import BrokerConfig, TopicConfig
 from odradek.core.features.groups.config import GroupConfig
-from odradek.core.limits import Limits
+from odradek.core.limits import IDLE_FOREVER_MS, SETTINGS, Limits
 from odradek.core.log.config import CompactionConfig, Durability, LogConfig
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.raft.history import VoterHistory
-from odradek.core.raft.ports import RaftConfig
 from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.replica.config import ReplicaConfig
 from odradek.core.types import NodeId
@@ -35,17 +36,6 @@ def replica_config(config: BrokerConfig, limits: Limits) -> ReplicaConfig:
         backoff_ms=config.replica_fetch_backoff_ms,
         timeout_ms=config.replica_socket_timeout_ms,
         batches_per_step=limits.replica_batches_per_step,
-    )
-
-
-def raft_config(config: BrokerConfig) -> RaftConfig:
-    """The settings of the quorum; those that Kafka has no setting for keep their defaults."""
-    return RaftConfig(
-        election_timeout_ms=config.controller_quorum_election_timeout_ms,
-        fetch_timeout_ms=config.controller_quorum_fetch_timeout_ms,
-        election_backoff_ms_max=config.controller_quorum_election_backoff_max_ms,
-        request_timeout_ms=config.controller_quorum_request_timeout_ms,
-        retry_backoff_ms=config.controller_quorum_retry_backoff_ms,
     )
 
 
@@ -130,3 +120,25 @@ def _compaction_config(topic: TopicConfig) -> CompactionConfig:
 def metadata_log_config() -> LogConfig:
     """The metadata log: always synced, never deleted by age (KAFKA-14238)."""
     return LogConfig(durability=Durability.SYNC, deletes=False, system=True, file_delete_delay_ms=0)
+
+
+def bounded_by(limits: Limits, config: BrokerConfig) -> Limits:
+    """The bounds in force: those of the code, reduced by Kafka's settings; -1 in a setting means no bound.  A total
+    that is set replaces that of the code.
+
+    Settings that may change while the broker runs (`max.connections`) are applied where they are used.
+    """
+    idle = config.connections_max_idle_ms
+    queued = config.queued_max_request_bytes
+    totals = {
+        field: getattr(config, name.replace(".", "_")) for name, field in SETTINGS.items() if name in config.properties
+    }
+    return attrs.evolve(
+        limits,
+        **totals,
+        frame_bytes_max=min(limits.frame_bytes_max, config.socket_request_max_bytes),
+        idle_ms_max=idle if idle >= 0 else IDLE_FOREVER_MS,
+        queued_request_bytes=min(limits.queued_request_bytes, queued) if queued > 0 else limits.queued_request_bytes,
+        fetch_bytes_max=min(limits.fetch_bytes_max, config.fetch_max_bytes),
+        fetch_sessions=min(limits.fetch_sessions, config.max_incremental_fetch_session_cache_slots),
+    )

@@ -7,9 +7,9 @@ Invariant: nothing above the high watermark is removed (KAFKA-5634).
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
-from odradek.core.kernel.broker import Broker
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
+from odradek.core.replica.ports import ReplicaServices
 from odradek.core.types import MS, Now, TopicPartition
 
 LOG_WORK, EFFECT_WORK = 2, 20
@@ -20,7 +20,7 @@ class Retention:
 
     __slots__ = ("_broker",)
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: ReplicaServices) -> None:
         self._broker = broker
 
     def begin(self, now: Now) -> None:
@@ -52,7 +52,7 @@ class ProducerExpiry:
 
     __slots__ = ("_broker",)
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: ReplicaServices) -> None:
         self._broker = broker
 
     def schedule(self, now: Now) -> None:

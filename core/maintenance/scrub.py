@@ -16,11 +16,11 @@ from crc32c import crc32c
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read, Replace
-from odradek.core.kernel.broker import Broker
 from odradek.core.limits import KIB, MIB
 from odradek.core.log import checked
 from odradek.core.log.log import Log, Probe, Slice, Unchecked
 from odradek.core.log.tokens import Stored
+from odradek.core.replica.ports import ReplicaServices
 from odradek.core.types import MS, FileName, Instant, Now, Offset, WallMs
 
 SCRUB_FILE: Final[FileName] = "scrub.state"
@@ -75,7 +75,7 @@ class Scrub:
         "state",
     )
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: ReplicaServices) -> None:
         self._broker = broker
         self.state: ScrubState | None = None
         """The progress of the scrub; None until the state file has been read."""

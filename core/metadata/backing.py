@@ -12,13 +12,13 @@ from collections.abc import Callable
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import Refused
-from odradek.core.kernel.broker import Broker
 from odradek.core.log import checked
 from odradek.core.log.log import Log, Probe, Slice, Unchecked
 from odradek.core.metadata.snapshots import Snapshots
 from odradek.core.metadata.tail import Tail, read
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.records.batch import parse
+from odradek.core.services import DiskServices
 from odradek.core.types import MS, NO_EPOCH, Now, Offset
 from odradek.core.wire.schema import Records
 
@@ -28,7 +28,7 @@ class Backing:
 
     __slots__ = ("_broker", "_probe", "_snapshots", "log", "moved", "tail")
 
-    def __init__(self, broker: Broker, log: Log, tail: Tail, snapshots: Snapshots) -> None:
+    def __init__(self, broker: DiskServices, log: Log, tail: Tail, snapshots: Snapshots) -> None:
         self._broker = broker
         self._snapshots = snapshots
         self._probe: Probe | Unchecked | None = None

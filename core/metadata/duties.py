@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
-from odradek.core.kernel.broker import Broker
+from odradek.core.metadata.ports import MetadataServices
 from odradek.core.metadata.process_probe import ProcessProbe
 from odradek.core.quorum.liveness import Liveness
 from odradek.core.raft.leader import RaftLeader
@@ -62,7 +62,7 @@ class ControllerDuties:
         "_spreads",
     )
 
-    def __init__(self, broker: Broker, metadata: MetadataLog, now: Now) -> None:
+    def __init__(self, broker: MetadataServices, metadata: MetadataLog, now: Now) -> None:
         config = broker.config
         self._broker = broker
         self._metadata = metadata

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.kernel.broker import Broker
+from odradek.core.metadata.ports import MetadataServices
 from odradek.core.raft.voters import Endpoint
 from odradek.core.types import MS, Instant, Now
 
@@ -41,7 +41,7 @@ class LeaderlessWarning:
 
     __slots__ = ("_broker", "_foreign", "_led", "_silent", "_since", "_stopping", "_told")
 
-    def __init__(self, broker: Broker, led: Callable[[], bool]) -> None:
+    def __init__(self, broker: MetadataServices, led: Callable[[], bool]) -> None:
         self._broker = broker
         self._led = led
         self._since: Instant | None = None

@@ -14,7 +14,6 @@ from odradek.core.base.machine import Out
 from odradek.core.coordinator.replay import Replay
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.kernel.broker import Broker
 from odradek.core.log.log import Log
 from odradek.core.metadata.snapshots import Content, decode, file_of, snapshot_in
 from odradek.core.metadata.tail import TailBatch, read
@@ -22,6 +21,7 @@ from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.records.batch import Header
+from odradek.core.services import DiskServices
 from odradek.core.types import FileName, Now, Offset
 from odradek.core.wire.primitives import WireError
 
@@ -62,7 +62,7 @@ class Loading:
 
     __slots__ = ("_broker", "_files", "_log", "_waits", "found")
 
-    def __init__(self, broker: Broker, log: Log, history: VoterHistory, waits: MetadataWaiter) -> None:
+    def __init__(self, broker: DiskServices, log: Log, history: VoterHistory, waits: MetadataWaiter) -> None:
         self._broker = broker
         self._log = log
         self._waits = waits

@@ -24,8 +24,6 @@ from odradek.core.cluster.advice import Advice
 from odradek.core.cluster.links import Unanswered
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.kernel.broker import Broker
-from odradek.core.kernel.machine_settings import raft_config
 from odradek.core.log.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.metadata.addresses import address_of
@@ -33,6 +31,8 @@ from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.duties import ControllerDuties
 from odradek.core.metadata.leaderless import LeaderlessWarning
 from odradek.core.metadata.loading import Loading, StoredMetadata
+from odradek.core.metadata.ports import MetadataServices
+from odradek.core.metadata.raft_settings import raft_config
 from odradek.core.metadata.snapshots import SnapshotRemoved, Snapshots, SnapshotStored, encode, encoding, snapshot_in
 from odradek.core.metadata.tail import Tail
 from odradek.core.metadata.waiting import DecisionQueue, DecisionWaiter, ProposedDecision, WrittenDecision
@@ -149,7 +149,7 @@ class MetadataLog:
         "written",
     )
 
-    def __init__(self, broker: Broker, log: Log, me: Voter, publisher: Publisher, rng: Random) -> None:
+    def __init__(self, broker: MetadataServices, log: Log, me: Voter, publisher: Publisher, rng: Random) -> None:
         self._broker = broker
         self._publisher = publisher
         self.advice = Advice(broker)

@@ -14,7 +14,7 @@ from typing import Any, Final
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Unanswered
 from odradek.core.cluster.neighbours import Neighbour
-from odradek.core.kernel.broker import Broker
+from odradek.core.cluster.ports import PeerServices
 from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.versions import ApiVersionsRequest
 
@@ -30,7 +30,7 @@ class ProcessProbe:
 
     __slots__ = ("_broker", "_gone", "_node", "_refused")
 
-    def __init__(self, broker: Broker, node: NodeId, gone: Callable[[NodeId, Now, Out], None]) -> None:
+    def __init__(self, broker: PeerServices, node: NodeId, gone: Callable[[NodeId, Now, Out], None]) -> None:
         self._broker = broker
         self._node = node
         self._gone = gone

@@ -8,12 +8,13 @@ Invariant: everything that waits is notified exactly once; for decisions, in the
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.kernel.broker import Broker, Handler
+from odradek.core.metadata.ports import MetadataServices
 from odradek.core.quorum.records import Metadata
 from odradek.core.quorum.view import DecisionAction
 from odradek.core.types import Now, Offset
@@ -52,10 +53,10 @@ class DecisionQueue:
 
     __slots__ = ("_broker", "calls", "decisions")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: MetadataServices) -> None:
         self._broker = broker
         self.decisions: deque[ProposedDecision] = deque()
-        self.calls: dict[Call, Handler] = {}
+        self.calls: dict[Call, Callable[[Call, Now, Out], None]] = {}
         """Calls that arrived while no active controller was known, each with its handler."""
 
     def committed(self, upto: Offset, now: Now, out: Out) -> None:
@@ -75,4 +76,4 @@ class DecisionQueue:
         calls, self.calls = self.calls, {}
         for call, handler in calls.items():
             self._broker.unpark(call)
-            handler(self._broker, call, now, out)
+            handler(call, now, out)

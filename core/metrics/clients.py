@@ -9,8 +9,9 @@ from typing import NamedTuple
 
 from odradek.core.base.traffic import Traffic
 from odradek.core.connections.session import Session
-from odradek.core.kernel.broker import Broker, Topic
+from odradek.core.kernel.broker import Broker
 from odradek.core.metrics.metric import Figure, Kind, Labels, Source, Table
+from odradek.core.replica.topic import Topic
 from odradek.core.requests.replication import BY_CLIENTS, BY_REPLICAS
 from odradek.core.wire.registry import APIS
 

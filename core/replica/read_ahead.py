@@ -9,16 +9,14 @@ reads.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.log import checked
 from odradek.core.log.log import Log, Unchecked
+from odradek.core.services import DiskServices
 from odradek.core.types import MS, Instant, Now, Offset
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 LOGS_MAX: Final = 256
 """The largest number of logs that wait for a check. With the defaults of clients, a response has large slices of no
@@ -38,7 +36,7 @@ class ReadAhead:
 
     __slots__ = ("broker", "expected", "reading")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: DiskServices) -> None:
         self.broker = broker
         self.expected: dict[str, NextFetch] = {}
         self.reading: tuple[Log, Unchecked] | None = None

@@ -23,10 +23,10 @@ from odradek.core.limits import MIB
 from odradek.core.log.log import Probe, Slice
 from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER, UNKNOWN_END, Loss, LossList, decode
 from odradek.core.log.tokens import Dropped
+from odradek.core.replica.ports import ReplicaServices
 from odradek.core.types import MS, Now
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
     from odradek.core.replica.follower import Follower
     from odradek.core.replica.leader import Leader
 
@@ -51,7 +51,7 @@ class _Completion:
     """Passes the result of one read or write of the disk to its continuation. A write that fails for another reason
     than a full disk fails the whole data directory, as it does for a log."""
 
-    def __init__(self, broker: Broker, then: Continuation, writes: bool) -> None:
+    def __init__(self, broker: ReplicaServices, then: Continuation, writes: bool) -> None:
         self._store = broker.store
         self._then = then
         self._writes = writes
@@ -70,7 +70,7 @@ class _Completion:
 class SetAside:
     """The losses of one node, and their files.  Created at the first loss, or at a start that finds earlier ones."""
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: ReplicaServices) -> None:
         self.losses = LossList()
         self._broker = broker
         self._loading = False

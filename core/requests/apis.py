@@ -8,6 +8,7 @@ are `Lazy`.
 
 from typing import Final
 
+from odradek.core.connections.throttling import Exempt, Meter, Quota
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Handler
 from odradek.core.quorum import level
@@ -63,7 +64,6 @@ from odradek.core.security.rights import (
     on_each_topic,
     since,
 )
-from odradek.core.security.throttling import Exempt, Meter, Quota
 from odradek.core.wire.keys import ApiKey
 
 _TRANSACTIONAL: Final = When("with a transactional id", lambda request, _: request.transactional_id is not None)

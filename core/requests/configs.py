@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.features.mirroring.broker.guard import GUARDED_SETTINGS, REFUSAL, is_closed_to
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.group_settings import configured
@@ -21,6 +20,7 @@ from odradek.core.quorum.view import Decision
 from odradek.core.requests import loggers, node_state
 from odradek.core.requests.decisions import settle
 from odradek.core.requests.loggers import BROKER_LOGGER
+from odradek.core.requests.mirror_guard import GUARDED_SETTINGS, REFUSAL, is_closed_to
 from odradek.core.types import Now
 from odradek.core.wire.configs import (
     AlterConfigsRequest,

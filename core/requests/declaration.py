@@ -14,10 +14,10 @@ from collections.abc import Callable
 from enum import Flag, auto
 from typing import Any, Final, NamedTuple
 
+from odradek.core.connections.throttling import Exempt, Meter, Quota
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.security.rights import Need, NoRights
-from odradek.core.security.throttling import Exempt, Meter, Quota
 from odradek.core.wire.keys import ApiKey
 
 

@@ -14,6 +14,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
 from odradek.core.requests import repeated, replication, versions
+from odradek.core.requests.repeated import ExpectedProduce
 from odradek.core.types import Now
 from odradek.core.wire.frames import API_VERSIONS, UnsupportedApi, decode_request
 from odradek.core.wire.keys import ApiKey
@@ -27,7 +28,8 @@ FETCH: Final = int(ApiKey.FETCH)
 
 def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: Out) -> None:
     """Serve one frame, or close its connection."""
-    if session.expected is not None and session.expected.serve(session, frame, now, out):
+    expected = session.expected
+    if type(expected) is ExpectedProduce and expected.serve(session, frame, now, out):
         return
     decoded_bytes_max = _decoded_bytes_max(broker, session) if len(frame) > MIB else None
     try:

@@ -18,14 +18,14 @@ from functools import partial
 from operator import attrgetter
 from typing import NamedTuple, Protocol
 
-from odradek.core.base.machine import Out
+from odradek.core.base.machine import Out, ReadFor
 from odradek.core.base.work import Computation, Task
 from odradek.core.config.broker import RACK_AWARE
 from odradek.core.connections.fetch_sessions import FetchSession, Key, Wanted, Watched
 from odradek.core.connections.session import Call
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.kernel.broker import Broker, ReadFor
+from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
 from odradek.core.log import checked
 from odradek.core.log.compacted_read import CompactedRead, Sifted, reaching

@@ -7,6 +7,7 @@ Invariant: a client gets the bytes that the controller would have sent to it, in
 no active controller, its call waits at most `FORWARD_MS`.
 """
 
+from functools import partial
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
@@ -60,7 +61,7 @@ class LeaderlessCall:
     def wait(self, then: Handler, now: Now, out: Out) -> None:
         """`then` serves the call when an active controller is known."""
         if self.broker.park(self.call, self, now.mono + FORWARD_MS * MS):
-            self.broker.metadata.waiting.calls[self.call] = then
+            self.broker.metadata.waiting.calls[self.call] = partial(then, self.broker)
         else:
             self.expire(now, out)
 

@@ -12,12 +12,12 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
+from odradek.core.connections.throttling import Allowance, delay_ms
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.declaration import PartitionQuota
 from odradek.core.requests.forward import DecidedSession, EnvelopeSession
 from odradek.core.security.quota import MUTATION_RATE
-from odradek.core.security.throttling import Allowance, delay_ms
 from odradek.core.types import Now
 from odradek.core.wire.refusal import Answered, add_refused, lists_of
 

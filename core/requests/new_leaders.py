@@ -9,7 +9,8 @@ from typing import Any
 
 from odradek.core.connections.session import Session
 from odradek.core.errors import ErrorCode
-from odradek.core.kernel.broker import Broker, Topic
+from odradek.core.kernel.broker import Broker
+from odradek.core.replica.topic import Topic
 
 
 def name_leaders(

@@ -16,10 +16,11 @@ from odradek.core.base.machine import Out
 from odradek.core.base.work import Interrupted, Sliced
 from odradek.core.connections.session import NO_ANSWER, Call
 from odradek.core.errors import ErrorCode, InvalidRecords, Refused
-from odradek.core.kernel.broker import Broker, Topic
+from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
 from odradek.core.records.validate import ZSTD_PRODUCE_VERSION, Accepted, accepting, check_header, walk_needed
 from odradek.core.replica.leader import Leader, Wait
+from odradek.core.replica.topic import Topic
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.types import MS, NO_OFFSET, NO_TIMESTAMP, ConnId, Now, made
 from odradek.core.wire.produce import (

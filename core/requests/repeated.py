@@ -19,10 +19,11 @@ from odradek.core.connections.served import ServedApi
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Taken
 from odradek.core.errors import Refused
-from odradek.core.kernel.broker import Broker, Topic
+from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import TRANSACTIONAL_BIT
 from odradek.core.records.validate import accepting, check_header, walk_needed
 from odradek.core.replica.leader import Leader
+from odradek.core.replica.topic import Topic
 from odradek.core.requests.produce import TOPIC_IDS_SINCE
 from odradek.core.requests.produce_run import ProduceRun
 from odradek.core.security.acl import Operation, ResourceType
@@ -60,10 +61,12 @@ def take(broker: Broker, offered: dict[ConnId, list[memoryview]], now: Now, out:
     counts = []
     for conn, frames in offered.items():
         session = None if broker.outdated else broker.sessions.get(conn)
-        if session is None or session.expected is None or session.paused or session.closing or session.gate is not None:
+        if session is None or session.paused or session.closing or session.gate is not None:
             counts.append(0)
+        elif type(expected := session.expected) is ExpectedProduce:
+            counts.append(expected.stage(session, frames, runs, now, out))
         else:
-            counts.append(session.expected.stage(session, frames, runs, now, out))
+            counts.append(0)
     for run in runs.values():
         run.begin(now, out)
     out.effects.append(made(Taken, (counts,)))

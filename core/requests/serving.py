@@ -12,13 +12,13 @@ from odradek.core.base.machine import Out
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.session import Call, Handlers
+from odradek.core.connections.throttling import Exempt, Meter, Quota
 from odradek.core.errors import Refused
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.quorum import level
 from odradek.core.requests import forward, mutations, pieces
 from odradek.core.requests.declaration import Api, InPieces, Lazy, Level, PartitionQuota
 from odradek.core.requests.versions import served_range
-from odradek.core.security.throttling import Exempt, Meter, Quota
 from odradek.core.types import Now
 from odradek.core.wire.refusal import refusal
 

@@ -13,11 +13,11 @@ from odradek.core.cluster.links import Unanswered
 from odradek.core.cluster.new_topics import CREATE_MS, wanted_topic
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.features.mirroring.broker.guard import REFUSAL, is_closed_to
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.view import Decision
 from odradek.core.requests.decisions import settle
+from odradek.core.requests.mirror_guard import REFUSAL, is_closed_to
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.types import Now
 from odradek.core.wire.topics import (

@@ -9,7 +9,7 @@ Invariant: a decision follows the committed ACLs; a node that does not have them
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.configs import BrokerConfig
@@ -27,9 +27,7 @@ from odradek.core.security.acl import (
     ResourceType,
 )
 from odradek.core.security.repeats import Repeats
-
-if TYPE_CHECKING:
-    from odradek.core.connections.session import Call, Session
+from odradek.core.types import Instant
 
 DENIED: Final = "access denied"
 NOT_LOADED: Final = "this node does not have the ACLs yet: the principals of nodes belong into super.users"
@@ -40,6 +38,23 @@ REMEMBERED_CHARS_MAX: Final = 256
 _UNNAMED: Final = "\U0010ffff"
 """A Unicode noncharacter. A prefix with this appended stands for an arbitrary resource under that prefix: it matches
 only the patterns that cover all such resources."""
+
+
+class AclSubject(Protocol):
+    """A connection, as far as ACLs are concerned."""
+
+    principal: str
+    peer: tuple[str, int]
+    """The host and the port of the client."""
+
+
+class AuthorizedRequest(Protocol):
+    """A request whose right is checked, as far as the log of denials is concerned."""
+
+    received: Instant
+
+    @property
+    def session(self) -> AclSubject: ...
 
 
 class Authorizer:
@@ -75,7 +90,7 @@ class Authorizer:
         self._seen = 0
         self._repeats = Repeats()
 
-    def allows(self, session: Session, operation: int, resource_type: int, name: str | None) -> bool:
+    def allows(self, session: AclSubject, operation: int, resource_type: int, name: str | None) -> bool:
         """Whether the session may do this.  The name None asks for at least one resource of the type (KIP-679)."""
         if not self.enabled:
             return True
@@ -85,14 +100,14 @@ class Authorizer:
             operations = self._remember(key)
         return operations >> operation & 1 == 1
 
-    def operations(self, session: Session, resource_type: int, name: str) -> int:
+    def operations(self, session: AclSubject, resource_type: int, name: str) -> int:
         """All that the session may do with a resource, for the fields of KIP-430."""
         if not self.enabled:
             return APPLICABLE[resource_type]
         allowed = sum(1 << operation for operation in Operation if self.allows(session, operation, resource_type, name))
         return allowed & APPLICABLE[resource_type]
 
-    def admits(self, call: Call, operation: int, resource_type: int, name: str | None, out: Out) -> bool:
+    def admits(self, call: AuthorizedRequest, operation: int, resource_type: int, name: str | None, out: Out) -> bool:
         """As `allows`, for a resource that a request names: a denial is counted and logged."""
         if self.allows(call.session, operation, resource_type, name):
             return True

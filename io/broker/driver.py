@@ -18,10 +18,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
 
+from odradek.core.connections.throttling import MEASURE
 from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning, Taken
 from odradek.core.events import AllDone, Event, Offered, Received, SpaceMeasured, Started, Stopping, Woke
 from odradek.core.limits import Limits
-from odradek.core.security.throttling import MEASURE
 from odradek.core.types import MS, ConnId, Instant, Now, made
 from odradek.io.base import heap
 from odradek.io.base.clock import now as look

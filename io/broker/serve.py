@@ -26,7 +26,8 @@ from odradek.core.config.address import parse_address
 from odradek.core.config.node import first_beside_secured, listener_name
 from odradek.core.config.operating import FORMATS, LEVELS, http_address
 from odradek.core.configs import BrokerConfig, ConfigError, Listener, parse_broker
-from odradek.core.limits import Limits, bounded_by
+from odradek.core.kernel.machine_settings import bounded_by
+from odradek.core.limits import Limits
 from odradek.core.quorum.identity import Identity, new_identity
 from odradek.core.types import VERSION
 from odradek.io.base.errors import Failed

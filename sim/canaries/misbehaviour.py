@@ -51,7 +51,7 @@ _subscriber = _bugs("access subscribers", partial(_only, "subscriber matcher", 1
 
 RIGHTS, FORGED, UNSERVED, TOKENS = "RightsAsGranted", "ForgedLoginIsRefused", "NoServiceWithoutLogin", "TokensAsIssued"
 GUARD, SCRAM, LOGIN = "requests.guard", "security.sasl.scram", "connections.login"
-WEB, THROTTLING, THROTTLED = "security.sasl.web_tokens", "security.throttling", "ThrottledByQuota"
+WEB, THROTTLING, THROTTLED = "security.sasl.web_tokens", "connections.throttling", "ThrottledByQuota"
 COMMITS, LEDGER = "features.groups.commits", "features.groups.ledger"
 NONCE: Final = "final[3] not in (client_nonce + self._nonce, client_nonce + client_nonce + self._nonce)"
 SAME_USER: Final = "(proven.principal, proven.by_token) != (session.principal, session.by_token)"

@@ -14,8 +14,8 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core import events as ev
+from odradek.core.connections.throttling import MEASURE
 from odradek.core.errors import ErrorCode
-from odradek.core.security.throttling import MEASURE
 from odradek.core.types import MS, ConnId, Instant
 from odradek.core.wire import quotas as wire
 from odradek.core.wire import topics

@@ -2,7 +2,8 @@ import attrs
 import pytest
 
 from odradek.core.configs import parse_broker
-from odradek.core.limits import IDLE_FOREVER_MS, Limits, bounded_by
+from odradek.core.kernel.machine_settings import bounded_by
+from odradek.core.limits import IDLE_FOREVER_MS, Limits
 
 NARROWED = [
     ("socket.request.max.bytes", "frame_bytes_max", 2000),

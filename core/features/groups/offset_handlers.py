@@ -20,7 +20,8 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.commits import asked_groups, commit_refused, fetch_response
 from odradek.core.features.groups.handlers import GatheredCall, ShardQuestions, ask_shard
 from odradek.core.features.groups.shard import Shard
-from odradek.core.kernel.broker import Broker, Topic
+from odradek.core.kernel.broker import Broker
+from odradek.core.replica.topic import Topic
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
 from odradek.core.wire.commits import (
     OffsetCommitRequest,

@@ -4,6 +4,7 @@
 
 from typing import Final
 
+from odradek.core.connections.throttling import Exempt
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Handler
 from odradek.core.quorum import level
@@ -29,7 +30,6 @@ from odradek.core.security.rights import (
     on_each_topic,
     on_group,
 )
-from odradek.core.security.throttling import Exempt
 from odradek.core.wire.keys import ApiKey
 
 _BETWEEN_BROKERS: Final = Exempt("brokers send it to one another", only_brokers=True)

@@ -4,6 +4,7 @@
 
 from typing import Final
 
+from odradek.core.connections.throttling import Exempt, Meter, Quota
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Handler
 from odradek.core.quorum import level
@@ -31,7 +32,6 @@ from odradek.core.security.rights import (
     on_group,
     since,
 )
-from odradek.core.security.throttling import Exempt, Meter, Quota
 from odradek.core.wire.keys import ApiKey
 
 _PRODUCER: Final = Need(Operation.WRITE, ResourceType.TRANSACTIONAL_ID, "transactional_id")

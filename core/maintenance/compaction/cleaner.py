@@ -15,7 +15,6 @@ from typing import Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
 from odradek.core.effects import Clean, Remove, StopCleaning
-from odradek.core.kernel.broker import Broker
 from odradek.core.log import swap
 from odradek.core.log.config import CompactionConfig
 from odradek.core.log.log import Log
@@ -23,6 +22,7 @@ from odradek.core.log.segment import Segment, index_file, log_file
 from odradek.core.log.tokens import Copied, Dropped
 from odradek.core.maintenance.compaction import choice
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
+from odradek.core.maintenance.ports import MaintenanceServices
 from odradek.core.maintenance.retention import retain
 from odradek.core.quorum import level
 from odradek.core.replica.follower import Follower
@@ -60,7 +60,7 @@ class Cleaner:
     As long as any log is compacted, it checks the logs every `log.cleaner.backoff.ms`, and whenever its queue is empty.
     """
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: MaintenanceServices) -> None:
         self._broker = broker
         self._due: Instant | None = None
         self._queue: list[tuple[int, float, str]] = []

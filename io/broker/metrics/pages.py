@@ -9,7 +9,7 @@ from time import monotonic_ns
 
 import trio
 
-from odradek.core.metrics import tables
+from odradek.core.features import metric_tables
 from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.node import Node
 from odradek.io.broker.driver import ROUNDS_PER_TURN, Hub
@@ -18,7 +18,7 @@ from odradek.io.broker.metrics.exposition import CONTENT_TYPE, Exposition
 from odradek.io.broker.metrics.server import Page, Server, line
 from odradek.io.broker.notes import Notes
 
-TABLES = (*tables.TABLES, *meter.TABLES, *process.TABLES)
+TABLES = (*metric_tables.TABLES, *meter.TABLES, *process.TABLES)
 
 SLICE_NS = 400_000
 """A slice ends with the first step after this time.  Trio runs ready tasks in any order, so the hub may wait for two

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from odradek.core import events as ev
-from odradek.core.kernel.broker import ReadFor
+from odradek.core.base.machine import ReadFor
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.log import Log
 from odradek.core.log.rounds import FrameWritten

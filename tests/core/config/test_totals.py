@@ -5,7 +5,8 @@ import pytest
 from odradek.core.config.setting import Setting
 from odradek.core.config.totals import TOTALS
 from odradek.core.configs import parse_broker
-from odradek.core.limits import SETTINGS, Limits, bounded_by
+from odradek.core.kernel.machine_settings import bounded_by
+from odradek.core.limits import SETTINGS, Limits
 
 
 @pytest.mark.parametrize("row", TOTALS, ids=lambda row: row.name)

@@ -4,10 +4,9 @@ from typing import Any
 
 import pytest
 
-from odradek.core.base.machine import Out
+from odradek.core.base.machine import Out, ReadFor
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.kernel.broker import ReadFor
 from odradek.core.limits import Limits
 from odradek.core.records.batch import CREATE_TIME, GZIP, LOG_APPEND_TIME
 from odradek.core.types import MS, NO_TOPIC_ID, Now

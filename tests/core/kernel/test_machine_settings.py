@@ -8,11 +8,11 @@ from odradek.core.kernel.machine_settings import (
     log_config,
     metadata_log_config,
     own_voter,
-    raft_config,
     replica_config,
 )
 from odradek.core.limits import Limits
 from odradek.core.log.config import NEVER, Durability
+from odradek.core.metadata.raft_settings import raft_config
 from odradek.core.raft.ports import RaftConfig
 from odradek.core.replica.config import ReplicaConfig
 

@@ -48,7 +48,7 @@ def test_what_is_cut_off_the_log_fails_and_the_rest_goes_on():
 def test_waiting_calls_continue_once_when_there_is_a_controller():
     unparked, handled = [], []
     waiting = DecisionQueue(SimpleNamespace(unpark=unparked.append))
-    waiting.calls["call"] = lambda broker, call, now, out: handled.append(call)
+    waiting.calls["call"] = lambda call, now, out: handled.append(call)
 
     waiting.controller_known(NOW, OUT)
     waiting.controller_known(NOW, OUT)

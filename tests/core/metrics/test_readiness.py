@@ -1,8 +1,8 @@
 """When a node is ready."""
 
 from odradek.core import events as ev
+from odradek.core.features.metric_tables import TABLES
 from odradek.core.metrics.readiness import why_not_ready
-from odradek.core.metrics.tables import TABLES
 from odradek.core.types import Now
 from tests.support.lab import Lab
 from tests.support.readings import readings

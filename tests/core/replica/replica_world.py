@@ -16,7 +16,7 @@ from typing import Any
 import attrs
 
 from odradek.core.base.facts import IsrWanted
-from odradek.core.base.machine import Out
+from odradek.core.base.machine import Out, ReadFor
 from odradek.core.base.traffic import Traffic
 from odradek.core.configs import parse_broker
 from odradek.core.connections.fetch_sessions import Key
@@ -24,7 +24,7 @@ from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Append, Close, FileSlice, Note, Pause, Resume, Send
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import Failed
-from odradek.core.kernel.broker import Broker, ReadFor
+from odradek.core.kernel.broker import Broker
 from odradek.core.limits import Limits
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.log.facts import (

@@ -3,6 +3,7 @@ below its feature level.  The requests are made from the declarations, so a new 
 
 import pytest
 
+from odradek.core.connections.throttling import Exempt, Meter, Quota
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Spent
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
@@ -11,7 +12,6 @@ from odradek.core.requests.declaration import Level, PartitionQuota
 from odradek.core.requests.versions import served_range
 from odradek.core.security.acl import Permission, ResourceType
 from odradek.core.security.rights import Without
-from odradek.core.security.throttling import Exempt, Meter, Quota
 from odradek.core.types import MS
 from odradek.core.wire.fetch import ReplicaState
 from odradek.core.wire.metadata import MetadataRequest

@@ -16,8 +16,9 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker import controller as mirrors
 from odradek.core.features.mirroring.broker.appending import AppendStep, PartitionAppend
-from odradek.core.kernel.broker import Broker, Topic
+from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Wait
+from odradek.core.replica.topic import Topic
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, Now

@@ -2,10 +2,10 @@
 
 import pytest
 
+from odradek.core.connections.throttling import MEASURE
 from odradek.core.events import Spent
 from odradek.core.limits import Limits
 from odradek.core.security.quota import of_client
-from odradek.core.security.throttling import MEASURE
 from odradek.core.types import MS
 from tests.support.secured import as_user, codes, limit, limiting
 from tests.support.talk import (

@@ -1,0 +1,18 @@
+"""This protocol is the view of the node for the hosts of shards (see `services.py`)."""
+
+from typing import Protocol
+
+from odradek.core.coordinator.pacer import Pacer
+from odradek.core.quorum.ports import ImageServices
+from odradek.core.replica.ports import ReplicaServices
+from odradek.core.replica.topic import Topic
+
+
+class CoordinatorServices(ImageServices, ReplicaServices, Protocol):
+    """What is needed to keep the state of a shard in a partition of an internal topic."""
+
+    topics: dict[str, Topic]
+    pacer: Pacer
+    """Runs the long work of all shards in slices."""
+    cleans: bool
+    """Whether this node compacts its logs."""

@@ -1,0 +1,25 @@
+"""This protocol is the view of the node for the metadata log and the active controller (see `services.py`)."""
+
+from typing import Protocol
+
+from odradek.core.base.machine import Out
+from odradek.core.cluster.ports import PeerServices
+from odradek.core.connections.session import Call, Session
+from odradek.core.security.access import AccessRules
+from odradek.core.services import DiskServices
+from odradek.core.types import ConnId
+
+
+class MetadataServices(PeerServices, DiskServices, Protocol):
+    """What is needed to keep the metadata log, to take part in its quorum, and to answer the requests of the quorum."""
+
+    cluster_id: str
+    access: AccessRules
+    """The ACLs and quotas of the node, which the image updates in place."""
+    sessions: dict[ConnId, Session]
+
+    def reply(self, call: Call, body: object, out: Out) -> None:
+        """Send the response to a call."""
+
+    def unpark(self, call: Call) -> None:
+        """End the waiting of a call."""

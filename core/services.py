@@ -1,0 +1,39 @@
+"""These protocols are the base of the interfaces through which a machine reaches the rest of its node.
+
+A machine gets the node's `Broker`, but declares it as a protocol that lists only what its package may use.  Each
+package keeps its protocols in `ports.py`.  So no machine imports `Broker`, which imports all of them, and the type
+checker rejects a call that goes upwards.  The protocols cost nothing at run time.
+"""
+
+from typing import Protocol
+
+from odradek.core.base.machine import FileReader, ReadFor
+from odradek.core.base.timers import Timers
+from odradek.core.base.work import Turns
+from odradek.core.configs import BrokerConfig
+from odradek.core.events import SpaceMeasured
+from odradek.core.limits import Limits
+from odradek.core.log.store import Store
+
+
+class NodeServices(Protocol):
+    """What every machine may use: the settings, the bounds, and the two ways to continue later."""
+
+    config: BrokerConfig
+    """The settings in force.  The object is replaced when a dynamic setting changes."""
+    limits: Limits
+    timers: Timers
+    """Calls the method `expire` of an object at a given time."""
+    turns: Turns
+    """The scheduler for work that takes too long for one step."""
+
+
+class DiskServices(NodeServices, Protocol):
+    """What a machine needs to work with the data directory."""
+
+    store: Store
+    space: SpaceMeasured
+    """The space on the disk; -1 until the driver reports it."""
+
+    def expect_read(self, reader: FileReader) -> ReadFor:
+        """Return the token for a `Read` effect whose bytes are to go to `reader`."""
