@@ -3,7 +3,7 @@
 The node has no clock, sockets or files.  A driver feeds it one event at a time, and performs the effects that it
 returns.  This module only routes: it passes each event to the machine that it belongs to, and then each fact that the
 machines emit, until none is left.  The meaning of requests is in `requests`, and the order of starting and stopping is
-in `life`.
+in `kernel/lifecycle.py`.
 
 Invariant: the result of `step` depends only on the node's state, the event and the time.
 """
@@ -27,11 +27,11 @@ from odradek.core.connections.accept import Acceptor
 from odradek.core.connections.session import Call, ItsTurn
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
-from odradek.core.features.groups.service import group_coordinator
-from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
+from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS, DELEGATED, INSTALLED
 from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.features import Features
 from odradek.core.kernel.lifecycle import Life, Stage
-from odradek.core.kernel.machine_settings import bounded_by, group_config
+from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import Limits
 from odradek.core.log import facts as log_facts
 from odradek.core.log.store import Store
@@ -43,7 +43,13 @@ from odradek.core.quorum.identity import Identity
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import repeated
 from odradek.core.requests.dispatch import receive
-from odradek.core.requests.serving import for_clients, for_controllers, for_own_requests, serve_own_request
+from odradek.core.requests.serving import (
+    for_clients,
+    for_controllers,
+    for_delegation,
+    for_own_requests,
+    serve_own_request,
+)
 from odradek.core.types import Instant, Now
 
 SCANNED_BYTES_PER_WORK = 100
@@ -75,8 +81,8 @@ class Node:
         self.limits = limits
         self.store = Store(limits, Random(rng.getrandbits(64)), _is_known)
         self.broker = Broker(config, limits, Random(rng.getrandbits(64)), self.store, identity.cluster_id)
-        self.broker.coordinator = group_coordinator(self.broker, group_config(config), Random(rng.getrandbits(64)))
-        self.broker.coordinators[self.broker.coordinator.kind.topic] = self.broker.coordinator
+        self.broker.features = Features(self.broker, INSTALLED, Random(rng.getrandbits(64)))
+        self.broker.features.load_at_start()
         self.broker.producer_ids = ProducerIds(self.broker)
         as_controller = partial(serve_own_request, for_own_requests(CONTROLLER_APIS), self.broker)
         self.broker.controllers = Controllers(self.broker, as_controller)
@@ -84,6 +90,7 @@ class Node:
         self._damaged = DamagedReplicas(self.broker)
         self.broker.served = for_clients(CLIENT_APIS, config), for_controllers(CONTROLLER_APIS, config)
         self.broker.handlers = for_own_requests(CLIENT_APIS)
+        self.broker.delegates = for_delegation(DELEGATED)
         self._acceptor = Acceptor(self.broker, *self.broker.served)
         self.life = life = Life(self.broker, identity, rng)
         self.broker.authorizer.is_current = life.is_current
@@ -270,7 +277,7 @@ class Node:
             self.store.failed(token, event.why, now, out)
 
     def _object_completed(self, event: ev.ObjectDone | ev.ObjectFailed, now: Now, out: Out) -> None:
-        self.broker.use_tiering().calls.completed(event, now, out)
+        self.broker.features.remote_storage().request_completed(event, now, out)
 
     def _unreadable(self, event: ev.Unreadable, now: Now, out: Out) -> None:
         """Bytes of a response cannot be read: as for any other read, the log that they belong to is quarantined.  A
@@ -298,8 +305,9 @@ class Node:
 
     def _space_changed(self, fact: log_facts.SpaceChanged, now: Now, out: Out) -> None:
         self.broker.replicas.space_changed(fact.full, now, out)
-        if fact.full and self.broker.tiering is not None:
-            self.broker.tiering.cache.clear(out)
+        if fact.full:
+            for feature in self.broker.features.hooks:
+                feature.disk_full(self.broker, out)
 
     def _quorum_fact(self, fact: Any, now: Now, out: Out) -> None:
         self.broker.metadata.told(fact, now, out)

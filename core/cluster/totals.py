@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from odradek.core.limits import SETTINGS, Limits
 from odradek.core.quorum.image import Image
-from odradek.core.quorum.names import SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
-
-if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
 
 
 class Total(NamedTuple):
@@ -28,25 +24,13 @@ class Total(NamedTuple):
 
 def of_cluster(image: Image, limits: Limits) -> Iterator[Total]:
     """The totals that a controller enforces."""
-    yield _total("limits.partitions", image.partition_count, limits)
-    yield _total("limits.acls", len(image.access.acls), limits)
-    yield _total("limits.quota.entities", len(image.access.quotas), limits)
-    yield _total("limits.scram.credentials", len(image.credentials.users), limits)
-    yield _total("limits.delegation.tokens", len(image.credentials.tokens), limits)
+    yield total_of("limits.partitions", image.partition_count, limits)
+    yield total_of("limits.acls", len(image.access.acls), limits)
+    yield total_of("limits.quota.entities", len(image.access.quotas), limits)
+    yield total_of("limits.scram.credentials", len(image.credentials.users), limits)
+    yield total_of("limits.delegation.tokens", len(image.credentials.tokens), limits)
 
 
-def of_broker(broker: Broker) -> Iterator[Total]:
-    """The totals that a broker enforces."""
-    limits = broker.limits
-    yield Total("max.connections", len(broker.sessions), min(limits.connections_max, broker.config.max_connections))
-    yield _total("limits.groups.bytes", broker.coordinator.room.used, limits)
-    if SHARE_STATE_TOPIC in broker.coordinators:
-        yield _total("limits.shares.bytes", max(broker.shares.room.used, broker.shares.shards.room.used), limits)
-    if TRANSACTIONS_TOPIC in broker.coordinators:
-        context = broker.transactions.context
-        yield _total("limits.transactional.ids.bytes", context.room.used, limits)
-        yield _total("limits.open.transactions.bytes", context.open_room.used, limits)
-
-
-def _total(setting: str, used: int, limits: Limits) -> Total:
+def total_of(setting: str, used: int, limits: Limits) -> Total:
+    """The total with this setting, whose bound is a field of `limits`."""
     return Total(setting, used, getattr(limits, SETTINGS[setting]))

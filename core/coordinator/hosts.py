@@ -14,7 +14,6 @@ from odradek.core.base.machine import Out
 from odradek.core.coordinator.host import S, ShardHost, ShardKind
 from odradek.core.coordinator.ports import CoordinatorServices
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.memory_budget import Room
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now
 
@@ -22,14 +21,12 @@ from odradek.core.types import Now
 class ShardHosts(Generic[S]):
     """One coordinator of this node: the hosts of all its shards."""
 
-    __slots__ = ("_broker", "_rng", "hosts", "kind", "room")
+    __slots__ = ("_broker", "_rng", "hosts", "kind")
 
-    def __init__(self, broker: CoordinatorServices, kind: ShardKind[S], rng: Random, room: Room) -> None:
+    def __init__(self, broker: CoordinatorServices, kind: ShardKind[S], rng: Random) -> None:
         self._broker = broker
         self._rng = rng
         self.kind = kind
-        self.room = room
-        """The memory budget that all these shards share."""
         self.hosts: dict[int, ShardHost[S]] = {}
         """The host of each shard, by partition number."""
 

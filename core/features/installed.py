@@ -1,26 +1,27 @@
 """The one list of the features of a node, and the tables of all APIs that follow from it."""
 
-from typing import Final
+from itertools import chain
+from typing import Any, Final
 
-from odradek.core.features.groups import apis as groups
-from odradek.core.features.mirroring import apis as mirroring
-from odradek.core.features.share_partitions import apis as share_partitions
-from odradek.core.features.telemetry import apis as telemetry
-from odradek.core.features.tiering import apis as tiering
-from odradek.core.features.transactions import apis as transactions
+from odradek.core.features.feature import Feature
+from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.mirroring.feature import MIRRORING
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
+from odradek.core.features.telemetry.feature import TELEMETRY
+from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.requests import apis as kernel
 from odradek.core.requests.declaration import Listeners, by_key
 
-ALL_APIS: Final = (
-    *kernel.APIS,
-    *groups.APIS,
-    *share_partitions.APIS,
-    *transactions.APIS,
-    *tiering.APIS,
-    *mirroring.APIS,
-    *telemetry.APIS,
-)
+INSTALLED: Final[tuple[Feature[Any], ...]] = (GROUPS, SHARE_PARTITIONS, TRANSACTIONS, MIRRORING, TIERING, TELEMETRY)
+"""The features, in the order in which their hooks are called.  Mirroring stands before tiering, because it may reset a
+log that tiering then compares with its tier."""
+
+ALL_APIS: Final = (*kernel.APIS, *chain.from_iterable(feature.apis for feature in INSTALLED))
 """The declarations of the kernel and of every feature."""
+
+DELEGATED: Final = tuple(chain.from_iterable(feature.delegated for feature in INSTALLED))
+"""The handlers of features for requests to APIs of the kernel."""
 
 CLIENT_APIS: Final = by_key(ALL_APIS, Listeners.CLIENTS)
 """What the listeners for clients serve, by key."""

@@ -1,10 +1,8 @@
-"""This module lists every table of metrics that a node has."""
+"""This module lists every table of metrics that a node has: those of the kernel, and those of each feature."""
 
-from odradek.core.features.mirroring.broker import metrics as mirrors
-from odradek.core.features.share_partitions import metrics as shares
-from odradek.core.features.telemetry import metrics as pushed
-from odradek.core.features.tiering import metrics as bucket
-from odradek.core.features.transactions import metrics as transactions
+from itertools import chain
+
+from odradek.core.features.installed import INSTALLED
 from odradek.core.metrics import clients, cluster, compaction, own, replicas
 
 TABLES = (
@@ -12,10 +10,6 @@ TABLES = (
     *clients.TABLES,
     *replicas.TABLES,
     *compaction.TABLES,
-    *transactions.TABLES,
-    *shares.TABLES,
-    *mirrors.TABLES,
-    *bucket.TABLES,
     *own.TABLES,
-    *pushed.TABLES,
+    *chain.from_iterable(feature.metric_tables() for feature in INSTALLED),
 )

@@ -10,7 +10,7 @@ Invariant: a parked call is answered, abandoned with its connection, or expired:
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from functools import cached_property, partial
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -19,17 +19,22 @@ from odradek.core.base.machine import FileReader, Out, ReadFor
 from odradek.core.base.timers import Timers
 from odradek.core.base.traffic import Traffic
 from odradek.core.base.work import Chore, Turns
+from odradek.core.cluster.controllers import Controllers
 from odradek.core.cluster.links import Links
+from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.fetch_sessions import FetchSessions, Key
 from odradek.core.connections.session import Backlog, Call, Handlers, Parked, Session
 from odradek.core.connections.throttling import Throttler
+from odradek.core.coordinator.host import ShardHost
+from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.pacer import Pacer
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import CertificateLoaded, SpaceMeasured
 from odradek.core.limits import Limits
 from odradek.core.log.store import Store
-from odradek.core.quorum.names import SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.metadata.metadata_log import MetadataLog
+from odradek.core.quorum.identity import Identity
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.read_ahead import ReadAhead
@@ -41,19 +46,8 @@ from odradek.core.types import ConnId, Instant, NodeId, Now, TopicId, TopicParti
 from odradek.core.wire.frames import encode_response
 
 if TYPE_CHECKING:
-    from odradek.core.cluster.controllers import Controllers
-    from odradek.core.cluster.producer_ids import ProducerIds
     from odradek.core.connections.authenticator import Authenticator
-    from odradek.core.coordinator.host import ShardHost
-    from odradek.core.coordinator.hosts import ShardHosts
-    from odradek.core.features.groups.service import GroupCoordinator
-    from odradek.core.features.mirroring.broker.replicas import MirroredReplicas
-    from odradek.core.features.share_partitions.service import Shares
-    from odradek.core.features.telemetry.service import Telemetry
-    from odradek.core.features.tiering.service import Tiering
-    from odradek.core.features.transactions.service import Transactions
-    from odradek.core.metadata.metadata_log import MetadataLog
-    from odradek.core.quorum.identity import Identity
+    from odradek.core.kernel.features import Features
 
 RETURN_WORK = 10
 """The units of work (see `work`) that are charged for one callback that `Broker.hand_back` has deferred."""
@@ -71,29 +65,31 @@ class Clocked(Protocol):
 
 
 class Broker:
-    """The state of one node.  Created by `Node`, and passed to every request handler."""
+    """The state of one node.  Created by `Node`, and passed to every request handler.
+
+    Machines get it too, but know it only by the protocols in the `ports.py` of their package (see `services.py`).
+    """
 
     # CPython reads attributes slowly where an object without slots has more than 30.
     __slots__ = (
-        "__dict__", "__weakref__", "_readers", "_tickets", "accepted", "access", "advertised", "authenticator",
-        "authorizer", "backlog", "certificates", "cleans", "clocked", "closed", "cluster_id", "config", "controllers",
-        "coordinator", "coordinators", "copied", "deleted", "epoch", "fetch_sessions", "hosts", "identity", "limits",
-        "links", "log_level", "metadata", "outdated", "pacer", "parked", "producer_ids", "read_ahead", "ready",
-        "replica_fetches", "replica_sessions", "replicas", "rng", "served", "sessions", "space", "store", "throttler",
-        "tiering", "timers", "topics", "topics_by_id", "turns", "uncreated", "uncreated_told",
+        "__weakref__", "_readers", "_tickets", "accepted", "access", "advertised", "authenticator", "authorizer",
+        "backlog", "certificates", "cleans", "clocked", "closed", "cluster_id", "config", "controllers", "coordinators",
+        "copied", "delegates", "deleted", "epoch", "features", "fetch_sessions", "handlers", "hosts", "identity",
+        "limits", "links", "log_level", "metadata", "outdated", "pacer", "parked", "producer_ids", "read_ahead",
+        "ready", "replica_fetches", "replica_sessions", "replicas", "rng", "served", "sessions", "space", "store",
+        "throttler", "timers", "topics", "topics_by_id", "turns", "uncreated", "uncreated_told",
     )  # fmt: skip
-
-    tiering: Tiering | None
-    """Tiered storage; None on a node without an object store and without tiered topics."""
 
     # Set by `Node` and by the machines that it makes.
     metadata: MetadataLog
     controllers: Controllers
-    coordinator: GroupCoordinator
+    features: Features
     producer_ids: ProducerIds
     identity: Identity
     handlers: Mapping[int, Handler]
     """The handler of each API key, for requests that this node sends to itself as a broker. They skip authorization."""
+    delegates: Mapping[int, Handler]
+    """For each API of the kernel that has one, the handler of the requests that belong to a feature."""
     replicas: Replicas
 
     def __init__(self, config: BrokerConfig, limits: Limits, rng: Random, store: Store, cluster_id: str) -> None:
@@ -150,13 +146,10 @@ class Broker:
         self.topics_by_id: dict[TopicId, Topic] = {}
         self.fetch_sessions, self.replica_sessions = _fetch_sessions(limits, Random(rng.getrandbits(64)))
         self.read_ahead = ReadAhead(self)
-        self.tiering = None
         self.deleted = Traffic()
         """The client traffic of deleted topics, kept so that the node's totals never fall."""
         self.copied = Traffic()
         """The replication traffic of deleted topics."""
-        self.telemetry: Telemetry | None = None
-        """None until a client asks which metrics to push."""
         self.replica_fetches: dict[int, int] = {}
         """Number of fetches by replicas so far, by the version of the API."""
         self.served: tuple[Handlers, ...] = ()
@@ -169,45 +162,10 @@ class Broker:
 
     # Finding things ----------------------------------------------------------------------------------------------
 
-    @cached_property
-    def transactions(self) -> Transactions:
-        """The transaction coordinator. It is imported at its first use, so a node without transactions starts
-        faster."""
-        from odradek.core.features.transactions.service import Transactions  # noqa: PLC0415
-
-        transactions = Transactions(self)
-        self.coordinators[TRANSACTIONS_TOPIC] = transactions.shards
-        return transactions
-
-    @cached_property
-    def mirrored(self) -> MirroredReplicas:
-        """The replicas of mirrored topics. The module is imported with the first mirrored topic."""
-        from odradek.core.features.mirroring.broker.replicas import MirroredReplicas  # noqa: PLC0415
-
-        return MirroredReplicas(self)
-
-    @cached_property
-    def shares(self) -> Shares:
-        """The share groups' machines. Like `transactions`, they are imported at their first use."""
-        from odradek.core.features.share_partitions.service import Shares  # noqa: PLC0415
-
-        shares = Shares(self)
-        self.coordinators[SHARE_STATE_TOPIC] = shares.shards
-        return shares
-
-    def use_tiering(self) -> Tiering:
-        """Tiered storage, which is loaded at its first use."""
-        if self.tiering is None:
-            from odradek.core.features.tiering.service import Tiering  # noqa: PLC0415
-
-            self.tiering = Tiering(self)
-        return self.tiering
-
     def coordinator_of(self, topic: str) -> ShardHosts[Any] | None:
         """The coordinator whose state is in this topic; None for other topics."""
-        if topic == SHARE_STATE_TOPIC:
-            return self.shares.shards
-        return self.transactions.shards if topic == TRANSACTIONS_TOPIC else self.coordinators.get(topic)
+        self.features.load_coordinator(topic)
+        return self.coordinators.get(topic)
 
     def host_at(self, leader: Leader) -> ShardHost[Any] | None:
         """Return the host of the coordinator shard whose state is in this partition, or None if there is none."""
@@ -318,6 +276,10 @@ class Broker:
             amend(call, body, out)
         call.session.finish(call, encode_response(call.api_key, call.version, call.correlation_id, body), out)
 
+    def serve_own(self, call: Call, now: Now, out: Out) -> None:
+        """Serve a request that this node sends to itself as a broker."""
+        self.handlers[call.api_key](self, call, now, out)
+
     def park(self, call: Call, parked: Parked, until: Instant | None) -> bool:
         """Let a call wait, at most until the instant `until`.
 
@@ -361,8 +323,8 @@ class Broker:
 
     def session_closed(self, conn: ConnId, now: Now, out: Out) -> None:
         """A session has ended: the features release what they keep for its connection."""
-        if SHARE_STATE_TOPIC in self.coordinators:
-            self.shares.sessions.disconnected(conn, now, out)
+        for feature in self.features.hooks:
+            feature.session_closed(self, conn, now, out)
 
     # Reading files -----------------------------------------------------------------------------------------------
 

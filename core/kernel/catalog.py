@@ -16,8 +16,8 @@ from odradek.core.base.work import Sweep
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.configs import TopicConfig, topic_config, with_dynamic
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.service import GroupCoordinator, topic_deleted
 from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.features import ReplicaHooks, RoleChange
 from odradek.core.kernel.machine_settings import log_config, replica_config
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.log.log import Log
@@ -26,8 +26,6 @@ from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG, known_topics
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 from odradek.core.quorum.image import TopicImage as Described
-from odradek.core.quorum.jumps import EPOCH_JUMP
-from odradek.core.quorum.mirror_records import MirroringRecord, MirrorPartitionRecord, MirrorRecord
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.quorum.records import (
     ConfigRecord,
@@ -38,7 +36,6 @@ from odradek.core.quorum.records import (
     RemoveTopicRecord,
     TopicRecord,
 )
-from odradek.core.quorum.tier_records import IncarnationRecord, TierRecord
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.member import ReplicaContext
@@ -58,8 +55,9 @@ REPLICATION: Final = "replica"
 LEADERSHIP: Final = "leadership"
 """The lane for the requests with which leaders confirm that they still lead."""
 
-NOT_ABOUT_BROKERS: Final = AccessRecord | CredentialRecord | IncarnationRecord | MirroringRecord | ProducerIdsRecord
-"""Records that cannot affect an ISR. After any other record that is not about a topic, every leader checks its ISR."""
+NOT_ABOUT_BROKERS: Final = AccessRecord | CredentialRecord | ProducerIdsRecord
+"""Records that cannot affect an ISR. After any other record that is neither about a topic nor a feature's own, every
+leader checks its ISR."""
 
 CONFIGS_MAX: Final = 64
 """The largest number of distinct topic configurations that are cached."""
@@ -73,8 +71,8 @@ class Catalog:
 
     __slots__ = (
         "_broker",
-        "_coordinator",
         "_dynamic",
+        "_hooks",
         "_image",
         "_known",
         "_last_log_config",
@@ -84,10 +82,10 @@ class Catalog:
         "compacts",
     )  # fmt: skip
 
-    def __init__(self, broker: Broker, image: Image, coordinator: GroupCoordinator) -> None:
+    def __init__(self, broker: Broker, image: Image) -> None:
         self._broker = broker
         self._image = image
-        self._coordinator = coordinator
+        self._hooks = broker.features.replica_hooks
         self._static = broker.config
         """The broker's configuration at the start, without dynamic settings."""
         self._dynamic: object = None
@@ -187,7 +185,7 @@ class Catalog:
         """Apply committed records."""
         touched: dict[TopicId, dict[int, None]] = {}
         configured: dict[tuple[int, str], None] = {}
-        tiers: list[TopicPartition] = []
+        of_features: list[tuple[ReplicaHooks, Metadata]] = []
         brokers_changed = False
         for record in records:
             if isinstance(record, RemoveTopicRecord):
@@ -197,17 +195,12 @@ class Catalog:
                 touched.setdefault(bytes(record.topic_id), {})[record.partition_id] = None
             elif isinstance(record, TopicRecord):
                 touched[bytes(record.topic_id)] = {}
-            elif isinstance(record, MirrorPartitionRecord):
-                touched.setdefault(bytes(record.topic_id), {})[record.partition_index] = None
-            elif isinstance(record, MirrorRecord):
-                topic_image = self._image.topics_by_id.get(bytes(record.topic_id))
-                touched[bytes(record.topic_id)] = dict.fromkeys(
-                    range(len(topic_image.partitions) if topic_image else 0)
-                )
             elif isinstance(record, ConfigRecord):
                 configured[record.resource_type, record.resource_name] = None
-            elif isinstance(record, TierRecord):
-                tiers.append(TopicPartition(bytes(record.topic_id), record.partition_id))
+            elif (owner := self._owner_of(record)) is not None:
+                of_features.append((owner, record))
+                for partition in owner.reassigned_by(record, self._image):
+                    touched.setdefault(partition.topic_id, {})[partition.partition] = None
             elif not isinstance(record, NOT_ABOUT_BROKERS):
                 brokers_changed = True
         if (BROKER_RESOURCE, "") in configured:
@@ -218,11 +211,15 @@ class Catalog:
                 self._apply_topic(topic_image, changed, now, out)
         for kind, name in configured:
             self._configured(kind, name, now, out)
-        for partition in tiers:
-            self._broker.use_tiering().changed(partition, now, out)
+        for owner, record in of_features:
+            owner.record_applied(self._broker, record, now, out)
         if brokers_changed:
             self._broker.replicas.review(now, out)
         self._broker.replicas.following.settle(now, out)
+
+    def _owner_of(self, record: Metadata) -> ReplicaHooks | None:
+        """The feature that a record belongs to; None for a record of the kernel."""
+        return next((hooks for hooks in self._hooks if hooks.owns(record)), None)
 
     def _apply_topic(self, topic_image: Described, changed: Iterable[int] | None, now: Now, out: Out) -> None:
         """Give the changed partitions, or all, their roles here, then make the topic visible to clients."""
@@ -277,22 +274,12 @@ class Catalog:
             self._configure_log(
                 log, log_settings, now
             )  # It was opened before this node had caught up with the metadata.
-        mirrored = topic_image.topic_id in self._image.mirrors.topics
-        if mirrored:
-            broker.mirrored.prepare(partition, log, topic_image.partitions[index].leader_epoch, now, out)
-        is_tiered = log.config.tiered or log.tier is not None
-        previous, state = broker.replicas.by_partition.get(partition), topic_image.partitions[index]
-        leads = state.leader == self._member.id
-        has_waited = (
-            leads and previous is not None and previous.epoch == state.leader_epoch and not isinstance(previous, Leader)
-        )
-        if has_waited or (is_tiered and (previous is None or previous.epoch != state.leader_epoch)):
-            if not broker.use_tiering().prepare(
-                partition, log, leads, partial(self._assign_again, partition), now, out
-            ):
-                state = state._replace(leader=NodeId(-1))  # Meanwhile it is a follower of no leader.
-            elif has_waited:
-                broker.replicas.drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
+        previous = broker.replicas.by_partition.get(partition)
+        retry = partial(self._assign_again, partition)
+        change = RoleChange(partition, log, topic_image.partitions[index], previous, retry)
+        for hooks in self._hooks:
+            hooks.before_role(broker, change, now, out)
+        state = change.state
         replica = broker.replicas.assign(
             partition,
             topic_image.name,
@@ -303,13 +290,8 @@ class Catalog:
             min_isr=min_isr,
             tells=topic.internal,
         )
-        if mirrored:
-            broker.mirrored.assigned(replica, now)
-        is_recovered_with_bucket = state.leader_epoch >= EPOCH_JUMP and broker.config.remote_storage_url
-        if is_recovered_with_bucket and isinstance(replica, Leader) and replica is not previous:
-            broker.use_tiering().guard_start(replica)
-        if is_tiered:
-            broker.use_tiering().changed(partition, now, out)
+        for hooks in self._hooks:
+            hooks.after_role(broker, change, replica, now, out)
         if log.quarantined:
             out.tell(ReplicaDamaged(partition))
         if not isinstance(replica, Leader):
@@ -327,7 +309,7 @@ class Catalog:
         return replica
 
     def _assign_again(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """An elected replica that has waited for its bucket may be able to lead now (see `Tiering.prepare`)."""
+        """An elected replica that a feature has kept from leading may be able to lead now (see `RoleChange.retry`)."""
         topic_image = self._image.topics_by_id.get(partition.topic_id)
         if topic_image is not None:
             self._apply_topic(topic_image, (partition.partition,), now, out)
@@ -344,8 +326,8 @@ class Catalog:
 
     def _drop(self, partition: TopicPartition, code: ErrorCode, out: Out) -> None:
         self._broker.replicas.drop(partition, code, out)
-        if self._image.mirrors.cluster is not None:
-            self._broker.mirrored.forget(partition)
+        for hooks in self._hooks:
+            hooks.dropped(self._broker, partition)
 
     def _remove_topic(self, topic_id: TopicId, now: Now, out: Out) -> None:
         """Remove a deleted topic: fail the requests that wait for it, then delete its files."""
@@ -365,7 +347,8 @@ class Catalog:
             if log_name(partition) in broker.store.logs:
                 deleted_bytes += broker.store.logs[log_name(partition)].size
                 broker.store.delete(log_name(partition), now, out)
-        topic_deleted(self._coordinator, topic.name, now, out)
+        for feature in broker.features.hooks:
+            feature.topic_deleted(broker, topic.name, now, out)
         out.note("topic deleted", topic=topic.name, partitions=len(topic.leaders), bytes=deleted_bytes)
 
     # Settings ----------------------------------------------------------------------------------------------------
@@ -381,10 +364,10 @@ class Catalog:
             turns.run(self, Sweep(turns, self._broker.topics, self._revisit), now, out)
         elif kind == TOPIC_RESOURCE and name in self._broker.topics:
             topic = self._broker.topics[name]
-            was_tiered = topic.config.remote_storage_enable
+            previous = topic.config
             self._reconfigure(topic, now, out)
-            for index in range(len(topic.leaders) if was_tiered or topic.config.remote_storage_enable else 0):
-                self._broker.use_tiering().changed(TopicPartition(topic.id, index), now, out)
+            for hooks in self._hooks:
+                hooks.topic_configured(self._broker, topic, previous, now, out)
 
     def _revisit(self, name: str, now: Now, out: Out) -> int:
         """Apply the broker's new defaults to one topic. Returns the units of work, as `Sweep` requires."""

@@ -139,7 +139,7 @@ class Life:
         me = own_voter(config, self._identity.directory_id)
         broker.metadata = MetadataLog(broker, log, me, self, Random(self._rng.getrandbits(64)))
         broker.clocked.append(broker.metadata)
-        self._catalog = Catalog(broker, broker.metadata.image, broker.coordinator)
+        self._catalog = Catalog(broker, broker.metadata.image)
         if log.quarantined:
             self.lost(log.quarantined, now, out)
             return
@@ -202,8 +202,8 @@ class Life:
             broker.ready = True
             broker.clocked.append(broker.replicas)
             Retention(broker).begin(now)
-            if broker.config.remote_storage_url:
-                broker.use_tiering()
+            for feature in broker.features.hooks:
+                feature.broker_ready(broker)
             self._ready(out)
         self.scrub.configure(now)
         self._poke_cleaner(now)

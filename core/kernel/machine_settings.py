@@ -6,7 +6,6 @@ import attrs
 
 from odradek.core.config.tiering import local_retention
 from odradek.core.configs import BrokerConfig, TopicConfig
-from odradek.core.features.groups.config import GroupConfig
 from odradek.core.limits import IDLE_FOREVER_MS, SETTINGS, Limits
 from odradek.core.log.config import CompactionConfig, Durability, LogConfig
 from odradek.core.quorum.names import INTERNAL_TOPICS
@@ -62,20 +61,6 @@ def first_voters(config: BrokerConfig, me: Voter) -> VoterHistory:
         for voter in config.controller_quorum_voters
     ]
     return VoterHistory(voter_set(*voters))
-
-
-def group_config(config: BrokerConfig) -> GroupConfig:
-    """The settings that shape groups."""
-    return GroupConfig(
-        group_min_session_timeout_ms=config.group_min_session_timeout_ms,
-        group_max_session_timeout_ms=config.group_max_session_timeout_ms,
-        group_max_size=config.group_max_size,
-        group_initial_rebalance_delay_ms=config.group_initial_rebalance_delay_ms,
-        offsets_retention_ms=config.offsets_retention_minutes * 60_000,
-        offsets_retention_check_interval_ms=config.offsets_retention_check_interval_ms,
-        offset_metadata_max_bytes=config.offset_metadata_max_bytes,
-        batch_bytes_max=config.message_max_bytes,
-    )
 
 
 def log_config(topic: TopicConfig, broker: BrokerConfig, name: str) -> LogConfig:

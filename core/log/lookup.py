@@ -8,7 +8,7 @@ Invariant: every result lies in [log start, upto). Records are used only if thei
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced
@@ -232,3 +232,13 @@ class TimeLookup:
     def _end(self, answer: FoundRecord | None) -> None:
         self._done = True
         self._answer = answer
+
+
+class RecordSearch(Protocol):
+    """This is the interface of a lookup by time: a `TimeLookup` in the local log, or a lookup in both tiers."""
+
+    def next(self) -> Probe | CandidateBatch | FoundRecord | None: ...
+
+    def learn(self, probe: Probe, data: bytes, now: Now, out: Out) -> None: ...
+
+    def searched(self, found: FoundRecord | None) -> None: ...

@@ -1,17 +1,14 @@
-"""This module defines the metrics of the node itself, the controller, the metadata quorum and consumer groups, under
-Apache Kafka's names."""
+"""This module defines the metrics of the node itself, the controller and the metadata quorum, under Apache
+Kafka's names."""
 
-from collections.abc import Callable, Iterable, Iterator, Sized
+from collections.abc import Callable, Iterable, Iterator
 from operator import attrgetter
 from typing import Final
 
-from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
-from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.kinds import CLASSIC, AnyGroup
+from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.metadata.metadata_log import MetadataLog
-from odradek.core.metrics.metric import Figure, Kind, Labels, Source, Table
-from odradek.core.node import Node
+from odradek.core.metrics.metric import Figure, Kind, Labels, ObservedNode, Source, Table
 from odradek.core.quorum.image import NO_LEADER, PartitionImage
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.raft import Raft
@@ -35,11 +32,11 @@ LEAVING: Final = 6
 """The `BrokerState` of a node in controlled shutdown: other nodes take over the partitions that it leads."""
 
 
-def _state(node: Node) -> int:
+def _state(node: ObservedNode) -> int:
     return LEAVING if node.stage is Stage.STOPPING and node.broker.ready else STATES[node.stage]
 
 
-def _fetch_sessions(node: Node) -> int:
+def _fetch_sessions(node: ObservedNode) -> int:
     return len(node.broker.fetch_sessions) + len(node.broker.replica_sessions)
 
 
@@ -201,72 +198,4 @@ QUORUM = Table(
     groups=(Figure(f"{RAFT}_current_state", "The role of this node.", _role, flat=f"{FLAT_RAFT}_current_state"),),
 )
 
-# Consumer groups ------------------------------------------------------------------------------------------------------
-
-
-def groups(source: Source) -> Iterator[AnyGroup]:
-    """Every group that this node coordinates."""
-    for host in tuple(source.node.broker.coordinator.hosts.values()):
-        yield from tuple(host.shard.groups.values())
-
-
-def _groups_in(state: GroupState) -> Callable[[AnyGroup], bool]:
-    return lambda group: group.state is state
-
-
-def _states_of(kind: str) -> Callable[[AnyGroup], Labels | None]:
-    """A function that labels the groups of one type by their state.  Kafka's label for NotReady is `not_ready`."""
-    return lambda group: (("state", group.state.name.lower()),) if group.kind == kind else None
-
-
-BY_TYPE = "kafka_server_group_coordinator_metrics"
-GROUPS = "kafka_coordinator_group_groupmetadatamanager_numgroups"
-
-COORDINATOR = Table(
-    groups,
-    sums=(
-        Figure(GROUPS, "Classic groups that this node coordinates.", lambda group: group.kind == CLASSIC),
-        *(
-            Figure(f"{GROUPS}{state.value.lower()}", f"Classic groups in the state {state.value}.", _groups_in(state))
-            for state in GroupState
-        ),
-    ),
-    groups=(
-        Figure(f"{BY_TYPE}_group_count", "Groups of each type.", lambda group: (("protocol", group.kind),)),
-        Figure(f"{BY_TYPE}_consumer_group_count", "Groups of the type consumer in each state.", _states_of("consumer")),
-        Figure(f"{BY_TYPE}_streams_group_count", "Groups of the type streams in each state.", _states_of("streams")),
-    ),
-)
-
-
-def committed(source: Source) -> Iterator[Sized]:
-    """The committed offsets of each group that this node coordinates."""
-    for host in tuple(source.node.broker.coordinator.hosts.values()):
-        yield from tuple(host.shard.ledger.offsets.values())
-
-
-OFFSETS = Table(
-    committed,
-    sums=(Figure(f"{GROUPS.removesuffix('groups')}offsets", "Offsets that groups committed.", len),),
-)
-
-
-def _rebalances(kind: str, name: str, what: str) -> tuple[Figure, Figure]:
-    count = Figure(f"{BY_TYPE}_{name}_rebalance_count", f"{what}.", lambda counts: counts[kind], Kind.COUNTER)
-    return count, count._replace(name=f"{BY_TYPE}_{name}_rebalance_rate", help=f"{what}, per second.", kind=Kind.RATE)
-
-
-REBALANCES = Table(
-    lambda source: (source.node.broker.coordinator.room.rebalances,),
-    each=(
-        *_rebalances(CLASSIC, "group_completed", "Rebalances that classic groups completed"),
-        *(
-            figure
-            for kind in ("consumer", "share", "streams")
-            for figure in _rebalances(kind, f"{kind}_group", f"Epochs that groups of the type {kind} began")
-        ),
-    ),
-    role=BROKER_ROLE,
-)
-
-TABLES = (NODE, CONTROLLERS, PARTITIONS, QUORUM, COORDINATOR, OFFSETS, REBALANCES)
+TABLES = (NODE, CONTROLLERS, PARTITIONS, QUORUM)

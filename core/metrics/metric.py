@@ -10,7 +10,9 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import Enum
 from typing import Any, NamedTuple, Protocol
 
-from odradek.core.node import Node
+from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.lifecycle import Life, Stage
+from odradek.core.log.store import Store
 
 Labels = tuple[tuple[str, str], ...]
 """Names and values, in the spelling of Apache Kafka's tags (`clientId`)."""
@@ -87,6 +89,17 @@ class Table(NamedTuple):
     """Whether the items are `NamedReading`s."""
 
 
+class ObservedNode(Protocol):
+    """The parts of a `Node` from which its metrics and its readiness are read."""
+
+    broker: Broker
+    store: Store
+    life: Life
+
+    @property
+    def stage(self) -> Stage: ...
+
+
 class Source(Protocol):
     """What metrics are read from.
 
@@ -94,6 +107,6 @@ class Source(Protocol):
     """
 
     @property
-    def node(self) -> Node: ...
+    def node(self) -> ObservedNode: ...
     @property
     def notes(self) -> Mapping[str, int]: ...

@@ -8,8 +8,9 @@ from collections.abc import Iterator
 from operator import attrgetter
 from typing import NamedTuple
 
-from odradek.core.cluster.totals import Total, of_broker, of_cluster
+from odradek.core.cluster.totals import Total, of_cluster
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
+from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.metrics.metric import Figure, Kind, Source, Table
 from odradek.core.types import VERSION
@@ -45,7 +46,8 @@ def held(source: Source) -> Iterator[Held]:
     """The memory of each table that counts its bytes."""
     broker, committer = source.node.broker, source.node.store.committer
     yield Held("requests", broker.backlog.bytes)
-    yield Held("groups", broker.coordinator.room.used)
+    for feature in broker.features.hooks:
+        yield from map(Held._make, feature.memory(broker).items())
     yield Held("indexes", committer.indexes.size)
 
 
@@ -55,6 +57,14 @@ MEMORY = Table(
     lambda usage: (usage.table,),
     each=(Figure("odradek_memory_bytes", "Bytes that the entries of a table take.", attrgetter("bytes")),),
 )
+
+
+def of_broker(broker: Broker) -> Iterator[Total]:
+    """The totals that a broker enforces."""
+    connections_max = min(broker.limits.connections_max, broker.config.max_connections)
+    yield Total("max.connections", len(broker.sessions), connections_max)
+    for feature in broker.features.hooks:
+        yield from feature.totals(broker)
 
 
 def totals(source: Source) -> Iterator[Total]:

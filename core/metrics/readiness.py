@@ -6,11 +6,11 @@ not remove all brokers because the controllers are down.
 
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.kernel.lifecycle import Stage
-from odradek.core.node import Node
+from odradek.core.metrics.metric import ObservedNode
 from odradek.core.types import NodeId
 
 
-def why_not_ready(node: Node) -> str:
+def why_not_ready(node: ObservedNode) -> str:
     """The reason in one line; empty if the node is ready."""
     broker, stage = node.broker, node.stage
     if stage not in (Stage.JOINING, Stage.SERVING):

@@ -66,7 +66,7 @@ class DeleteRecordsCall:
             upto = stable if requested.offset == HIGH_WATERMARK else requested.offset
             start = leader.log.earliest
             if leader.log.config.tiered:
-                self.broker.use_tiering().delete_before(leader, upto, stable, now)
+                self.broker.features.remote_storage().delete_before(leader, upto, stable, now)
             else:
                 leader.log.advance_start(upto, stable, now, out)
         except Refused as refused:

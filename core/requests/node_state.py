@@ -14,7 +14,6 @@ Invariant: the response needs no other node, so it also comes without a quorum. 
 import json
 from collections.abc import Callable, Iterator
 from functools import partial
-from heapq import nsmallest
 from itertools import islice
 from typing import Final
 
@@ -91,7 +90,7 @@ def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, obje
         "quarantined": [[visible_name(replicas[key].name), key.partition] for key in damaged[:QUARANTINED_MAX]],
         "certificates": list(broker.certificates.values()),
         "shortfalls": metadata.advice.shortfalls,
-        "bucket": _bucket(broker, visible_name),
+        **_of_features(broker, visible_name),
         "losses": [_visible_loss(loss, visible_name) for loss in losses],
         "unlisted_losses": 0 if set_aside is None else set_aside.losses.unlisted,
         "waiting": list(islice(_waiting(broker, visible_name), QUARANTINED_MAX)),
@@ -106,22 +105,8 @@ def _waiting(broker: Broker, visible_name: Callable[[str], str]) -> Iterator[tup
             yield visible_name(topic.name), number, partition.elr or partition.last_known_elr
 
 
-def _bucket(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, object] | None:
-    if broker.tiering is None:
-        return None
-    failing, backlog = broker.tiering.calls.condition.failing, broker.tiering.backlog
-    unreadable = nsmallest(QUARANTINED_MAX, broker.tiering.checks.unreadable(), key=lambda entry: entry.is_local)
-    return {
-        "incarnation": broker.metadata.image.incarnation.hex(),
-        "failing": [[name, failure.why, failure.detail] for name, failure in failing.items()],
-        "pending": backlog.bytes,
-        "behind_ms": backlog.waited_ms if backlog.is_behind else None,
-        "url": broker.config.remote_storage_url or "",
-        "unreadable": [entry._replace(topic=visible_name(entry.topic)) for entry in unreadable],
-        "disputed": broker.tiering.is_disputed,
-        "stranded": [
-            [visible_name(broker.topics_by_id[led.partition.topic_id].name), led.partition.partition]
-            for led in list(broker.tiering.stranded)[:QUARANTINED_MAX]
-            if led.is_stranded and led.partition.topic_id in broker.topics_by_id
-        ],
-    }
+def _of_features(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, object]:
+    fields: dict[str, object] = {}
+    for feature in broker.features.hooks:
+        fields.update(feature.state_report(broker, visible_name))
+    return fields

@@ -9,7 +9,7 @@ Invariant: no offset above the high watermark is returned, and no end below one 
 """
 
 from collections import deque
-from typing import Any, Protocol
+from typing import Any
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Interrupted, Sliced
@@ -18,7 +18,7 @@ from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.log.log import Log, Probe
-from odradek.core.log.lookup import CandidateBatch, FoundRecord
+from odradek.core.log.lookup import CandidateBatch, RecordSearch
 from odradek.core.log.tier import Awaited
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import check
@@ -65,16 +65,6 @@ READ_BYTES_PER_WORK = 50
 OVER_BUDGET = "a lookup by time is refused, the batches that it meets take too long to search"
 
 _partition_response = maker(ListOffsetsPartitionResponse)
-
-
-class RecordSearch(Protocol):
-    """This is the interface of a lookup by time: a `TimeLookup` in the local log, or a lookup in both tiers."""
-
-    def next(self) -> Probe | CandidateBatch | FoundRecord | None: ...
-
-    def learn(self, probe: Probe, data: bytes, now: Now, out: Out) -> None: ...
-
-    def searched(self, found: FoundRecord | None) -> None: ...
 
 
 class ListOffsetsCall:
@@ -309,7 +299,7 @@ def _look(
     elif log.config.tiered and timestamp in (EARLIEST, LATEST_TIERED, EARLIEST_PENDING_UPLOAD) and call.version:
         _tiered(result, log, timestamp, call.version)
     elif log.tier is not None and (timestamp >= 0 or timestamp == MAX_TIMESTAMP):
-        lookup = broker.use_tiering().lookup(log, timestamp if timestamp >= 0 else None, end)
+        lookup = broker.features.remote_storage().lookup(log, timestamp if timestamp >= 0 else None, end)
         task.lookups.append((leader, lookup, result))
     elif timestamp in STARTS:
         _end(result, log.start, leader, requested, call.version)
@@ -382,7 +372,9 @@ def _epoch_end(broker: Broker, name: str, requested: OffsetForLeaderPartition) -
         leader = broker.leader_of(name, requested.partition)
         check(leader, requested.current_leader_epoch)
         log, epoch = leader.log, requested.leader_epoch
-        epoch_and_end = log.end_of_epoch(epoch) if log.tier is None else broker.use_tiering().end_of_epoch(log, epoch)
+        epoch_and_end = (
+            log.end_of_epoch(epoch) if log.tier is None else broker.features.remote_storage().end_of_epoch(log, epoch)
+        )
         result.leader_epoch, result.end_offset = epoch_and_end
     except Refused as refused:
         result.error_code = refused.code

@@ -87,12 +87,6 @@ class TxnGuard(Protocol):
         """No more batches come."""
 
 
-def _serve_transactional(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    from odradek.core.features.transactions import produce as txn_produce  # noqa: PLC0415 - a node without transactions starts faster
-
-    txn_produce.serve(broker, call, now, out)
-
-
 _response = maker(ProduceResponse)
 _topic_response = maker(TopicProduceResponse)
 _partition_response = maker(PartitionProduceResponse)
@@ -173,7 +167,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None
     """Handle a Produce request (key 0).  One with a transactional id comes here a second time, with its `guard`."""
     body: ProduceRequest = call.body
     if body.transactional_id is not None and guard is None:
-        _serve_transactional(broker, call, now, out)
+        broker.delegates[call.api_key](broker, call, now, out)
         return
     task = ProduceTask(broker, call, guard)
     if broker.turns.run(call.session.conn, task, now, out):

@@ -52,9 +52,7 @@ def init_producer_id(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """
     body: InitProducerIdRequest = call.body
     if body.transactional_id is not None:
-        from odradek.core.features.transactions import handlers as txns  # noqa: PLC0415 - a node without transactions starts faster
-
-        txns.init(broker, call, now, out)
+        broker.delegates[call.api_key](broker, call, now, out)
         return
     broker.producer_ids.want(InitProducerIdCall(broker, call), now, out)
 

@@ -4,7 +4,7 @@ This happens once, when the node is made.  A rule that an API does not need adds
 without an authorizer goes straight to its handler.  `core/requests/declaration.py` shows the order of the rules.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any
 
@@ -20,6 +20,7 @@ from odradek.core.requests import forward, mutations, pieces
 from odradek.core.requests.declaration import Api, InPieces, Lazy, Level, PartitionQuota
 from odradek.core.requests.versions import served_range
 from odradek.core.types import Now
+from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.refusal import refusal
 
 
@@ -56,6 +57,12 @@ def for_controllers(apis: Mapping[int, Api], config: BrokerConfig) -> Handlers:
 def for_own_requests(apis: Mapping[int, Api]) -> dict[int, Handler]:
     """The handlers of requests that a node sends to itself, by key.  No rights are checked."""
     return {key: _local_handler(api) for key, api in apis.items()}
+
+
+def for_delegation(delegated: Iterable[tuple[ApiKey, Lazy]]) -> dict[int, Handler]:
+    """The handlers of features to which the kernel's own handlers pass some requests, by key.  Such a request has
+    met the rules of its API already."""
+    return {int(key): _loading(lazy) for key, lazy in delegated}
 
 
 def serve_own_request(handlers: Mapping[int, Handler], broker: Broker, call: Call, now: Now, out: Out) -> None:

@@ -5,6 +5,7 @@ It only reads, and measures time by the coordinator's own clock.
 
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.node import Node
 from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation
@@ -31,7 +32,7 @@ class Rebalances:
 
     def check(self, node_name: str, node: Node, now: Instant) -> None:
         """Every group that the node coordinates."""
-        for host in node.broker.coordinator.hosts.values():
+        for host in GROUPS.of(node.broker).hosts.values():
             if host.loading:
                 continue
             for name, group in host.shard.groups.items():

@@ -10,6 +10,7 @@ from typing import Any
 
 from odradek.core.coordinator.checkpoint import HEADER_NAME, checkpoint_in
 from odradek.core.coordinator.host import ShardHost
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.ledger import GroupLedger
 from odradek.core.features.groups.memory_budget import Room
 from odradek.core.features.transactions.schema import entry_record
@@ -50,7 +51,7 @@ class Replays:
             if self._image(node, disk, data) != metadata.image:
                 raise Violation("StateEqualsReplay", "the metadata image differs from a replay of its log")
             compared += 1
-        for host in node.broker.coordinator.hosts.values():
+        for host in GROUPS.of(node.broker).hosts.values():
             log = host.leader.log
             if host.loading or (data := whole(log, disk)) is None:
                 continue

@@ -14,6 +14,7 @@ import attrs
 from odradek.core import effects as do
 from odradek.core import events as ev
 from odradek.core.configs import parse_broker
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import KIB, MIB, Limits
@@ -147,7 +148,7 @@ class World:
         assert sorted(self.node.broker.topics) == before
         replicas = self.node.broker.replicas.by_partition.values()
         assert not [replica.name for replica in replicas if replica.failure is not None]
-        assert all(host.shard.serving for host in self.node.broker.coordinator.hosts.values())
+        assert all(host.shard.serving for host in GROUPS.of(self.node.broker).hosts.values())
         self.check_bystander()
 
     # -- the driver's part
@@ -208,7 +209,7 @@ class World:
     def known(self):
         """What a stranger may have learnt: members that wait in groups, fetch sessions that are open."""
         broker = self.node.broker
-        groups = [group for host in broker.coordinator.hosts.values() for group in host.shard.groups.values()]
+        groups = [group for host in GROUPS.of(broker).hosts.values() for group in host.shard.groups.values()]
         members = [member for group in groups for member in (*group.members, *_pending(group))]
         return Known(self.topic_id, tuple(members[:8]), tuple(list(broker.fetch_sessions._by_use)[:8]))
 
@@ -261,7 +262,7 @@ class World:
         assert len(broker.fetch_sessions) <= broker.config.max_incremental_fetch_session_cache_slots
         assert sum(len(topic.leaders) for topic in broker.topics.values()) <= SMALL.partitions_max
         assert sum(len(log.producers) for log in node.store.logs.values()) <= SMALL.producers_max + 1
-        for host in broker.coordinator.hosts.values():
+        for host in GROUPS.of(broker).hosts.values():
             assert len(host.shard.groups) <= SMALL.groups_per_shard
             for group in host.shard.groups.values():
                 assert len(group.members) <= SMALL.group_members_max

@@ -1,5 +1,6 @@
 """Kafka's own decoder reads the records of consumer groups and of streams groups."""
 
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestEndpoint
 from tests.support.apache_kafka import run_tool
 from tests.support.consumers import ClassicConsumer, Scene
@@ -8,7 +9,7 @@ from tests.support.streams import StreamsScene
 
 def decoded(scene, tmp_path):
     """The log of the group's shard as Kafka shows it, which must be with every record."""
-    log = scene.lab.node.broker.coordinator.host_of("g").leader.log
+    log = GROUPS.of(scene.lab.node.broker).host_of("g").leader.log
     (data,) = [data for name, data in scene.lab.files.items() if log.name in name and name.endswith(".log")]
     segment = tmp_path / f"{0:020}.log"
     segment.write_bytes(data)

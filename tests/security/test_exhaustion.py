@@ -7,6 +7,7 @@ import pytest
 from odradek.core import events as ev
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.records.build import Record, build
 from odradek.core.types import ConnId
@@ -53,7 +54,7 @@ def victim():
 
 def shards(victim):
     """What holds the groups of the victim."""
-    return victim.lab.node.broker.coordinator.hosts.values()
+    return GROUPS.of(victim.lab.node.broker).hosts.values()
 
 
 def join(group, member="", instance=None, metadata=b""):
@@ -289,7 +290,7 @@ def test_what_a_member_says_of_itself_stops_at_its_cap(victim):
 
 
 def held_by_groups(victim):
-    return victim.lab.node.broker.coordinator.room.used
+    return GROUPS.of(victim.lab.node.broker).room.used
 
 
 def test_all_that_members_of_a_group_say_of_themselves_stops_at_its_cap():
@@ -384,7 +385,7 @@ def test_offsets_of_a_group_stop_at_their_cap(victim):
     codes = [part.error_code for part in answer.topics[0].partitions]
 
     assert any(codes)
-    hosts = victim.lab.node.broker.coordinator.hosts
+    hosts = GROUPS.of(victim.lab.node.broker).hosts
     kept = [len(held) for host in hosts.values() for held in host.shard.ledger.offsets.values()]
     assert sum(kept) == codes.count(0) <= SMALL.offsets_per_group
 

@@ -3,6 +3,7 @@
 from typing import Any
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.wire.consumer_groups import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupHeartbeatRequest,
@@ -55,7 +56,7 @@ class Scene:
 
     @property
     def shard(self) -> Any:
-        return self.lab.node.broker.coordinator.host_of("g").shard
+        return GROUPS.of(self.lab.node.broker).host_of("g").shard
 
     @property
     def group(self) -> Any:

@@ -7,6 +7,7 @@ from collections import Counter
 from typing import Any
 
 from odradek.core import effects as ef
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.records.batch import scan
 from odradek.core.records.build import records
@@ -152,7 +153,7 @@ def place(town: Town, replicas: dict[str, tuple[int, ...]]) -> None:
 
 
 def shard(lab: Lab) -> TxnShard:
-    return lab.node.broker.transactions.shards.hosts[0].shard
+    return TRANSACTIONS.of(lab.node.broker).shards.hosts[0].shard
 
 
 def hold_appends(lab: Lab, topic: str) -> None:

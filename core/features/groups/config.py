@@ -2,6 +2,8 @@
 
 import attrs
 
+from odradek.core.configs import BrokerConfig
+
 
 @attrs.frozen(kw_only=True)
 class GroupConfig:
@@ -28,3 +30,17 @@ class GroupConfig:
 
     batch_bytes_max: int = 1_048_588
     """`max.message.bytes` of `__consumer_offsets`: no appended batch is larger."""
+
+
+def group_config(config: BrokerConfig) -> GroupConfig:
+    """The settings that shape groups."""
+    return GroupConfig(
+        group_min_session_timeout_ms=config.group_min_session_timeout_ms,
+        group_max_session_timeout_ms=config.group_max_session_timeout_ms,
+        group_max_size=config.group_max_size,
+        group_initial_rebalance_delay_ms=config.group_initial_rebalance_delay_ms,
+        offsets_retention_ms=config.offsets_retention_minutes * 60_000,
+        offsets_retention_check_interval_ms=config.offsets_retention_check_interval_ms,
+        offset_metadata_max_bytes=config.offset_metadata_max_bytes,
+        batch_bytes_max=config.message_max_bytes,
+    )

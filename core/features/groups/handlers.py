@@ -20,6 +20,7 @@ from odradek.core.coordinator.host import ShardAsker, ShardHost
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.classic.member import Client
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.responses import join_error, sync_error
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker
@@ -155,14 +156,14 @@ def ask_shard(
     """Call `ask` with the shard of a group, and perform the shard's output. If this node cannot serve the group, the
     ticket gets the response that `refusal` builds. Returns an estimate of the work of a request for the whole group."""
     try:
-        host = broker.coordinator.host_of(group)
+        host = GROUPS.of(broker).host_of(group)
     except Refused as refused:
         ticket.told(refusal(refused.code), out)
         return 1
     step, size = ShardOut(), host.shard.size_of(group)
     ask(host.shard, step)
     host.perform(step, now, out)
-    memory_budget = broker.coordinator.room
+    memory_budget = GROUPS.of(broker).room
     if memory_budget.became_nearly_full():
         out.note(
             NEARLY_FULL,
@@ -305,7 +306,7 @@ def _deleted(call: Call, parts: list[DeletableGroupResult]) -> DeleteGroupsRespo
 def list_groups(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a ListGroups request (key 16) from all shards."""
     body: ListGroupsRequest = call.body
-    hosts = broker.coordinator.hosts
+    hosts = GROUPS.of(broker).hosts
     gathering = GatheredCall(broker, call, len(hosts), _listed)
     parts = [partial(_list_one, host, body, gathering.part(index)) for index, host in enumerate(hosts.values())]
     ShardQuestions(call, parts).begin(broker, now, out)

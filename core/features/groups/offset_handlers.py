@@ -18,6 +18,7 @@ from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.commits import asked_groups, commit_refused, fetch_response
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.handlers import GatheredCall, ShardQuestions, ask_shard
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker
@@ -141,7 +142,7 @@ def _offerings(broker: Broker, call: Call) -> dict[tuple[Shard, int], None]:
     body: OffsetFetchRequest = call.body
     for group_id in {group.group_id: None for group in body.groups} or (body.group_id,):
         with suppress(Refused):
-            host = broker.coordinator.host_of(group_id)
+            host = GROUPS.of(broker).host_of(group_id)
             for offers in () if host.leader.short else host.shard.ledger.pending_of(group_id).values():
                 producers.update({(host.shard, producer_id): None for producer_id, _ in offers})
     return producers

@@ -14,8 +14,10 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.handlers import GatheredPart, ask_each
 from odradek.core.features.groups.shard import Shard
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.kernel.broker import Broker
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import Now
@@ -62,7 +64,7 @@ def drops_delayed(broker: Broker, call: Call, out: Out) -> bool:
     """
     body, conn = call.body, call.session.conn
     sender = (call.api_key, blake2b(f"{body.group_id}\0{body.member_id}".encode(), digest_size=16).digest())
-    if not body.member_id or (broker.transactions.newest.saw(sender, conn) and not _has_returned(broker, call)):
+    if not body.member_id or (TRANSACTIONS.of(broker).newest.saw(sender, conn) and not _has_returned(broker, call)):
         return False
     out.note("delayed heartbeat dropped", conn=conn, key=call.api_key)
     call.session.close(out)
@@ -73,7 +75,7 @@ def _has_returned(broker: Broker, call: Call) -> bool:
     """Whether the group may have left this node and come back since the connection was opened: that takes two leader
     epochs."""
     try:
-        leader = broker.coordinator.host_of(call.body.group_id).leader
+        leader = GROUPS.of(broker).host_of(call.body.group_id).leader
     except Refused:
         return False
     return leader.epoch >= 2 and leader.since > call.session.opened

@@ -17,34 +17,42 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import Now
 
 if TYPE_CHECKING:
+    from odradek.core.features.groups.cluster_view import ClusterView
+    from odradek.core.features.groups.ports import GroupServices
     from odradek.core.features.groups.shard import Shard
-    from odradek.core.kernel.broker import Broker
 
-GroupCoordinator = ShardHosts["Shard"]
 
 CHECKPOINT_KEY: Final = b"\0\1" + b"\0\0" + b"\0\0" + b"\0\0\0\0"
 """The record key of checkpoints: the key of a committed offset for the topic with the empty name, which cannot
 exist."""
 
 
-def group_coordinator(broker: Broker, config: GroupConfig, rng: Random) -> GroupCoordinator:
-    """The group coordinator of a node that leads nothing yet."""
-    room = Room(broker.limits.group_bytes_total)
-    cluster = None
+class GroupCoordinator(ShardHosts["Shard"]):
+    """The group coordinator of one node.  It has no shards until the node leads a partition of its topic."""
 
-    def make(leader: Leader, rng: Random) -> Shard:
+    __slots__ = ("_cluster", "_config", "_services", "room")
+
+    def __init__(self, broker: GroupServices, config: GroupConfig, rng: Random) -> None:
+        super().__init__(broker, ShardKind(OFFSETS_TOPIC, shard_of, self._new_shard, CHECKPOINT_KEY), rng)
+        self._services = broker
+        self._config = config
+        self._cluster: ClusterView | None = None
+        """The view of the metadata that all shards share; None until the first shard."""
+        self.room = Room(broker.limits.group_bytes_total)
+        """The memory budget that all shards share."""
+
+    def _new_shard(self, leader: Leader, rng: Random) -> Shard:
         from odradek.core.features.groups.cluster_view import ClusterView  # noqa: PLC0415 - start-up time
         from odradek.core.features.groups.shard import Shard  # noqa: PLC0415 - start-up time
 
-        nonlocal cluster
-        cluster = cluster or ClusterView(broker.metadata.image, lambda: broker.config, broker.authorizer)
-        return Shard(leader.partition.partition, config, broker.limits, rng, room, leader.high, cluster)
+        broker = self._services
+        if self._cluster is None:
+            self._cluster = ClusterView(broker.metadata.image, lambda: broker.config, broker.authorizer)
+        index = leader.partition.partition
+        return Shard(index, self._config, broker.limits, rng, self.room, leader.high, self._cluster)
 
-    return ShardHosts(broker, ShardKind(OFFSETS_TOPIC, shard_of, make, CHECKPOINT_KEY), rng, room)
-
-
-def topic_deleted(coordinator: GroupCoordinator, name: str, now: Now, out: Out) -> None:
-    """Delete every group's offsets of a deleted topic."""
-    for host in coordinator.hosts.values():
-        host.shard.topic_deleted(name, now)
-        host.expire(now, out)
+    def topic_deleted(self, name: str, now: Now, out: Out) -> None:
+        """Delete every group's offsets of a deleted topic."""
+        for host in self.hosts.values():
+            host.shard.topic_deleted(name, now)
+            host.expire(now, out)

@@ -29,6 +29,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.epochs import STRING_BYTES_MAX
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.heartbeats import MEMBER_ID_CHARS_MAX
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.in_flight import GAP, REJECT, RENEW
 from odradek.core.features.share_partitions.partition import SharePartition, ShareWish
 from odradek.core.features.share_partitions.sessions import CLOSING, OPENING, ShareSession
@@ -171,7 +172,7 @@ class ShareCall:
         known = self.used.get(topic_partition)
         if known is not None and known.failure not in (None, ErrorCode.FENCED_STATE_EPOCH):
             raise Refused(known.failure or ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        partition, number = broker.shares.sessions.use(self.session, topic_partition)
+        partition, number = SHARE_PARTITIONS.of(broker).sessions.use(self.session, topic_partition)
         self.used[topic_partition] = partition
         if partition.leader.failure is not None:
             raise Refused(partition.leader.failure)
@@ -230,7 +231,7 @@ class ShareCall:
                     return now.mono
                 self._acknowledge(*self.named.popleft(), now, out)
             if self.call.body.share_session_epoch == CLOSING:
-                self.ending = self.broker.shares.sessions.close(self.session, now, out)
+                self.ending = SHARE_PARTITIONS.of(self.broker).sessions.close(self.session, now, out)
             self.stage = ShareCallStage.STORING if self.ending is None else ShareCallStage.CLOSING
         elif self.stage is ShareCallStage.CLOSING:
             assert self.ending is not None
@@ -453,7 +454,7 @@ class ShareCall:
                 for first, after, count in delivery.acquired
             ]
         )
-        self.broker.shares.delivered += sum([after - first for first, after, _ in delivery.acquired])
+        SHARE_PARTITIONS.of(self.broker).delivered += sum([after - first for first, after, _ in delivery.acquired])
         traffic = self.broker.topics_by_id[partition.key.topic_id].traffic
         traffic.fetches += 1
         traffic.bytes_out += delivery.size
@@ -483,7 +484,7 @@ class ShareCall:
             if result.error_code:
                 refused.append((broker.topics_by_id.get(topic_id), index, result))
         body = response(
-            acquisition_lock_timeout_ms=broker.shares.settings_of(self.session.group).lock_ms,
+            acquisition_lock_timeout_ms=SHARE_PARTITIONS.of(broker).settings_of(self.session.group).lock_ms,
             responses=tuple(
                 [topic(topic_id=topic_id, partitions=tuple(partitions)) for topic_id, partitions in topics.items()]
             ),
@@ -567,7 +568,7 @@ def _named(broker: Broker, body: Any) -> dict[TopicPartition, list[Any]]:
 
 
 def _session_of(broker: Broker, call: Call, named: dict[TopicPartition, list[Any]], now: Now, out: Out) -> ShareSession:
-    body, sessions, fetches = call.body, broker.shares.sessions, call.api_key == SHARE_FETCH
+    body, sessions, fetches = call.body, SHARE_PARTITIONS.of(broker).sessions, call.api_key == SHARE_FETCH
     if fetches and body.is_renew_ack and (body.max_wait_ms or body.min_bytes or body.max_bytes or body.max_records):
         raise Refused(ErrorCode.INVALID_REQUEST, "With IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords are 0.")
     if fetches and not 0 <= body.share_acquire_mode <= RECORD_LIMIT:

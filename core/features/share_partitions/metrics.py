@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.config.node import BROKER_ROLE
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.metrics.metric import Figure, Kind, Source, Table
-from odradek.core.quorum.names import SHARE_STATE_TOPIC
 
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.partition import SharePartition
@@ -18,9 +18,9 @@ _PREFIX: Final = "odradek_share"
 
 def used(source: Source) -> Iterator[Shares]:
     """The share group state of this node, once the node has seen a share group."""
-    broker = source.node.broker
-    if SHARE_STATE_TOPIC in broker.coordinators:
-        yield broker.shares
+    shares = SHARE_PARTITIONS.if_loaded(source.node.broker)
+    if shares is not None:
+        yield shares
 
 
 def partitions(source: Source) -> Iterator[SharePartition]:

@@ -11,12 +11,15 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.consumer.schema import by_topic
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.handlers import GatheredCall, GatheredPart, ShardQuestions
 from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.provision import Provision
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.start_offsets import LATEST
 from odradek.core.kernel.broker import Broker
+from odradek.core.quorum.ports import ImageServices
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, NodeId, Now, TopicId, TopicPartition
 from odradek.core.wire import share_offsets as wire
@@ -41,14 +44,14 @@ def _check(broker: Broker, group_id: str) -> None:
         raise Refused(ErrorCode.INVALID_GROUP_ID)
 
 
-def _place(broker: Broker, name: str, index: int) -> TopicPartition | None:
+def _place(broker: ImageServices, name: str, index: int) -> TopicPartition | None:
     topic = broker.metadata.image.topics.get(name)
     if topic is None or not 0 <= index < len(topic.partitions):
         return None
     return TopicPartition(topic.topic_id, index)
 
 
-def _id_of(broker: Broker, name: str) -> TopicId:
+def _id_of(broker: ImageServices, name: str) -> TopicId:
     first = _place(broker, name, 0)
     return NO_TOPIC_ID if first is None else first.topic_id
 
@@ -88,13 +91,13 @@ class ShareOffsetsView:
             topic_partition: ReadShareGroupStateSummaryRequestPartitionData(partition=topic_partition.partition)
             for topic_partition in self.shown
         }
-        self.broker.shares.persister.ask_all(self.entry.group_id, entries, self._summarized, now, out)
+        SHARE_PARTITIONS.of(self.broker).persister.ask_all(self.entry.group_id, entries, self._summarized, now, out)
         return 1 + sum(map(len, named.values()))
 
     def _named(self, topics: Any) -> dict[str, tuple[int, ...]]:
         broker, group_id = self.broker, self.entry.group_id
         _check(broker, group_id)
-        shard = broker.coordinator.host_of(group_id).shard
+        shard = GROUPS.of(broker).host_of(group_id).shard
         shard.check_writable(group_id)
         if topics is not None:
             if sum([1 + len(topic.partitions) for topic in topics]) > PARTITIONS_MAX:
@@ -139,7 +142,9 @@ class ShareOffsetsView:
         self.awaited = len(by_leader) + 1
         for node, topics in by_leader.items():
             listed = tuple([ListOffsetsTopic(name=name, partitions=tuple(lookups)) for name, lookups in topics.items()])
-            self.broker.shares.peers.ask(node, ListOffsetsRequest(replica_id=-1, topics=listed), self, now, out)
+            SHARE_PARTITIONS.of(self.broker).peers.ask(
+                node, ListOffsetsRequest(replica_id=-1, topics=listed), self, now, out
+            )
         self._count_completed(now, out)
 
     def answered(self, body: ListOffsetsResponse, now: Now, out: Out) -> None:

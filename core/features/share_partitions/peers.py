@@ -20,7 +20,7 @@ from odradek.core.wire.registry import APIS
 from odradek.core.wire.topics import CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.share_partitions.ports import SharePartitionServices
 
 ANSWER_MS: Final = 8_000
 """The timeout of a request to another broker."""
@@ -34,7 +34,7 @@ class SharePeers:
 
     __slots__ = ("_creating", "broker")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: SharePartitionServices) -> None:
         self.broker = broker
         self._creating: dict[str, Instant] = {}
         """The topics whose creation was requested recently, each with the time of the request."""
@@ -45,7 +45,7 @@ class SharePeers:
         if node == broker.config.node_id:
             session = InternalSession(asker, broker, broker.hand_back)
             call = Call(session, key, APIS[key].settled, 0, None, body, 0, now.mono)
-            broker.handlers[key](broker, call, now, out)
+            broker.serve_own(call, now, out)
         else:
             Neighbour(broker, node, f"shares-{key}").ask(body, ANSWER_MS, asker, now, out)
 

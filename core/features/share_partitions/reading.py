@@ -20,7 +20,7 @@ from odradek.core.records.batch import scan
 from odradek.core.types import Instant, Now, Offset
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.share_partitions.ports import SharePartitionServices
 
 CHECKED_BYTES_MIN: Final = 256 * 1024
 """A check reads ahead by this many bytes, because the next fetches will need what follows."""
@@ -38,7 +38,7 @@ class ShareReading:
 
     __slots__ = ("_broker", "_log", "_owner", "_wants_bytes", "asked")
 
-    def __init__(self, broker: Broker, log: Log, owner: ReadOwner) -> None:
+    def __init__(self, broker: SharePartitionServices, log: Log, owner: ReadOwner) -> None:
         self._broker = broker
         self._log = log
         self._owner = owner

@@ -31,7 +31,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import Offset, TopicId, TopicPartition
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.share_partitions.ports import SharePartitionServices
 
 SETTINGS_KEPT: Final = 1_000
 """The cache of group settings is cleared when it has more entries than this."""
@@ -50,22 +50,24 @@ class StateWritten(NamedTuple):
 
 
 class Shares:
-    """The state that one node has for share groups (`broker.shares`). It is created when it is first needed."""
+    """The state that one node has for share groups (`SHARE_PARTITIONS.of`). It is created when it is first needed."""
 
     __slots__ = (
-        "_settings", "_settings_for", "acknowledged", "broker", "delivered", "expired", "labels", "letters",
-        "partitions", "peers", "persister", "room", "sessions", "shards",
+        "_settings", "_settings_for", "acknowledged", "broker", "coordinator_room", "delivered", "expired", "labels",
+        "letters", "partitions", "peers", "persister", "room", "sessions", "shards",
     )  # fmt: skip
 
     letters_of = DeadLetters
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: SharePartitionServices) -> None:
         self.broker = broker
         self.room = Room(broker.limits.share_bytes_total)
         """The memory budget for records in flight."""
         kind = ShardKind(SHARE_STATE_TOPIC, txn_shard_of, self._shard, CHECKPOINT_KEY)
-        self.shards: ShardHosts[ShareShard] = ShardHosts(broker, kind, Random(0), Room(self.room.bytes_max))
-        """The share coordinators on this node. They have a memory budget of their own."""
+        self.shards: ShardHosts[ShareShard] = ShardHosts(broker, kind, Random(0))
+        """The share coordinators on this node."""
+        self.coordinator_room = Room(self.room.bytes_max)
+        """The memory budget of the share coordinators."""
         self.peers = SharePeers(broker)
         self.persister = SharePersister(self.peers)
         self.sessions = ShareSessions(self)
@@ -85,7 +87,7 @@ class Shares:
         self._settings_for = broker.config
 
     def _shard(self, leader: Leader, rng: Random) -> ShareShard:
-        return ShareShard(self.shards.room, self._is_deleted)
+        return ShareShard(self.coordinator_room, self._is_deleted)
 
     def _is_deleted(self, topic_id: TopicId) -> bool:
         metadata = self.broker.metadata

@@ -21,8 +21,10 @@ from odradek.core.features.groups.handlers import GatheredCall
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.share_partitions import coordinator_shard, states
 from odradek.core.features.share_partitions.coordinator_shard import StateResult, StateRule
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.service import StateWritten
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire import share_state as wire
@@ -67,7 +69,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         key = ShareKey(body.group_id, topic_id, entry.partition)
         try:
             _check(broker, key)
-            host = broker.shares.shards.host_of(key.text)
+            host = SHARE_PARTITIONS.of(broker).shards.host_of(key.text)
         except Refused as refused:
             gathering.put(index, StateResult(refused.code, refused.message), out)
             continue
@@ -75,8 +77,9 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         offset = leader.log.end
         host.shard.ask(api.rule, key, entry, gathering.part(index), now, step)
         host.perform(step, now, out)
-        if broker.shares.labels is not None and leader.log.end > offset:
-            broker.shares.labels.append(StateWritten(leader, offset, key, entry, host.shard.stored.get(key)))
+        labels = SHARE_PARTITIONS.of(broker).labels
+        if labels is not None and leader.log.end > offset:
+            labels.append(StateWritten(leader, offset, key, entry, host.shard.stored.get(key)))
     if not entries:
         gathering.nothing_to_ask(out)
 
@@ -91,7 +94,7 @@ def _is_given_up(broker: Broker, call: Call, entries: list[Any]) -> bool:
     if epoch is None or call.session.conn == INSIDE:
         return False
     sender = (INITIALIZE, blake2b(call.body.group_id.encode(), digest_size=16).digest(), epoch)
-    return not broker.transactions.newest.saw(sender, call.session.conn)
+    return not TRANSACTIONS.of(broker).newest.saw(sender, call.session.conn)
 
 
 def _check(broker: Broker, key: ShareKey) -> None:

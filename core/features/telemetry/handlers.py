@@ -1,7 +1,7 @@
 """This module handles GetTelemetrySubscriptions and PushTelemetry, with which clients report their own metrics
 (KIP-714).
 
-The rules are in `connections.telemetry`.
+The rules are in `service.py`.
 
 Invariant: any broker responds to both requests at once.
 """
@@ -9,6 +9,7 @@ Invariant: any broker responds to both requests at once.
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.telemetry.feature import TELEMETRY
 from odradek.core.features.telemetry.service import CODECS, Telemetry
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
@@ -46,7 +47,6 @@ def push(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _telemetry(broker: Broker) -> Telemetry:
-    if broker.telemetry is None:
-        broker.telemetry = Telemetry(broker.timers)
-    broker.telemetry.follow(broker.metadata.image, broker.metadata.applied)
-    return broker.telemetry
+    telemetry = TELEMETRY.of(broker)
+    telemetry.follow(broker.metadata.image, broker.metadata.applied)
+    return telemetry

@@ -3,11 +3,12 @@
 from collections.abc import Iterator
 from operator import attrgetter
 
+from odradek.core.features.telemetry.feature import TELEMETRY
 from odradek.core.metrics.metric import Figure, Kind, NamedReading, Source, Table
 
 
 def _pushed(source: Source) -> Iterator[NamedReading]:
-    telemetry = source.node.broker.telemetry
+    telemetry = TELEMETRY.if_loaded(source.node.broker)
     for series in tuple(telemetry.readings.by_client.values()) if telemetry else ():
         for (name, labels), (value, is_counter) in series.items():
             yield NamedReading(Figure(name, "Pushed by clients.", float, _KINDS[is_counter]), labels, value)
@@ -16,7 +17,7 @@ def _pushed(source: Source) -> Iterator[NamedReading]:
 _KINDS = {False: Kind.GAUGE, True: Kind.COUNTER}
 
 KEPT = Table(
-    lambda source: (source.node.broker.telemetry,),
+    lambda source: (TELEMETRY.if_loaded(source.node.broker),),
     sums=(
         Figure("odradek_client_metrics_series", "Series that clients have pushed.", attrgetter("readings.series")),
         Figure(

@@ -29,7 +29,7 @@ from odradek.core.records.batch import LENGTH_OVERHEAD, header_fields
 from odradek.core.types import Buffer, FileName, Instant, Now
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.tiering.ports import TieringServices
 
 BATCHES_PER_SLICE: Final = 500
 WRITTEN_BYTES_PER_WORK: Final = 1000
@@ -80,7 +80,7 @@ class ChunkCache:
         "by_file", "bytes", "downloads",
     )  # fmt: skip
 
-    def __init__(self, broker: Broker, calls: StoreCalls) -> None:
+    def __init__(self, broker: TieringServices, calls: StoreCalls) -> None:
         self._broker = broker
         self.downloads = Downloads(broker, calls, broker.limits.tier_downloads)
         self._run = broker.epoch

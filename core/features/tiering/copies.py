@@ -27,7 +27,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.tiering.ports import TieringServices
 
 COPIES_AT_ONCE: Final = 4
 SLICES_MAX: Final = 100
@@ -53,7 +53,7 @@ class Copies:
 
     __slots__ = ("broker", "busy", "by_partition", "calls", "namer", "waiting")
 
-    def __init__(self, broker: Broker, calls: StoreCalls, namer: Namer) -> None:
+    def __init__(self, broker: TieringServices, calls: StoreCalls, namer: Namer) -> None:
         self.broker = broker
         self.calls = calls
         self.namer = namer

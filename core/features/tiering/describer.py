@@ -33,7 +33,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Now, Offset, TopicId, TopicPartition, WallMs
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.tiering.ports import TieringServices
 
 FIRST_MS_MAX: Final = 5_000
 """The first round comes early: it also shows whether the bucket can be used."""
@@ -75,7 +75,7 @@ class Describer:
         "rivals",
     )  # fmt: skip
 
-    def __init__(self, broker: Broker, calls: StoreCalls, release: Release, now: Now) -> None:
+    def __init__(self, broker: TieringServices, calls: StoreCalls, release: Release, now: Now) -> None:
         self._broker = broker
         self._calls = calls
         self._release = release

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.effects import GetObject
 from odradek.core.events import ARCHIVED, DAMAGED, MISSING, ObjectFailed
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.features.tiering.formats import DamagedObject
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log.tier import ObjectWaiter
@@ -22,7 +23,7 @@ from odradek.core.replica.throttle import Throttle
 from odradek.core.types import MS, Buffer, Instant, Now
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.tiering.ports import TieringServices
 
 RETRY_MS: Final = 500
 WARN_MS: Final = 60_000
@@ -73,7 +74,7 @@ class RejectedWaiters:
 
     __slots__ = ("_broker", "_retry_at", "_waiters")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: TieringServices) -> None:
         self._broker = broker
         self._waiters: dict[ObjectWaiter, None] = {}
         self._retry_at: Instant | None = None
@@ -110,7 +111,7 @@ class Downloads:
         "throttle",
     )  # fmt: skip
 
-    def __init__(self, broker: Broker, calls: StoreCalls, most: int, for_inspection: bool = False) -> None:
+    def __init__(self, broker: TieringServices, calls: StoreCalls, most: int, for_inspection: bool = False) -> None:
         self._for_inspection = for_inspection
         self._broker = broker
         self._calls = calls
@@ -171,7 +172,7 @@ class Downloads:
         download.finish(now, out, why)
 
     def _report_loss(self, download: ChunkDownload, why: str, now: Now, out: Out) -> None:
-        self._broker.use_tiering().checks.read_failed(download.key)
+        TIERING.of(self._broker).checks.read_failed(download.key)
         if now.mono >= self._quiet_until:
             self._quiet_until = now.mono + WARN_MS * MS
             out.note("an object of the bucket is missing or damaged", level="warning", name=download.key[0], why=why)

@@ -26,6 +26,7 @@ from odradek.core.base.machine import Out
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.bucket_health import FAILING_MS
 from odradek.core.features.tiering.downloads import RETRY_MS, Range
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.features.tiering.inspections import Audit, Confirmation, Inspection, Investigation, Recheck
 from odradek.core.features.tiering.losses import Losses, LostRange
 from odradek.core.features.tiering.names import ObjectName
@@ -37,7 +38,7 @@ from odradek.core.replica.follower import Follower
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.tiering.ports import TieringServices
 
 RUNNING_MAX: Final[dict[type[Inspection], int]] = {Investigation: 2, Recheck: 2, Confirmation: 4, Audit: 1}
 """How many inspections of each kind may run at a time. Each kind has its own queue, so that none starves another."""
@@ -156,7 +157,7 @@ class ReplicaEvidence:
         follower again, and local retention. A follower that waits to restart its log retries by itself."""
         broker = self.checks.broker
         if broker.ready and self.partition in broker.replicas.by_partition and not self.log.closed:
-            broker.use_tiering().lead_if_waiting(self.partition, now, out)
+            TIERING.of(broker).lead_if_waiting(self.partition, now, out)
             replica = broker.replicas.by_partition[self.partition]
             if isinstance(replica, Follower):
                 broker.replicas.recopy_if_ready(replica, now, out)
@@ -269,7 +270,7 @@ class ReplicaEvidence:
 class BucketChecks:
     """The evidence of all tiered replicas of one broker, and the queues in which they wait for their inspections."""
 
-    def __init__(self, broker: Broker, calls: StoreCalls) -> None:
+    def __init__(self, broker: TieringServices, calls: StoreCalls) -> None:
         self.broker = broker
         self.calls = calls
         self.replicas: dict[TopicPartition, ReplicaEvidence] = {}

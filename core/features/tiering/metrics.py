@@ -10,6 +10,7 @@ from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.core.base.traffic import TierTraffic
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.log import Log
 from odradek.core.log.tier import untiered_bytes
 from odradek.core.metrics.metric import Figure, Kind, Source, Table
@@ -22,7 +23,7 @@ OWN, KAFKA = "odradek_bucket", "kafka_server_brokertopicmetrics_remote"
 
 
 def _tiering(source: Source) -> tuple[Tiering, ...]:
-    tiering = source.node.broker.tiering
+    tiering = TIERING.if_loaded(source.node.broker)
     return () if tiering is None else (tiering,)
 
 

@@ -27,7 +27,7 @@ from odradek.core.log.tier import Awaited, Tier
 from odradek.core.types import Buffer, Now, Offset
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.tiering.ports import TieringServices
 
 KEPT_MIN: Final = 32
 """The number of objects that are kept whatever their size, because a search needs a whole path of the tree at once."""
@@ -56,7 +56,7 @@ class TierPages:
 
     __slots__ = ("_downloads", "_kept", "_most", "bytes")
 
-    def __init__(self, broker: Broker, calls: StoreCalls, for_inspection: bool = False) -> None:
+    def __init__(self, broker: TieringServices, calls: StoreCalls, for_inspection: bool = False) -> None:
         self._downloads = Downloads(broker, calls, broker.limits.tier_downloads, for_inspection)
         self._most = 0 if for_inspection else broker.limits.tier_memory_bytes
         self._kept: dict[str, tuple[Any, int]] = {}

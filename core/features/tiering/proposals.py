@@ -17,7 +17,7 @@ from odradek.core.wire.tiers import AlterTiersRequest, TierProposal
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.leader import LedTier
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.tiering.ports import TieringServices
 
 ANSWER_MS: Final = 10_000
 REPEAT_MS: Final = 300
@@ -40,7 +40,7 @@ class TierProposals:
 
     __slots__ = ("_asking", "_broker", "_sent", "_waiting", "wants_incarnation")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: TieringServices) -> None:
         self._broker = broker
         self._waiting: dict[LedTier, None] = {}
         self._sent: dict[LedTier, None] = {}

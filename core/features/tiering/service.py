@@ -28,7 +28,7 @@ from odradek.core.features.tiering.pages import TierPages
 from odradek.core.features.tiering.proposals import TierProposals
 from odradek.core.features.tiering.reading import RemoteReader
 from odradek.core.features.tiering.seeding import Seeder
-from odradek.core.features.tiering.store_requests import StoreCalls
+from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log.epochs import Epochs
 from odradek.core.log.log import Log
 from odradek.core.log.store import partition_of
@@ -39,7 +39,7 @@ from odradek.core.replica.throttle import Throttle
 from odradek.core.types import MS, Now, Offset, TopicId, TopicPartition, WallMs
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.tiering.ports import TieringServices
 
 VISIT_WORK: Final = 30
 WARN_MS: Final = 300_000
@@ -53,12 +53,12 @@ TIER_ENDED: Final = "tiering has ended for a partition: the records that only th
 
 
 class Tiering:
-    """The tiered storage of one broker. `Broker.use_tiering` creates it if the broker has a store or a tiered topic."""
+    """The tiered storage of one broker. It is created if the broker has a store or a tiered topic."""
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: TieringServices) -> None:
         self.broker = broker
         self.rng = Random(broker.rng.getrandbits(64))
-        self.calls = StoreCalls(broker)
+        self.calls: StoreCalls = StoreCalls(broker)
         self.pages = TierPages(broker, self.calls)
         self.cache = ChunkCache(broker, self.calls)
         self.reader = RemoteReader(self)
@@ -196,6 +196,10 @@ class Tiering:
         led = self._led(leader)
         led.start = max(led.start, offset)
         self.proposals.want(led, now)
+
+    def request_completed(self, event: Completion, now: Now, out: Out) -> None:
+        """A request to the object store has ended."""
+        self.calls.completed(event, now, out)
 
     def lookup(self, log: Log, target: WallMs | None, upto: Offset) -> TieredLookup:
         """As `Log.by_time`, or without a `target` as `Log.by_max_time`."""

@@ -17,7 +17,7 @@ from odradek.core.features.tiering.bucket_health import OPERATIONS, StoreConditi
 from odradek.core.types import Instant, Now
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.tiering.ports import TieringServices
 
 Completion = ObjectDone | ObjectFailed
 Continuation = Callable[[Completion, Now, Out], None]
@@ -45,7 +45,7 @@ class StoreCalls:
 
     __slots__ = ("_broker", "_tickets", "condition", "waiting")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: TieringServices) -> None:
         self._broker = broker
         self._tickets = 0
         self.waiting: dict[ObjectTicket, tuple[Continuation, str, Instant]] = {}

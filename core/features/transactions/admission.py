@@ -21,6 +21,7 @@ from odradek.core.connections.session import Call
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.transactions.batching import Batcher
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.rules import AddAsk, TxnAnswer
 from odradek.core.features.transactions.schema import TxnPartition, by_topic
 from odradek.core.log.producer_txns import TxnMarker
@@ -35,7 +36,7 @@ from odradek.core.wire.transactions import (
 )
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.transactions.ports import TransactionServices
 
 LANE: Final = "transactions"
 
@@ -58,7 +59,7 @@ class Admission:
 
     def __init__(
         self,
-        broker: Broker,
+        broker: TransactionServices,
         call: Call,
         producer: tuple[int, int],
         adds: bool,
@@ -106,7 +107,7 @@ class Admission:
             self.codes[leader] = self.codes[leader] or codes.get(partition, ErrorCode.COORDINATOR_NOT_AVAILABLE)
         self.asked.clear()
         if self.queued:
-            self.broker.transactions.admissions.settled(self.call.session.conn, out)
+            TRANSACTIONS.of(self.broker).admissions.settled(self.call.session.conn, out)
 
 
 class Admissions:
@@ -114,7 +115,7 @@ class Admissions:
 
     __slots__ = ("_batcher", "_broker", "_by_conn", "_by_producer", "_settled", "turned_away")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: TransactionServices) -> None:
         self._broker = broker
         self._batcher = Batcher(broker, LANE, self)
         self._by_conn: dict[ConnId, deque[Admission]] = {}
@@ -166,7 +167,7 @@ class Admissions:
         node = topic.partitions[txn_shard_of(admission.txn_id, len(topic.partitions))].leader
         if node == broker.config.node_id:
             request = AddAsk(admission.producer_id, admission.epoch, tuple(admission.asked), not admission.adds)
-            broker.transactions.ask(admission.txn_id, request, admission, now, out)
+            TRANSACTIONS.of(broker).ask(admission.txn_id, request, admission, now, out)
         else:
             self._batcher.add(node, admission)
             self._batcher.flush(now, out)
@@ -202,7 +203,7 @@ class Admissions:
                 self._by_conn.pop(conn, None)
 
     def _serve(self, admission: Admission, now: Now, out: Out) -> None:
-        call, newest = admission.call, self._broker.transactions.newest
+        call, newest = admission.call, TRANSACTIONS.of(self._broker).newest
         sender = sender_of(admission.txn_id, admission.producer_id, admission.epoch)
         if not call.session.closing and (admission.adds or newest.admits(call, sender, out)):
             admission.then(admission, now, out)

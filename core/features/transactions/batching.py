@@ -16,7 +16,7 @@ from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.types import NodeId, Now
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.transactions.ports import TransactionServices
 
 T = TypeVar("T")
 
@@ -46,7 +46,7 @@ class Batcher(Generic[T]):
 
     __slots__ = ("_broker", "_in_flight", "_lane", "_owner", "_queues")
 
-    def __init__(self, broker: Broker, lane: str, owner: BatchOwner[T]) -> None:
+    def __init__(self, broker: TransactionServices, lane: str, owner: BatchOwner[T]) -> None:
         self._broker = broker
         self._lane = lane
         self._owner = owner

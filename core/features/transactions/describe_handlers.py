@@ -13,6 +13,7 @@ from odradek.core.coordinator.host import ShardAsker, ShardHost
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers import GatheredCall
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.listing import LOADING, TxnListing
 from odradek.core.features.transactions.marker_waits import MarkerWait
 from odradek.core.features.transactions.rules import TxnAnswer
@@ -40,7 +41,7 @@ def _describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     gathering = GatheredCall(broker, call, len(ids), partial(_all_described, ids))
     for index, txn_id in enumerate(ids):
         try:
-            host = broker.transactions.host_of(txn_id)
+            host = TRANSACTIONS.of(broker).host_of(txn_id)
         except Refused as refused:
             gathering.put(index, TxnAnswer(refused.code), out)
         else:
@@ -84,17 +85,17 @@ def _described(txn_id: str, entry: TxnEntry | TxnAnswer) -> Described:
 def list_all(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a ListTransactions request (key 66) from all shards of this node."""
     try:
-        listing = TxnListing(broker, call, _listed)
+        listing = TxnListing(broker, call, partial(_listed, broker))
     except Refused as refused:
         broker.reply(call, wire.ListTransactionsResponse(error_code=refused.code), out)
     else:
-        broker.transactions.listings.add(listing, now, out)
+        TRANSACTIONS.of(broker).listings.add(listing, now, out)
 
 
-def _listed(listing: TxnListing, now: Now, out: Out) -> None:
+def _listed(broker: Broker, listing: TxnListing, now: Now, out: Out) -> None:
     call = listing.call
     if listing.code:
-        listing.broker.reply(call, wire.ListTransactionsResponse(error_code=listing.code), out)
+        broker.reply(call, wire.ListTransactionsResponse(error_code=listing.code), out)
         return
     unknown = [name for name in dict.fromkeys(call.body.state_filters) if name not in KNOWN_STATES]
     response = wire.ListTransactionsResponse(unknown_state_filters=tuple(unknown))

@@ -16,6 +16,7 @@ from odradek.core.connections.session import Call, ItsTurn
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.handlers import GatheredCall, GatheredPart
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.rules import AddAsk, EndAsk, InitAsk, TxnAnswer, TxnAsk
 from odradek.core.features.transactions.schema import TxnPartition, by_topic
 from odradek.core.features.transactions.service import PATIENCE_MS
@@ -69,7 +70,7 @@ class TxnCall:
 
     def send(self, broker: Broker, call: Call, now: Now, out: Out) -> None:
         """Send the request to the shard."""
-        broker.transactions.ask(call.body.transactional_id, self.ask, self, now, out)
+        TRANSACTIONS.of(broker).ask(call.body.transactional_id, self.ask, self, now, out)
 
     def told(self, body: TxnAnswer, out: Out) -> None:
         """Respond to the client with the shard's result, or obtain the producer id that the shard needs."""
@@ -129,16 +130,16 @@ def end(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an EndTxn request (key 26) when the outcome is committed.  The markers follow."""
     body: EndTxnRequest = call.body
     ask = EndAsk(body.producer_id, body.producer_epoch, body.committed, call.version >= BUMPS_SINCE)
-    if not ask.bumps and broker.transactions.returned_since(body.transactional_id, call.session.opened):
+    if not ask.bumps and TRANSACTIONS.of(broker).returned_since(body.transactional_id, call.session.opened):
         drop_delayed(call, out)
-    elif ask.bumps or broker.transactions.newest.admits(call, sender_of(body.transactional_id, *ask[:2]), out):
+    elif ask.bumps or TRANSACTIONS.of(broker).newest.admits(call, sender_of(body.transactional_id, *ask[:2]), out):
         TxnCall(broker, call, ask).send(broker, call, now, out)
 
 
 def _may_add(broker: Broker, call: Call, txn_id: str, producer: tuple[int, int], out: Out) -> bool:
     """Whether to serve a client's request that may begin a transaction.  From now on, an EndTxn on an older connection
     belongs to an earlier transaction."""
-    newest, sender = broker.transactions.newest, sender_of(txn_id, *producer)
+    newest, sender = TRANSACTIONS.of(broker).newest, sender_of(txn_id, *producer)
     newest.saw((END, sender), call.session.conn)
     return newest.admits(call, sender, out)
 
@@ -190,7 +191,9 @@ class AddPartitionsCall:
         if self.wrong:
             self.told(TxnAnswer(ErrorCode.OPERATION_NOT_ATTEMPTED), out)
         else:
-            broker.transactions.ask(txn_id, self.ask, self, now, out, BROKER_PATIENCE_MS if of_broker else PATIENCE_MS)
+            TRANSACTIONS.of(broker).ask(
+                txn_id, self.ask, self, now, out, BROKER_PATIENCE_MS if of_broker else PATIENCE_MS
+            )
 
     def told(self, body: TxnAnswer, out: Out) -> None:
         """Turn the shard's response into a result for each partition."""

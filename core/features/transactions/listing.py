@@ -17,6 +17,7 @@ from odradek.core.base.machine import Out
 from odradek.core.config.pattern import Matcher, OutOfSteps, Pattern
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.schema import STATE_NAMES
 from odradek.core.features.transactions.shard import SLICE_IDS, TxnShard, next_slice
 from odradek.core.security.acl import Operation, ResourceType
@@ -26,7 +27,7 @@ from odradek.core.wire.schema import maker
 from odradek.core.wire.transactions import ListTransactionsResponse, ListTransactionsResponseTransactionState
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.transactions.ports import TransactionServices
 
 LOADING: Final = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 """The only error after which clients retry at the same broker."""
@@ -51,7 +52,7 @@ class TxnListing:
     __slots__ = ("_left", "_matcher", "_next", "_pattern", "_producers", "_states", "broker", "call", "chunks", "code",
                  "count", "shards", "then")  # fmt: skip
 
-    def __init__(self, broker: Broker, call: Call, then: Callable[[TxnListing, Now, Out], None]) -> None:
+    def __init__(self, broker: TransactionServices, call: Call, then: Callable[[TxnListing, Now, Out], None]) -> None:
         """Raises `Refused(INVALID_REGULAR_EXPRESSION)`."""
         body = call.body
         self.broker = broker
@@ -61,7 +62,7 @@ class TxnListing:
         self._states, self._producers = frozenset(body.state_filters), frozenset(body.producer_id_filters)
         self._pattern = _compiled(body.transactional_id_pattern) if body.transactional_id_pattern else None
         self._matcher = Matcher(0)
-        self.shards: list[TxnShard] = [host.shard for host in broker.transactions.shards.hosts.values()]
+        self.shards: list[TxnShard] = [host.shard for host in TRANSACTIONS.of(broker).shards.hosts.values()]
         self._next = 0
         """The index of the next shard to read."""
         self._left: list[str] = []
@@ -126,7 +127,7 @@ class TxnListings:
 
     __slots__ = ("_broker", "_queue")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: TransactionServices) -> None:
         self._broker = broker
         self._queue: deque[TxnListing] = deque()
 

@@ -14,6 +14,7 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.newest import drop_delayed
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.markers import write_marker
 from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
 from odradek.core.kernel.broker import Broker
@@ -116,7 +117,7 @@ def _is_current(broker: Broker, call: Call, out: Out) -> bool:
         if leader is not None and leader.epoch >= 2 and leader.since > call.session.opened:
             drop_delayed(call, out)
             return False
-    return broker.transactions.newest.admits(call, call.client_id, out)
+    return TRANSACTIONS.of(broker).newest.admits(call, call.client_id, out)
 
 
 def write(broker: Broker, call: Call, now: Now, out: Out) -> None:

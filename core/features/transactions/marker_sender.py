@@ -15,6 +15,7 @@ from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode
 from odradek.core.features.transactions.batching import Batcher
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.markers import write_marker
 from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
 from odradek.core.features.transactions.shard import Marking
@@ -27,7 +28,7 @@ from odradek.core.wire.transactions import (
 )
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.transactions.ports import TransactionServices
 
 LANE: Final = "markers"
 RETRY_MS_FIRST, RETRY_MS_MAX = 10, 500
@@ -80,7 +81,7 @@ class MarkerSender:
 
     __slots__ = ("_broker", "_over", "batcher")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: TransactionServices) -> None:
         self._broker = broker
         self._over: list[MarkerDelivery] = []
         """The attempts that have all their results, and that `answered` has not handled yet."""
@@ -133,7 +134,7 @@ class MarkerSender:
         if shard.serving and not marking.left:
             step = ShardOut()
             shard.marked(marking, now, step)
-            self._broker.transactions.shards.hosts[shard.partition].perform(step, now, out)
+            TRANSACTIONS.of(self._broker).shards.hosts[shard.partition].perform(step, now, out)
 
     def request_for(self, items: list[MarkerDelivery]) -> WriteTxnMarkersRequest:
         """Build the WriteTxnMarkers request for these attempts (see `BatchOwner`)."""

@@ -16,6 +16,7 @@ from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Call, ItsTurn
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.schema import PREPARED, STATE_NAMES
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
@@ -87,7 +88,7 @@ class MarkerWait:
 
     def _is_ending(self, txn_id: str) -> bool | None:
         """Whether the transaction is ending, or None if this node does not serve its coordinator shard."""
-        hosts = self.broker.transactions.shards.hosts
+        hosts = TRANSACTIONS.of(self.broker).shards.hosts
         topic = self.broker.topics.get(TRANSACTIONS_TOPIC)
         host = None if topic is None else hosts.get(txn_shard_of(txn_id, len(topic.leaders)))
         if host is None or not host.shard.serving:
@@ -101,7 +102,7 @@ class MarkerWait:
         if producer_id in shard.txn_ids:
             return self._is_ending(shard.txn_ids[producer_id]) is not False
         # The offsets were loaded from the log, which does not name the transactional id.
-        hosts, topic = self.broker.transactions.shards.hosts, self.broker.topics.get(TRANSACTIONS_TOPIC)
+        hosts, topic = TRANSACTIONS.of(self.broker).shards.hosts, self.broker.topics.get(TRANSACTIONS_TOPIC)
         serving = [host.shard for host in hosts.values() if host.shard.serving]
         return (topic is not None and len(serving) < len(topic.leaders)) or any(
             entry.producer_id == producer_id and entry.state in PREPARED

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.schema import TxnPartition
 from odradek.core.log.producer_txns import TxnMarker, marker_batch
 from odradek.core.log.producers import check_marker
@@ -21,16 +23,22 @@ from odradek.core.replica.leader import Leader, Wait, Waiter
 from odradek.core.types import Now
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.transactions.ports import TransactionServices
 
 
 def write_marker(
-    broker: Broker, partition: TxnPartition, marker: TxnMarker, waiter: Waiter, number: int, now: Now, out: Out
+    broker: TransactionServices,
+    partition: TxnPartition,
+    marker: TxnMarker,
+    waiter: Waiter,
+    number: int,
+    now: Now,
+    out: Out,
 ) -> None:
     """Append the marker. `waiter` gets the result under the index `number`; a rejection is reported at once."""
     try:
         leader = broker.leader_of(*partition)
-        groups = broker.coordinator.host_at(leader)
+        groups = GROUPS.of(broker).host_at(leader)
         if leader.name in (TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC):
             raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION)
         if leader.name == OFFSETS_TOPIC and (groups is None or groups.loading):
@@ -48,7 +56,7 @@ def write_marker(
         return
 
     leader.promise(upto)
-    broker.transactions.admissions.marked(leader, marker)
+    TRANSACTIONS.of(broker).admissions.marked(leader, marker)
     if groups is not None:
         step = ShardOut()
         groups.shard.end_txn(marker.producer_id, marker.commit, now, step)
@@ -63,7 +71,7 @@ class MarkerCommit(NamedTuple):
     If the leader is the only in-sync replica, the result first waits until the marker is synced.
     """
 
-    broker: Broker
+    broker: TransactionServices
     leader: Leader
     then: Wait
 

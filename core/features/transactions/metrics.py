@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from odradek.core.config.node import BROKER_ROLE
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.metrics.metric import Figure, Kind, Source, Table
 from odradek.core.metrics.replicas import KEY, PARTITION, leaders
-from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 
 if TYPE_CHECKING:
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
 
 def coordinator(source: Source) -> Iterator[Transactions]:
     """The transaction coordinator of this node, once the node has seen a transaction."""
-    broker = source.node.broker
-    if TRANSACTIONS_TOPIC in broker.coordinators:
-        yield broker.transactions
+    transactions = TRANSACTIONS.if_loaded(source.node.broker)
+    if transactions is not None:
+        yield transactions
 
 
 def tables(source: Source) -> Iterator[TxnIds]:

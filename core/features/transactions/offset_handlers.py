@@ -8,6 +8,7 @@ transaction.  It is then converted to an OffsetCommit for the group's shard, whi
 Invariant: offsets are written only into a partition that the transaction's coordinator knows of.
 """
 
+from functools import partial
 from itertools import compress
 from typing import Final
 
@@ -16,9 +17,11 @@ from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.commits import commit_refused
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.offset_handlers import PartitionOutcomes
 from odradek.core.features.groups.shard import GROUP_ID_MISSING_SINCE
 from odradek.core.features.transactions.admission import Admission
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
@@ -44,23 +47,24 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
     try:
         if not body.group_id:
             raise Refused(ErrorCode.INVALID_GROUP_ID)
-        host = broker.coordinator.host_of(body.group_id)
+        host = GROUPS.of(broker).host_of(body.group_id)
     except Refused as refused:
         ticket, request = _as_offset_commit(broker, call)
         ticket.told(commit_refused(request, refused.code), out)
         return
-    admission = Admission(broker, call, (body.producer_id, body.producer_epoch), call.version >= ADDS_SINCE, _admitted)
-    broker.transactions.admissions.begin(admission, [host.leader], now, out)
+    producer = (body.producer_id, body.producer_epoch)
+    admission = Admission(broker, call, producer, call.version >= ADDS_SINCE, partial(_admitted, broker))
+    TRANSACTIONS.of(broker).admissions.begin(admission, [host.leader], now, out)
 
 
-def _admitted(admission: Admission, now: Now, out: Out) -> None:
-    broker, version = admission.broker, admission.call.version
+def _admitted(broker: Broker, admission: Admission, now: Now, out: Out) -> None:
+    version = admission.call.version
     ticket, request = _as_offset_commit(broker, admission.call)
     retriable_error = (
         ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if version >= LOADING_SINCE else ErrorCode.COORDINATOR_NOT_AVAILABLE
     )
     try:
-        host = broker.coordinator.host_of(request.group_id)
+        host = GROUPS.of(broker).host_of(request.group_id)
         if host.loading:
             raise Refused(retriable_error)
         admission.check(host.leader, retriable_error, version >= ABORTABLE_SINCE)

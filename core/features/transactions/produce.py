@@ -6,12 +6,14 @@ called admission (`coordinator.txns.admission`).  After it, `produce.py` appends
 Invariant: a later batch is never appended in place of a first batch that has to be sent again (KAFKA-14904).
 """
 
+from functools import partial
 from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.transactions.admission import Admission
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import HEADER_BYTES, Header, parse
 from odradek.core.replica.leader import Leader
@@ -43,12 +45,12 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
                 producer = (header.producer_id, header.producer_epoch)
                 leaders.append(leader)
     # A call without a transactional batch has no producer whose connections could be compared.
-    admission = Admission(broker, call, producer, call.version >= ADDS_SINCE or not leaders, _admitted)
-    broker.transactions.admissions.begin(admission, leaders, now, out)
+    admission = Admission(broker, call, producer, call.version >= ADDS_SINCE or not leaders, partial(_admitted, broker))
+    TRANSACTIONS.of(broker).admissions.begin(admission, leaders, now, out)
 
 
-def _admitted(admission: Admission, now: Now, out: Out) -> None:
-    produce.serve(admission.broker, admission.call, now, out, AdmittedBatches(admission))
+def _admitted(broker: Broker, admission: Admission, now: Now, out: Out) -> None:
+    produce.serve(broker, admission.call, now, out, AdmittedBatches(admission))
 
 
 class AdmittedBatches(NamedTuple):
@@ -61,10 +63,10 @@ class AdmittedBatches(NamedTuple):
         _guard(self.admission, leader, header)
 
     def pause(self) -> None:
-        self.admission.broker.transactions.admissions.watch(self.admission)
+        TRANSACTIONS.of(self.admission.broker).admissions.watch(self.admission)
 
     def end(self) -> None:
-        self.admission.broker.transactions.admissions.unwatch(self.admission)
+        TRANSACTIONS.of(self.admission.broker).admissions.unwatch(self.admission)
 
 
 def _guard(admission: Admission, leader: Leader, header: Header) -> None:
@@ -78,7 +80,7 @@ def _guard(admission: Admission, leader: Leader, header: Header) -> None:
         return
 
     # The log would take any sequence from a producer that it does not know.
-    turned_away, key = admission.broker.transactions.admissions.turned_away, (leader.log.name, *producer)
+    turned_away, key = TRANSACTIONS.of(admission.broker).admissions.turned_away, (leader.log.name, *producer)
     first = 0 if admission.adds else min(header.base_sequence, turned_away.get(key, header.base_sequence))
     turned_away[key] = first
     if len(turned_away) > admission.broker.limits.txn_senders_max:

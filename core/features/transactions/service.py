@@ -27,7 +27,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.transactions.ports import TransactionServices
 
 PATIENCE_MS: Final = 3_000
 """How long a request waits for the markers of the last transaction.  After CONCURRENT_TRANSACTIONS clients pause for
@@ -40,16 +40,16 @@ WARN_EVERY_MS: Final = 600_000
 
 
 class Transactions:
-    """The transaction state of one node (`broker.transactions`). It is created when it is first needed."""
+    """The transaction state of one node (`TRANSACTIONS.of`). It is created when it is first needed."""
 
     __slots__ = ("_first_epochs", "_warn_at", "admissions", "context", "forgotten", "listings", "newest", "shards")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: TransactionServices) -> None:
         limits, expiration_ms = broker.limits, broker.config.transactional_id_expiration_ms
         room, open_room = Room(limits.txn_bytes_total), Room(limits.txn_open_bytes_total)
         self.context = TxnContext(limits, expiration_ms, room, open_room, MarkerSender(broker), Counter())
         kind = ShardKind(TRANSACTIONS_TOPIC, txn_shard_of, self._shard, entry_record("", None)[0])
-        self.shards = ShardHosts(broker, kind, Random(0), room)
+        self.shards = ShardHosts(broker, kind, Random(0))
         """The transaction coordinators on this node."""
         self.admissions = Admissions(broker)
         """The verifications of writes to the partitions that this node leads."""

@@ -20,6 +20,7 @@ from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.groups.consumer.group import ConsumerGroup
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.output import GroupAction
 from odradek.core.features.groups.streams.group import StreamsGroup
 from odradek.core.features.groups.streams.schema import ACTIVE, Task
@@ -111,7 +112,7 @@ class ConsumerGroups:
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         assert host.node is not None
-        for shard_host in host.node.broker.coordinator.hosts.values():
+        for shard_host in GROUPS.of(host.node.broker).hosts.values():
             shard = shard_host.shard
             group = shard.groups.get(self.group_id)
             if shard.serving and isinstance(group, ConsumerGroup | StreamsGroup):

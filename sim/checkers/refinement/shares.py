@@ -19,6 +19,7 @@ from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.in_flight import Flight
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.features.share_partitions.service import Shares, StateWritten
@@ -98,7 +99,7 @@ class SharePartitions:
         assert host.node is not None
         if SHARE_STATE_TOPIC not in host.node.broker.coordinators:
             return
-        began, shares = perf_counter_ns(), host.node.broker.shares
+        began, shares = perf_counter_ns(), SHARE_PARTITIONS.of(host.node.broker)
         labels, shares.labels = shares.labels or [], []
         flights = self.flights.setdefault(host.name, {})
         self._commit(shares, [one for one in labels if isinstance(one, StateWritten) and one.key.group == self.group])

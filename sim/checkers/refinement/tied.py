@@ -11,6 +11,7 @@ from typing import Concatenate, ParamSpec, TypeVar
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended
 from odradek.core.metadata.metadata_log import METADATA_LOG
@@ -96,7 +97,7 @@ class Tied:
         else:
             if touched:
                 self._follow(host, event, effects, touched, {}, {})
-        for index, shard_host in node.broker.coordinator.hosts.items():
+        for index, shard_host in GROUPS.of(node.broker).hosts.items():
             shard = self.shards.get(index)
             if shard is None:
                 shard = self.shards[index] = ShardWalk(f"{host.name} shard {index}", self.world.count)

@@ -21,6 +21,7 @@ from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.tiering import formats, names
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.log import Log
 from odradek.core.log.segment import Segment
 from odradek.core.log.store import log_name
@@ -254,11 +255,12 @@ class Tiers:
         if broker.metadata.applied > self.applied:
             self.applied = broker.metadata.applied
             self._learn(broker.metadata.image)
-        if broker.ready and broker.tiering is not None:
+        tiering = TIERING.if_loaded(broker)
+        if broker.ready and tiering is not None:
             for replica in self.marks[host.name].changes.replicas:
                 if replica.partition in self.walks and not replica.log.quarantined:
                     self._moved(host, broker.config.node_id, replica)
-            for partition, led in broker.tiering.led.items():
+            for partition, led in tiering.led.items():
                 walk = self.walks.get(partition)
                 if walk is not None and walk.serving and led.leader.epoch == walk.epoch and led.is_current:
                     deleted = self.deletions.get((led.leader.name, partition.partition), 0)

@@ -1,6 +1,7 @@
 """How much of each total is used."""
 
-from odradek.core.cluster.totals import of_broker, of_cluster
+from odradek.core.cluster.totals import of_cluster
+from odradek.core.metrics.own import of_broker
 from tests.support.transacting import begun
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from odradek.core.coordinator import history
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.log.log import Log
 from odradek.core.quorum.names import OFFSETS_TOPIC
@@ -31,7 +32,7 @@ def bench(cleans: bool = True, **limits: int) -> tuple[Lab, Client, Log]:
 def survives_a_restart(lab: Lab) -> bool:
     again = Lab(files=lab.files, config=CONFIG, limits=lab.node.limits).boot()
     again.sleep(1_000)
-    before, after = [restated(one.node.broker.coordinator.hosts[0].shard.ledger) for one in (lab, again)]
+    before, after = [restated(GROUPS.of(one.node.broker).hosts[0].shard.ledger) for one in (lab, again)]
     return before == after
 
 
@@ -78,4 +79,4 @@ def test_a_state_that_shrank_is_restated() -> None:
     for group in groups:
         client.ask(DeleteGroupsRequest(groups_names=(group,)), 2)
         lab.sleep(1)
-    assert log.end - lab.node.broker.coordinator.hosts[0].history.since.start < 25
+    assert log.end - GROUPS.of(lab.node.broker).hosts[0].history.since.start < 25

@@ -11,6 +11,7 @@ from odradek.core.base.machine import Out
 from odradek.core.coordinator.host import READ_WAIT_MS, ShardHost
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.types import Now
 from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchRequestGroup
@@ -42,7 +43,7 @@ def bench(**more: Any) -> tuple[Lab, Client]:
 
 
 def host(lab: Lab) -> ShardHost:
-    return lab.node.broker.coordinator.hosts[0]
+    return GROUPS.of(lab.node.broker).hosts[0]
 
 
 def ledger(lab: Lab) -> list[tuple[bytes, bytes | None]]:
@@ -245,7 +246,7 @@ def test_rot_in_one_shard_closes_it_and_no_other(at: int) -> None:
     find(client, "g")
     for group in groups.values():
         commit(client, group, "t", 5)
-    name = lab.node.broker.coordinator.hosts[0].leader.log.name
+    name = GROUPS.of(lab.node.broker).hosts[0].leader.log.name
     files = lab.stop()
     files[f"{name}/{0:020d}.log"][at] ^= 0xFF
     again = Lab(files=files, config={"offsets.topic.num.partitions": "2"}).boot()
@@ -288,7 +289,7 @@ def test_offsets_expire_by_time_and_for_good() -> None:
 def test_a_replaced_shard_does_not_wait_for_the_garbage_collector() -> None:
     """That could take long: while a node serves, the collector rarely looks at old objects."""
     lab, _ = bench()
-    coordinator, leader = lab.node.broker.coordinator, host(lab).leader
+    coordinator, leader = GROUPS.of(lab.node.broker), host(lab).leader
 
     def hosts() -> int:
         return sum(isinstance(one, ShardHost) for one in gc.get_objects())

@@ -5,6 +5,7 @@ from collections import Counter
 import pytest
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.shard import Shard
 from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.limits import Limits
@@ -26,7 +27,7 @@ def commit_all(client: Client, group: str, partitions: int, offset: int) -> None
 
 
 def states(lab: Lab) -> list[object]:
-    return [restated(host.shard.ledger) for _, host in sorted(lab.node.broker.coordinator.hosts.items())]
+    return [restated(host.shard.ledger) for _, host in sorted(GROUPS.of(lab.node.broker).hosts.items())]
 
 
 def reloaded(lab: Lab, config: dict[str, str], limits: Limits, monkeypatch: pytest.MonkeyPatch) -> tuple[Lab, Counter]:

@@ -1,15 +1,13 @@
-"""Figures of the node itself, the controller, the quorum and consumer groups."""
+"""Figures of the node itself, the controller and the quorum."""
 
 from odradek.core import events as ev
 from odradek.core.metrics.cluster import TABLES
 from odradek.core.types import Now
 from tests.support.lab import Lab
 from tests.support.readings import readings
-from tests.support.talk import booted, commit, create, find, join_alone
 from tests.support.town import Town
 
 CONTROLLER = "kafka_controller_kafkacontroller_"
-GROUPS = "kafka_coordinator_group_groupmetadatamanager_"
 STATE = "kafka_server_kafkaserver_brokerstate"
 
 
@@ -63,16 +61,3 @@ def test_a_node_that_is_no_controller_has_no_figures_of_one() -> None:
     found = readings(town.labs[2], TABLES)
     assert [key for key in found if key.startswith(CONTROLLER) and found[key]] == []
     assert found["kafka_server_raftmetrics_current_state{current_state=observer}"] == 1
-
-
-def test_groups_are_counted_by_state() -> None:
-    lab, client = booted()
-    create(client, "t")
-    find(client, "g")
-    join_alone(client, "g")
-    commit(client, "other", "t", 0)
-    found = readings(lab, TABLES)
-    known = {
-        key.removeprefix(f"{GROUPS}num"): value for key, value in found.items() if key.startswith(GROUPS) and value
-    }
-    assert known == {"groups": 2, "groupsstable": 1, "groupsempty": 1, "offsets": 1}

@@ -6,6 +6,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.records.batch import ZSTD, parse
 from odradek.core.wire.configs import (
     AlterConfigsRequest,
@@ -272,7 +273,7 @@ def test_the_durability_of_the_offsets_topic_cannot_be_weakened() -> None:
     find(client, "g")
     for kind, name in ((TOPIC, "__consumer_offsets"), (BROKER, "")):
         alter(client, kind, name, durability="interval")
-    assert lab.node.broker.coordinator.hosts[0].leader.log.config.durability.name == "SYNC"
+    assert GROUPS.of(lab.node.broker).hosts[0].leader.log.config.durability.name == "SYNC"
 
 
 def test_a_controller_shows_and_takes_settings_at_its_own_port() -> None:

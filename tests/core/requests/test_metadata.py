@@ -7,6 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.requests.metadata import COORDINATED, TOO_FEW, TOO_FEW_MS
 from odradek.core.types import NO_TOPIC_ID, ConnId
@@ -413,7 +414,7 @@ def test_the_offsets_topic_survives_a_restart() -> None:
     find(client, "g")
     again = Lab(files=lab.stop()).boot()
     assert "__consumer_offsets" in again.node.broker.topics
-    assert len(again.node.broker.coordinator.hosts) == again.node.broker.config.offsets_topic_num_partitions
+    assert len(GROUPS.of(again.node.broker).hosts) == again.node.broker.config.offsets_topic_num_partitions
 
 
 def test_clients_retry_while_a_broker_for_the_first_coordinator_is_stopped() -> None:

@@ -7,6 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.wire.topics import (
     CreatePartitionsRequest,
     CreatePartitionsTopic,
@@ -233,6 +234,6 @@ def test_what_is_not_there_does_not_grow() -> None:
 def test_the_offsets_topic_does_not_grow() -> None:
     lab, client = booted()
     find(client, "g")
-    before = len(lab.node.broker.coordinator.hosts)
+    before = len(GROUPS.of(lab.node.broker).hosts)
     assert grown(client, "__consumer_offsets", before + 1).error_code != 0
-    assert len(lab.node.broker.coordinator.hosts) == before
+    assert len(GROUPS.of(lab.node.broker).hosts) == before

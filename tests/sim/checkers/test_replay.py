@@ -3,6 +3,7 @@
 import attrs
 import pytest
 
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.records.batch import scan
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import Run
@@ -29,7 +30,7 @@ def test_a_state_that_changes_without_a_record_is_found(replayed):
 
 def test_records_that_vanish_after_they_were_replayed_are_missed(replayed):
     host, replays = replayed
-    for shard in host.node.broker.coordinator.hosts.values():
+    for shard in GROUPS.of(host.node.broker).hosts.values():
         files = [host.disk.files.get(segment.file) for segment in shard.leader.log.segments]
         caches = [file.cache for file in files if file is not None and file.cache]
         for cache in caches:

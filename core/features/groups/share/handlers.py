@@ -84,10 +84,10 @@ _DESCRIBE = DescribeApi(check_shares, ShareGroupDescribeResponse, DescribedGroup
 
 def delete(broker: Broker, group_id: str, ticket: ShardAsker, now: Now, out: Out) -> None:
     """Delete one share group of a DeleteGroups request. Its share state is deleted first."""
-    Provision(broker, group_id, partial(_state_deleted, ticket)).delete(None, now, out)
+    Provision(broker, group_id, partial(_state_deleted, broker, ticket)).delete(None, now, out)
 
 
-def _state_deleted(ticket: ShardAsker, change: Provision, now: Now, out: Out) -> None:
+def _state_deleted(broker: Broker, ticket: ShardAsker, change: Provision, now: Now, out: Out) -> None:
     def refusal(code: ErrorCode) -> DeletableGroupResult:
         return DeletableGroupResult(group_id=change.group_id, error_code=code)
 
@@ -97,4 +97,4 @@ def _state_deleted(ticket: ShardAsker, change: Provision, now: Now, out: Out) ->
     if change.refusal is not None or change.failures:
         ticket.told(refusal(change.refusal.code if change.refusal else ErrorCode.COORDINATOR_NOT_AVAILABLE), out)
     else:
-        ask_shard(change.broker, change.group_id, ticket, refusal, ask, now, out)
+        ask_shard(broker, change.group_id, ticket, refusal, ask, now, out)

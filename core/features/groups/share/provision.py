@@ -22,16 +22,18 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import epochs
 from odradek.core.features.groups.consumer.schema import by_topic
 from odradek.core.features.groups.drafts import Draft
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.shard_context import Turn
 from odradek.core.features.groups.share import heartbeats, targets
 from odradek.core.features.groups.share.group import SHARE, ShareGroup
 from odradek.core.features.groups.share.members import MEMBERSHIP
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.types import NO_OFFSET, Now, Offset, TopicId, TopicPartition
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.membership import HeartbeatResponse
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.groups.ports import GroupServices
 
 _COMMITTED: Final = HeartbeatResponse()
 """The response that a change gets from the shard when its records are committed. A failure has an error code."""
@@ -48,7 +50,9 @@ class Provision:
         "asked", "broker", "doomed", "failures", "group", "group_id", "lost", "refusal", "starts", "then", "to_check",
     )  # fmt: skip
 
-    def __init__(self, broker: Broker, group_id: str, then: Callable[[Provision, Now, Out], None] | None) -> None:
+    def __init__(
+        self, broker: GroupServices, group_id: str, then: Callable[[Provision, Now, Out], None] | None
+    ) -> None:
         self.broker = broker
         self.group_id = group_id
         self.then = then
@@ -85,7 +89,7 @@ class Provision:
     def _in_shard(self, decide: Callable[[Turn], Draft], now: Now, out: Out) -> None:
         step = ShardOut()
         try:
-            host = self.broker.coordinator.host_of(self.group_id)
+            host = GROUPS.of(self.broker).host_of(self.group_id)
             host.shard.check_writable(self.group_id)
             t = host.shard.turn(now, step)
             draft = decide(t)
@@ -184,7 +188,7 @@ class Provision:
             partition: wire.ReadShareGroupStateSummaryRequestPartitionData(partition=partition.partition)
             for partition in self.to_check
         }
-        self.broker.shares.persister.ask_all(self.group_id, entries, self._changed, now, out)
+        SHARE_PARTITIONS.of(self.broker).persister.ask_all(self.group_id, entries, self._changed, now, out)
 
     def _changed(self, results: dict[TopicPartition, Any], now: Now, out: Out) -> None:
         self.failures = {partition: result for partition, result in results.items() if result.error_code}

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.mirroring.broker import batches, source_epochs
+from odradek.core.features.mirroring.feature import MIRRORING
 from odradek.core.log import following
 from odradek.core.log.producer_txns import ALL_PRODUCERS
 from odradek.core.records.batch import Header
@@ -24,7 +25,7 @@ from odradek.core.types import NO_EPOCH, Now, Offset
 from odradek.core.wire import mirrors as w
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.mirroring.broker.ports import MirroringServices
 
 STEP_WORK: Final = 15
 BATCH_WORK: Final = 8
@@ -48,7 +49,7 @@ class PartitionAppend:
 
     __slots__ = ("asked", "at", "batches", "broker", "end", "leader", "result", "topic")
 
-    def __init__(self, broker: Broker, topic: w.MirrorAppendTopic, asked: w.MirrorAppend) -> None:
+    def __init__(self, broker: MirroringServices, topic: w.MirrorAppendTopic, asked: w.MirrorAppend) -> None:
         self.broker = broker
         self.topic = topic
         self.asked = asked
@@ -70,7 +71,7 @@ class PartitionAppend:
             leader = self._admitted()
             if self.leader is None:
                 self.leader = leader
-                self.broker.mirrored.report(leader, self.asked, now)
+                MIRRORING.of(self.broker).report(leader, self.asked, now)
             step = AppendStep.DONE if self.asked.expected_end == w.ANY else self._append(leader, now, out)
         except Refused as refused:
             self.result.error_code, self.result.error_message = refused.code, refused.message
@@ -105,7 +106,7 @@ class PartitionAppend:
 
         start = min(request.source_start, leader.high)
         if start > log.earliest and log.config.tiered:
-            self.broker.use_tiering().delete_before(leader, start, leader.high, now)
+            self.broker.features.remote_storage().delete_before(leader, start, leader.high, now)
         elif start > log.start:
             log.advance_start(start, leader.high, now, out)
             leader.poke(out)
@@ -120,7 +121,7 @@ class PartitionAppend:
         return step
 
     def _check_position(self, leader: Leader) -> None:
-        asked, end, resets = self.asked, leader.log.end, self.broker.mirrored.stored(leader.partition).resets
+        asked, end, resets = self.asked, leader.log.end, MIRRORING.of(self.broker).stored(leader.partition).resets
         if asked.resets > resets:
             raise Refused(ErrorCode.UNKNOWN_LEADER_EPOCH, "this broker does not know of the reset yet")
         if (asked.resets, self.end) != (resets, end):
@@ -139,8 +140,8 @@ class PartitionAppend:
 
     def _stage(self, leader: Leader, now: Now, out: Out) -> AppendStep:
         broker, log, turns, view = self.broker, leader.log, self.broker.turns, self.batches
-        mirrors, stored = broker.metadata.image.mirrors, broker.mirrored.stored(leader.partition)
-        wanted = broker.mirrored.checkpoints.wanted.get(leader.partition)
+        mirrors, stored = broker.metadata.image.mirrors, MIRRORING.of(broker).stored(leader.partition)
+        wanted = MIRRORING.of(broker).checkpoints.wanted.get(leader.partition)
         if wanted is not None and not source_epochs.are_same(wanted.source_epochs, stored.source_epochs):
             return AppendStep.BLOCKED  # The new entry would describe whatever is appended now.
         epoch = source_epochs.of_next(stored.source_epochs, leader)
@@ -183,7 +184,7 @@ class PartitionAppend:
 
     def _announce(self, leader: Leader, header: Header, epoch: int | None, collides: bool, now: Now) -> None:
         """Request the checkpoint that must be committed before this batch is appended."""
-        mirrored = self.broker.mirrored
+        mirrored = MIRRORING.of(self.broker)
         checkpoint, its_epoch = mirrored.checkpoint(leader), max(NO_EPOCH, header.leader_epoch)
         checkpoint.shares_ids |= collides
         if its_epoch != epoch:
@@ -193,7 +194,7 @@ class PartitionAppend:
 
     def _locate(self) -> None:
         assert self.leader is not None
-        result, status = self.result, self.broker.mirrored.status(self.leader)
+        result, status = self.result, MIRRORING.of(self.broker).status(self.leader)
         result.resets, result.source_epoch, result.current_ms = status.resets, status.source_epoch, status.current_ms
         result.log_start_offset, result.end_offset = status.log_start_offset, status.end_offset
         result.high_watermark = status.high_watermark

@@ -21,7 +21,7 @@ from odradek.core.wire.mirrors import (
 )
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.mirroring.broker.ports import MirroringServices
 
 ANSWER_MS: Final = 10_000
 RETRY_MS: Final = 200
@@ -32,7 +32,7 @@ class MirrorCheckpoints:
 
     __slots__ = ("_asking", "_broker", "_unsent", "wanted")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: MirroringServices) -> None:
         self._broker = broker
         self.wanted: dict[TopicPartition, MirrorCheckpoint] = {}
         self._unsent: dict[TopicPartition, None] = {}

@@ -16,6 +16,7 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker import controller as mirrors
 from odradek.core.features.mirroring.broker.appending import AppendStep, PartitionAppend
+from odradek.core.features.mirroring.feature import MIRRORING
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Wait
 from odradek.core.replica.topic import Topic
@@ -48,7 +49,7 @@ def append(broker: Broker, call: Call, now: Now, out: Out) -> None:
         return
     for topic in topics:
         if topic.generation == w.NOT_CREATED and topic.partitions and topic.partitions[0].problem:
-            broker.mirrored.refused_topics.add(topic.name, topic.partitions[0].problem, now.mono)
+            MIRRORING.of(broker).refused_topics.add(topic.name, topic.partitions[0].problem, now.mono)
     appending = MirrorAppendCall(broker, call, now)
     if broker.park(call, appending, None):
         broker.turns.run(call.session.conn, appending, now, out)
@@ -174,7 +175,7 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     if named is None and not body.first_topic:
         response.refused_topics = tuple(
             refused
-            for refused in broker.mirrored.refused_topics.recent(now.mono)
+            for refused in MIRRORING.of(broker).refused_topics.recent(now.mono)
             if refused.name not in broker.topics
             and broker.authorizer.allows(call.session, Operation.DESCRIBE, ResourceType.TOPIC, refused.name)
         )
@@ -190,5 +191,5 @@ def _described(broker: Broker, topic: Topic, indexes: range) -> w.DescribedMirro
         source_cluster_id=known.source_cluster_id,
         source_topic_id=known.source_topic_id,
         num_partitions=len(topic.leaders),
-        partitions=tuple([broker.mirrored.status(leader) for leader in leaders if leader is not None]),
+        partitions=tuple([MIRRORING.of(broker).status(leader) for leader in leaders if leader is not None]),
     )

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from odradek.core.features.mirroring.feature import MIRRORING
 from odradek.core.metrics.metric import Figure, Source, Table
 
 if TYPE_CHECKING:
@@ -22,7 +23,7 @@ def _statuses(source: Source) -> Iterator[tuple[str, MirrorStatus] | None]:
         topic = broker.topics_by_id.get(topic_id)
         for leader in () if topic is None else tuple(topic.leaders):
             if leader is not None and leader.log.mirrored and topic_id in broker.metadata.image.mirrors.topics:
-                yield leader.name, broker.mirrored.status(leader)
+                yield leader.name, MIRRORING.of(broker).status(leader)
             else:
                 yield None
 

@@ -27,7 +27,7 @@ from odradek.core.wire import mirrors as w
 from odradek.core.wire.schema import INT32_MAX
 
 if TYPE_CHECKING:
-    from odradek.core.kernel.broker import Broker
+    from odradek.core.features.mirroring.broker.ports import MirroringServices
 
 REFUSALS: Final = {
     w.MIRRORING: (
@@ -62,7 +62,7 @@ class MirroredReplicas:
 
     __slots__ = ("_broker", "_left", "_pause_ms", "_reports", "_seals", "checkpoints", "refused_topics")
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: MirroringServices) -> None:
         self._broker = broker
         self.checkpoints = MirrorCheckpoints(broker)
         self.refused_topics = RefusedTopics()

@@ -4,6 +4,7 @@ from typing import Any
 
 from odradek.core.coordinator.out import Budget
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.offset_deletion import DeletedTopics
 from odradek.core.limits import Limits
 from odradek.core.wire.groups import DeletableGroupResult
@@ -51,7 +52,7 @@ def test_the_next_coordinator_deletes_what_the_last_one_left() -> None:
     for index in range(20):
         commit(client, "g", "t", 5, index)
     client.ask(deletion("t"))
-    assert lab.node.broker.coordinator.hosts[0].shard.ledger.offsets
+    assert GROUPS.of(lab.node.broker).hosts[0].shard.ledger.offsets
     client = Lab(files=lab.files, config=config).boot().connect()
     create(client, "t", 20)
     assert committed(client, "g", "t").committed_offset == -1

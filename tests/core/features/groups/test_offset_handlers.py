@@ -7,6 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -247,7 +248,7 @@ def test_a_full_disk_refuses_a_commit_and_keeps_what_was_committed() -> None:
 def test_the_records_of_commits_are_in_kafkas_own_schema() -> None:
     lab, client, _ = bench()
     commit(client, "g", "t", 5, metadata="note")
-    shard = shard_of("g", len(lab.node.broker.coordinator.hosts))
+    shard = shard_of("g", len(GROUPS.of(lab.node.broker).hosts))
     (record,) = told(fetch(client, "__consumer_offsets", 0, shard))
     assert record.key == b"\x00\x01" + b"\x00\x01g" + b"\x00\x01t" + b"\x00\x00\x00\x00"
     assert record.value is not None

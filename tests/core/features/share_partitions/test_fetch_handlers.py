@@ -6,6 +6,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions import fetch_handlers
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.fetch_handlers import ShareCall
 from odradek.core.features.share_partitions.partition import SharePartition, SharePartitionState
 from odradek.core.limits import Limits
@@ -220,7 +221,7 @@ def test_a_node_without_room_delivers_a_few_records_and_gets_its_memory_back():
     assert a.take() == [(0, 15, 1)]
     assert a.take((0, 15, ACCEPT)) == [(16, 31, 1)]
     a.leave()
-    shares = lab.node.broker.shares
+    shares = SHARE_PARTITIONS.of(lab.node.broker)
     assert (shares.room.used, shares.partitions, shares.sessions.entries) == (0, {}, 0)
 
 
@@ -310,7 +311,9 @@ def test_a_fetch_of_many_partitions_does_not_look_at_all_for_each_that_is_loaded
     lab.sleep(100)
 
     assert not any(one.error_code for one in a.client.take().responses[0].partitions)
-    assert [one.state for one in lab.node.broker.shares.partitions.values()] == [SharePartitionState.ACTIVE] * 200
+    assert [one.state for one in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()] == [
+        SharePartitionState.ACTIVE
+    ] * 200
     assert len(looks) < 20
 
 
@@ -357,7 +360,10 @@ def test_a_session_of_many_partitions_is_served_in_many_steps(method, monkeypatc
     lab.sleep(100)
 
     assert 0 < max(calls) <= 50
-    assert (lab.node.broker.shares.partitions, lab.node.broker.shares.sessions.entries) == ({}, 0)
+    assert (SHARE_PARTITIONS.of(lab.node.broker).partitions, SHARE_PARTITIONS.of(lab.node.broker).sessions.entries) == (
+        {},
+        0,
+    )
     assert served(Sharer(lab, a.topic_id, "c", indexes=a.indexes)) == [119]
 
 
@@ -448,7 +454,10 @@ def test_a_wide_session_is_let_go_although_the_connection_closes_during_its_last
     lab.gives_turns = True
     lab.sleep(100)
 
-    assert (lab.node.broker.shares.partitions, lab.node.broker.shares.sessions.entries) == ({}, 0)
+    assert (SHARE_PARTITIONS.of(lab.node.broker).partitions, SHARE_PARTITIONS.of(lab.node.broker).sessions.entries) == (
+        {},
+        0,
+    )
 
 
 @pytest.mark.extended
@@ -479,7 +488,7 @@ def test_an_idle_session_of_a_group_without_state_causes_no_work():
     stranger = Sharer(lab, a.topic_id, group="other")
     stranger.fetch()
     lab.sleep(10_000)
-    assert [one.begun <= 2 for one in lab.node.broker.shares.partitions.values()] == [True]
+    assert [one.begun <= 2 for one in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()] == [True]
     stranger.join().fetch()
     lab.sleep(100)
     assert stranger.take() == []
@@ -492,7 +501,7 @@ def test_acknowledgements_do_not_make_sessions_larger_than_their_bound():
     for index in range(9):
         a.indexes = (index,)
         assert a.ack((0, 0, ACCEPT)) == ErrorCode.INVALID_RECORD_STATE
-    assert lab.node.broker.shares.sessions.entries == 4
+    assert SHARE_PARTITIONS.of(lab.node.broker).sessions.entries == 4
 
 
 def test_one_commit_for_more_new_share_partitions_than_a_step_has_facts_does_not_halt_the_node():
@@ -511,7 +520,9 @@ def test_one_commit_for_more_new_share_partitions_than_a_step_has_facts_does_not
     lab.release()
 
     lab.sleep(100)
-    assert [one.state for one in lab.node.broker.shares.partitions.values()] == [SharePartitionState.ACTIVE] * 600
+    assert [one.state for one in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()] == [
+        SharePartitionState.ACTIVE
+    ] * 600
 
 
 @pytest.mark.parametrize("what", ["joins", "acknowledgements"])

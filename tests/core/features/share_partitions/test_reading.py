@@ -2,6 +2,7 @@
 
 import pytest
 
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from tests.support.compacting import Compacted
 from tests.support.sharing import ACCEPT, SMALL, Sharer, acquired, configure, delivered, positions, queue
 from tests.support.talk import coordinating, find
@@ -34,7 +35,7 @@ def test_markers_are_never_acquired_and_aborted_records_only_if_uncommitted_ones
     assert b"".join(drained(a, max_records=most, share_acquire_mode=1)) == expected
 
     assert positions(client) == {("t", 0): (7 - lag, lag)}
-    assert lab.node.broker.shares.delivered == len(expected)
+    assert SHARE_PARTITIONS.of(lab.node.broker).delivered == len(expected)
 
 
 def test_offsets_that_compaction_has_removed_are_skipped():
@@ -46,5 +47,5 @@ def test_offsets_that_compaction_has_removed_are_skipped():
     values = drained(member, max_records=1, share_acquire_mode=1)
 
     assert values[-2:] == [b"39", b"last"]
-    assert topic.lab.node.broker.shares.delivered == len(values) < 30
+    assert SHARE_PARTITIONS.of(topic.lab.node.broker).delivered == len(values) < 30
     assert positions(topic.client) == {("t", 0): (41, 0)}

@@ -2,6 +2,7 @@
 
 import gc
 
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.log.log import Log
 from odradek.core.wire.topics import DeleteTopicsRequest
 from tests.support.sharing import queue
@@ -17,6 +18,6 @@ def test_an_open_session_does_not_keep_the_log_of_a_deleted_topic():
     lab.sleep(10_000)
     gc.collect()
 
-    (session,) = broker.shares.sessions.by_member.values()
-    assert (session.used, broker.shares.sessions.entries) == ({}, len(session.wanted))
+    (session,) = SHARE_PARTITIONS.of(broker).sessions.by_member.values()
+    assert (session.used, SHARE_PARTITIONS.of(broker).sessions.entries) == ({}, len(session.wanted))
     assert not [log for log in gc.get_objects() if isinstance(log, Log) and (log.name, log.ledger) == (name, ledger)]

@@ -6,6 +6,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.telemetry import metrics as pushed
 from odradek.core.features.telemetry import readings
 from odradek.core.features.telemetry import service as telemetry
+from odradek.core.features.telemetry.feature import TELEMETRY
 from odradek.core.records.compress import pack
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.io.broker.metrics.exposition import Exposition
@@ -46,7 +47,7 @@ def test_gauges_are_replaced_deltas_add_up_and_both_end_with_silence(codec):
         lab.sleep(1_000)
     assert shown(lab) == ["org_apache_kafka_producer_sent 3", "org_apache_kafka_producer_sent_total 5"]
     lab.sleep(59_000)
-    assert (shown(lab), lab.node.broker.telemetry.readings.series) == ([], 0)
+    assert (shown(lab), TELEMETRY.if_loaded(lab.node.broker).readings.series) == ([], 0)
 
 
 def test_a_client_keeps_its_interval_and_asks_again_after_a_change():
@@ -96,7 +97,7 @@ def test_no_push_imitates_the_node_or_breaks_the_page():
     push(client, subscribed(client), data)
 
     assert shown(lab) == ["client_process_open_fds 2"]
-    (((_, labels),),) = lab.node.broker.telemetry.readings.by_client.values()
+    (((_, labels),),) = TELEMETRY.if_loaded(lab.node.broker).readings.by_client.values()
     assert dict(labels).keys() >= {"a_b", "client_1", "client___name__", "client_instance_id"}
     assert dict(labels)["principal"] == "User:ANONYMOUS"
 
@@ -110,7 +111,7 @@ def test_series_instances_and_the_fields_of_a_push_are_bounded(monkeypatch):
     for _ in range(3):
         assert push(client, subscribed(client), metrics_data(*(metric(name, 1) for name in "abcd"))) == 0
     assert push(client, subscribed(client), b"\x08\x00" * (telemetry.FIELDS_MAX + 1)) == 0
-    kept = lab.node.broker.telemetry
+    kept = TELEMETRY.if_loaded(lab.node.broker)
     assert (len(shown(lab)), kept.readings.dropped, len(kept.instances)) == (5, 1 + 2 + 4 + 1, 2)
 
 

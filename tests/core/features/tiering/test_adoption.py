@@ -7,6 +7,7 @@ import pytest
 
 from odradek.core.configs import parse_broker
 from odradek.core.features.tiering import adoption, forgotten, janitor
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.tier import local_range
 from odradek.core.quorum.identity import id_text
 from odradek.core.requests.node_state import _state
@@ -48,7 +49,7 @@ def forgetful(before=20, after=40):
 def scanned(town):
     """Let the janitor look everywhere."""
     town.run(30_000)
-    town.labs[1].node.broker.tiering.janitor._scan_at = 0
+    TIERING.if_loaded(town.labs[1].node.broker).janitor._scan_at = 0
     town.run(5_000)
 
 

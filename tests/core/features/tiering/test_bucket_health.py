@@ -6,6 +6,7 @@ from random import Random
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.tiering import bucket_health
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.requests.node_state import _state
 from odradek.io.tools.health.evidence import parse_state
 from tests.support.described import DESCRIBING
@@ -52,7 +53,7 @@ def test_single_failures_are_no_trouble():
     lab.fail = failing(ev.UNAVAILABLE, chance=lambda: rng.random() < 0.2)
     lab.sleep(100_000)
 
-    assert lab.node.broker.tiering.calls.condition.requests["put", "unavailable"] > 5
+    assert TIERING.if_loaded(lab.node.broker).calls.condition.requests["put", "unavailable"] > 5
     assert lines(lab) == []
 
 

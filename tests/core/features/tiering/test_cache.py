@@ -6,6 +6,7 @@ from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
 from odradek.core.features.tiering.downloads import RETRY_MS
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.tier import CACHE
 from tests.support.talk import (
     batch,
@@ -47,7 +48,7 @@ def test_a_restart_keeps_the_log_start_and_empties_the_cache(clean):
 
 def test_a_long_read_leaves_little_in_the_cache_unless_it_is_repeated():
     lab, client = filled(200)
-    (traffic,) = lab.node.broker.tiering.traffic.values()
+    (traffic,) = TIERING.if_loaded(lab.node.broker).traffic.values()
     whole, seen = log_of(lab).tier.size, []
     for _ in range(3):
         assert read_from(lab, client, 0) == list(map(value, range(200)))
@@ -105,7 +106,7 @@ def test_the_cache_leaves_most_of_a_small_disk_to_the_logs_and_all_of_a_full_one
     lab, client = filled(200)
     lab.feed(SpaceMeasured(50_000, 9000))
     read_from(lab, client, 0)
-    assert 0 < lab.node.broker.tiering.cache.bytes <= 3000
+    assert 0 < TIERING.if_loaded(lab.node.broker).cache.bytes <= 3000
     lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) and effect.file.endswith(".log") else None
     assert produce(client, "t", batch(b"x")).error_code == ErrorCode.KAFKA_STORAGE_ERROR
     assert not any(file.startswith(CACHE) for file in lab.files)
@@ -113,7 +114,7 @@ def test_the_cache_leaves_most_of_a_small_disk_to_the_logs_and_all_of_a_full_one
 
 def test_a_fetch_whose_download_is_rejected_over_the_limit_is_woken_to_try_again():
     lab, client = filled()
-    downloads = lab.node.broker.tiering.cache.downloads
+    downloads = TIERING.if_loaded(lab.node.broker).cache.downloads
     crowd = dict.fromkeys(("another object", at, 1) for at in range(lab.node.broker.limits.tier_downloads_waiting))
     downloads.known.update(crowd)
     client.send(fetching("t", (0, 0), wait_ms=20_000), 12)

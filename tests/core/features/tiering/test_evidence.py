@@ -5,6 +5,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.tiering import names
+from odradek.core.features.tiering.feature import TIERING
 from odradek.sim.world.bucket import Objects
 from tests.support.bucket_findings import expire_locally, findings, named
 from tests.support.talk import batch, produce
@@ -27,8 +28,8 @@ def test_keys_that_may_not_get_keep_the_records_on_the_disk():
     lab.fail = fails(ev.DENIED, ef.GetObject)
     expire_locally(lab, client)
     assert log_of(lab).start == 0
-    assert list(lab.node.broker.tiering.calls.condition.failing) == ["get"]
-    assert [row[2:5] for row in lab.node.broker.tiering.checks.unreadable()] == [(0, 25, ev.DENIED)]
+    assert list(TIERING.if_loaded(lab.node.broker).calls.condition.failing) == ["get"]
+    assert [row[2:5] for row in TIERING.if_loaded(lab.node.broker).checks.unreadable()] == [(0, 25, ev.DENIED)]
 
     lab.fail = fails(None)
     lab.sleep(2 * CHECK_MS)

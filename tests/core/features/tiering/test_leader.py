@@ -5,6 +5,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.features.tiering import names
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.requests.offsets import LATEST_TIERED
 from tests.support.talk import (
     MAX_TIMESTAMP,
@@ -85,8 +86,8 @@ def test_uploads_wait_for_their_lag(settings, end):
 def test_retention_needs_no_object_while_the_oldest_segment_stays():
     lab, _ = filled(retention_ms="600000", retention_bytes="100000")
     lab.sleep(30 * CHECK_MS)
-    led = next(iter(lab.node.broker.tiering.led.values()))
-    lab.node.broker.tiering.pages.forget(led.log.tier.manifest)
+    led = next(iter(TIERING.if_loaded(lab.node.broker).led.values()))
+    TIERING.if_loaded(lab.node.broker).pages.forget(led.log.tier.manifest)
     lab.fail = lambda effect: pytest.fail("a get") if isinstance(effect, ef.GetObject) else None
     for _ in range(3):
         lab.act(led.visit)
@@ -96,7 +97,7 @@ def test_retention_needs_no_object_while_the_oldest_segment_stays():
 
 def test_retention_waits_for_the_high_watermark_of_a_new_leader():
     lab, _ = filled(12, local_retention_bytes="-1")
-    led = next(iter(lab.node.broker.tiering.led.values()))
+    led = next(iter(TIERING.if_loaded(lab.node.broker).led.values()))
     high, led.leader.high = led.leader.high, 0
     led.log.config = attrs.evolve(led.log.config, retention_ms=1)
 

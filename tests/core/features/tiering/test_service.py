@@ -5,6 +5,7 @@ import sys
 import pytest
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.tiering.feature import TIERING
 from tests.support.lab import Lab
 from tests.support.talk import (
     EARLIEST,
@@ -80,5 +81,5 @@ def test_start_and_memory_do_not_grow_with_the_number_of_segments():
         lab.sleep(20 * CHECK_MS)
         lab, _ = restarted(lab)
         lab.sleep(2 * CHECK_MS)
-        costs.append((len(lab.files), lab.node.broker.tiering.pages.bytes, len(log_of(lab).segments)))
+        costs.append((len(lab.files), TIERING.if_loaded(lab.node.broker).pages.bytes, len(log_of(lab).segments)))
     assert costs[0] == costs[1]

@@ -6,6 +6,7 @@ from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import DENIED, UNAVAILABLE, SpaceMeasured
 from odradek.core.features.tiering import names
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.tier import untiered_bytes
 from odradek.core.requests.offsets import EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST_TIERED
 from tests.support.talk import (
@@ -135,7 +136,7 @@ def test_nothing_yields_if_the_setting_is_0():
 def test_nothing_yields_once_the_disk_fills_even_before_the_next_check():
     lab = with_backlog()
     yielding(lab, 2 * CHECK_MS)
-    backlog = lab.node.broker.tiering.backlog
+    backlog = TIERING.if_loaded(lab.node.broker).backlog
     allowed = []
     for free in (1 << 39, 1 << 38):
         lab.feed(SpaceMeasured(1 << 40, free))

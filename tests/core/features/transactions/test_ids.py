@@ -8,6 +8,7 @@ import pytest
 
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.features.groups.memory_budget import Room, family_of
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.ids import TxnIds, idle_weight, is_idle
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.limits import Limits
@@ -62,7 +63,7 @@ def test_the_oldest_are_found_although_a_replay_put_newer_ones_first() -> None:
 def test_an_application_that_fills_the_table_loses_its_own_oldest_ids_and_no_other(shards: int) -> None:
     config = {"limits.transactional.ids.bytes": "20000", "transaction.state.log.num.partitions": str(shards)}
     lab, billing = begun(config=config)
-    transactions, names = lab.node.broker.transactions, [f"orders-{n % 8}-{n // 8}" for n in range(400)]
+    transactions, names = TRANSACTIONS.of(lab.node.broker), [f"orders-{n % 8}-{n // 8}" for n in range(400)]
     with_idle_ids(lab, names[:95])
     assert ([note.text for note in lab.notes].count(NEARLY_FULL), transactions.forgotten) == (1, 0)
     with_idle_ids(lab, names[95:])

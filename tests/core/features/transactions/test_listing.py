@@ -5,6 +5,7 @@ import pytest
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode as E
 from odradek.core.features.transactions import listing, shard
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.wire.transactions import ListTransactionsRequest
 from tests.support.transacting import Transactor, begun, with_idle_ids
 
@@ -55,7 +56,7 @@ def test_a_shard_that_is_loaded_again_meanwhile_makes_the_client_ask_again() -> 
     lab, p = begun()
     with_idle_ids(lab, NAMES)
     p.client.send(ListTransactionsRequest(), 0)
-    lab.act(lab.node.broker.transactions.shards.hosts[0].load)
+    lab.act(TRANSACTIONS.of(lab.node.broker).shards.hosts[0].load)
     lab.sleep(1)
     assert p.client.take().error_code == E.COORDINATOR_LOAD_IN_PROGRESS
 

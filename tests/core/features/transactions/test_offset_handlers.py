@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from odradek.core.errors import ErrorCode as E
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.wire.transactions import TxnOffsetCommitRequestTopic
 from tests.support.talk import commit, committed, coordinating, create, deletion, find, join_alone, offset_fetching
@@ -52,7 +53,7 @@ def test_offsets_outside_of_the_transaction_are_rejected() -> None:
     assert p.offset(1, index=2) == E.UNKNOWN_TOPIC_OR_PARTITION
     another(lab, "x")
     assert p.offset(1, add=False) == E.INVALID_PRODUCER_EPOCH
-    assert lab.node.broker.coordinator.room.used == 0
+    assert GROUPS.of(lab.node.broker).room.used == 0
 
 
 def test_a_new_topic_does_not_get_the_open_offsets_of_a_deleted_one() -> None:
@@ -61,7 +62,7 @@ def test_a_new_topic_does_not_get_the_open_offsets_of_a_deleted_one() -> None:
     p.client.ask(deletion("t"))
     create(p.client, "t")
     p.end()
-    assert (stable(p), lab.node.broker.coordinator.room.used) == ((0, -1), 0)
+    assert (stable(p), GROUPS.of(lab.node.broker).room.used) == ((0, -1), 0)
 
 
 def test_an_offset_does_not_expire_under_an_open_transaction() -> None:
@@ -78,7 +79,7 @@ def test_an_offset_does_not_expire_under_an_open_transaction() -> None:
 def test_refused_records_leave_the_open_offset_as_it_was() -> None:
     lab, p = begun()
     p.offset(5)
-    log = lab.node.broker.coordinator.hosts[0].leader.log
+    log = GROUPS.of(lab.node.broker).hosts[0].leader.log
     log.cutting += 1
     assert p.offset(6) == commit(p.client, "g", "t", 7) == E.NOT_COORDINATOR
     log.cutting -= 1
@@ -127,4 +128,4 @@ def test_version_6_names_topics_by_id_and_an_unknown_group_by_its_own_code() -> 
     assert p.offset(5, generation_id=3) == E.ILLEGAL_GENERATION
     assert commit(unknown, known) == [(unknown, E.UNKNOWN_TOPIC_ID), (known, 0)]
     assert p.end() == 0
-    assert lab.node.broker.coordinator.host_of("g").shard.ledger.offsets_of("g")["t", 0].offset == 5
+    assert GROUPS.of(lab.node.broker).host_of("g").shard.ledger.offsets_of("g")["t", 0].offset == 5

@@ -6,6 +6,7 @@ from odradek.core.coordinator.out import Budget
 from odradek.core.effects import Append
 from odradek.core.errors import ErrorCode as E
 from odradek.core.features.transactions import shard as shard_module
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.schema import TxnState
 from odradek.core.features.transactions.service import PATIENCE_MS
 from odradek.core.features.transactions.shard import SMALL_PARTITIONS
@@ -77,7 +78,7 @@ def test_the_next_coordinator_sends_no_marker_before_it_has_committed_a_record()
     lab, p = begun()
     p.write(b"a")
     p.end()
-    host, data = lab.node.broker.transactions.shards.hosts[0], lab.node.broker.leader_of("t", 0).log
+    host, data = TRANSACTIONS.of(lab.node.broker).shards.hosts[0], lab.node.broker.leader_of("t", 0).log
     host.leader.log.cutting += 1
     lab.act(host.load)
     lab.sleep(1_000)
@@ -195,7 +196,7 @@ def test_a_coordinator_rests_while_a_full_disk_refuses_its_own_records(prepared:
         p.end()
     else:
         lab.sleep(TIMEOUT_MS - 1)
-    directory = lab.node.broker.transactions.shards.hosts[0].leader.log.name
+    directory = TRANSACTIONS.of(lab.node.broker).shards.hosts[0].leader.log.name
     tried = []
 
     def full(effect):

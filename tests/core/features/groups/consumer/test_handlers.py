@@ -1,8 +1,9 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.metrics import TABLES
 from odradek.core.limits import Limits
-from odradek.core.metrics.cluster import TABLES
 from tests.support import consumers
 from tests.support.consumers import Consumer, Scene
 from tests.support.readings import readings
@@ -86,7 +87,7 @@ class Travelling:
 
     @property
     def node(self):
-        return next(node for node, lab in self.town.labs.items() if lab.node.broker.coordinator.hosts)
+        return next(node for node, lab in self.town.labs.items() if GROUPS.of(lab.node.broker).hosts)
 
     def ask(self, body, version):
         return self.town.ask(self.node, body, version)

@@ -7,6 +7,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.groups import events
 from odradek.core.features.groups.consumer.group import ConsumerGroup
 from odradek.core.features.groups.drafts import take_row
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.shard_context import SESSION, Timer
 from tests.support.consumers import Consumer, Scene
 
@@ -29,7 +30,7 @@ def test_version_0_gets_its_member_id_from_the_coordinator():
 
 def test_a_heartbeat_that_changes_nothing_writes_nothing_and_gets_an_assignment_only_if_it_is_full():
     scene = Scene()
-    member, log = scene.joined("a"), scene.lab.node.broker.coordinator.host_of("g").leader.log
+    member, log = scene.joined("a"), GROUPS.of(scene.lab.node.broker).host_of("g").leader.log
     end = log.end
 
     assert not member.ask(**PARTIAL) and member.answer.assignment is None

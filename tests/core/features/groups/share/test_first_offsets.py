@@ -2,7 +2,9 @@
 
 import pytest
 
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.share.provision import STATE_LOST
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import DELETED_RECORDS_SKIPPED
 from odradek.core.wire import share_offsets, share_state
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
@@ -68,9 +70,9 @@ def test_the_next_coordinator_begins_an_added_partition_at_its_start(monkeypatch
     add_partition(client)
     fill(client, 2, index=1)
     with monkeypatch.context() as patch:
-        patch.setattr(type(lab.node.broker.shares.persister), "ask_all", lambda *arguments: None)
+        patch.setattr(type(SHARE_PARTITIONS.of(lab.node.broker).persister), "ask_all", lambda *arguments: None)
         member.beat()
-    assert list(lab.node.broker.coordinator.host_of("g").shard.groups["g"].initializing) == [(member.topic_id, 1)]
+    assert list(GROUPS.of(lab.node.broker).host_of("g").shard.groups["g"].initializing) == [(member.topic_id, 1)]
 
     assert first_delivery(restarted(lab), member.topic_id, 1) == [(0, 1, 1)]
 

@@ -4,6 +4,8 @@ import attrs
 import pytest
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.limits import Limits
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire.commits import OffsetDeleteRequest
@@ -95,7 +97,7 @@ def test_a_silent_member_is_removed_and_the_group_never_expires():
     assert described(client).group_state == "Empty"
     lab.sleep(700_000)
     assert positions(lab.connect()) == {("t", 0): (-1, -1)}
-    history = [event.text for event in lab.node.broker.coordinator.host_of("g").shard.history("g")]
+    history = [event.text for event in GROUPS.of(lab.node.broker).host_of("g").shard.history("g")]
     assert history[0] == "member joined"
     assert "session expired" in history
 
@@ -127,7 +129,7 @@ def test_a_deleted_group_begins_anew_even_beside_an_old_session():
     assert deleted(client) == 0
 
     assert described(client).error_code == ErrorCode.GROUP_ID_NOT_FOUND
-    assert lab.node.broker.shares.shards.room.used == 0
+    assert SHARE_PARTITIONS.of(lab.node.broker).coordinator_room.used == 0
     assert Sharer(lab, a.topic_id, "b").join().take() == [(0, 1, 1)]
 
 
@@ -136,7 +138,7 @@ def test_the_state_of_a_deleted_topic_is_deleted():
     client.ask(deletion("t"))
     a.beat()
     lab.sleep(300_000)
-    assert (a.assigned, lab.node.broker.shares.shards.room.used) == ({}, 0)
+    assert (a.assigned, SHARE_PARTITIONS.of(lab.node.broker).coordinator_room.used) == ({}, 0)
 
 
 def test_share_groups_wait_for_the_feature_level():

@@ -3,6 +3,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.mirroring.feature import MIRRORING
 from odradek.core.quorum import records as r
 from odradek.core.quorum.image import Image
 from odradek.core.wire import mirrors as w
@@ -142,7 +143,7 @@ def test_the_epoch_of_batches_that_an_election_removed_is_forgotten():
     mirror.append(0, source_batch(0, epoch=5))
     town, old = mirror.town, mirror.leader
     town.client(old).send(mirror.appending(1, source_batch(1, epoch=6)))
-    stored = town.labs[old].node.broker.mirrored.stored
+    stored = MIRRORING.of(town.labs[old].node.broker).stored
     partition = town.labs[old].node.broker.led(TOPIC, 0).partition
     assert town.run(1000, lambda: stored(partition).source_epochs[-1].source_epoch == 6)
     town.kill(old)

@@ -1,0 +1,44 @@
+"""This module defines `Feature`: all that a package of `features/` declares to the node.
+
+The hooks that the kernel calls are in `kernel/features.py`.  This class adds what the layers above the kernel need, and
+the one way in which any code reaches the state of a feature: `TIERING.of(broker)`.
+"""
+
+from typing import TYPE_CHECKING, Protocol
+
+from odradek.core.kernel.features import FeatureHooks, Features, State
+from odradek.core.requests.declaration import Api, Lazy
+from odradek.core.wire.keys import ApiKey
+
+if TYPE_CHECKING:
+    from odradek.core.metrics.metric import Table
+
+
+class FeatureServices(Protocol):
+    """The part of a node through which a machine reaches its own feature, or another one (see `services.py`)."""
+
+    features: Features
+
+
+class Feature(FeatureHooks[State]):
+    """A feature of the broker.  Each package has one instance, in its `feature.py`, and all nodes share it."""
+
+    apis: tuple[Api, ...]
+    """The declarations of the feature's APIs."""
+
+    delegated: tuple[tuple[ApiKey, Lazy], ...] = ()
+    """Handlers for those requests to an API of the kernel that belong to this feature (see `Broker.delegates`)."""
+
+    def metric_tables(self) -> "tuple[Table, ...]":
+        """Import the feature's metrics, which must not load the feature, and return them."""
+        return ()
+
+    def of(self, node: FeatureServices) -> State:
+        """The state of this feature on a node.  The feature is loaded if this is its first use."""
+        state: State | None = node.features.loaded.get(self.name)
+        return node.features.state_of(self) if state is None else state
+
+    def if_loaded(self, node: FeatureServices) -> State | None:
+        """The state of this feature on a node; None if the node has not used the feature."""
+        state: State | None = node.features.loaded.get(self.name)
+        return state

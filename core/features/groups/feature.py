@@ -1,0 +1,54 @@
+"""This module declares the group coordinator to the node: its APIs, its hooks, and how it is loaded."""
+
+# ruff: noqa: PLC0415 - the code of a feature is imported at its first use
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.base.machine import Out
+from odradek.core.cluster.totals import Total, total_of
+from odradek.core.features.feature import Feature
+from odradek.core.features.groups.apis import APIS
+from odradek.core.features.groups.config import group_config
+from odradek.core.features.groups.service import GroupCoordinator
+from odradek.core.kernel.broker import Broker
+from odradek.core.quorum.names import OFFSETS_TOPIC
+from odradek.core.types import Now
+
+if TYPE_CHECKING:
+    from odradek.core.metrics.metric import Table
+
+
+class GroupsFeature(Feature["GroupCoordinator"]):
+    """Groups of all types, and their committed offsets.  The shards, with the rules of groups, are imported when this
+    node first leads a partition of `__consumer_offsets`."""
+
+    name = "groups"
+    apis = APIS
+    coordinator_topic = OFFSETS_TOPIC
+    loads_at_start = True
+
+    def load(self, broker: Broker) -> GroupCoordinator:
+
+        coordinator = GroupCoordinator(broker, group_config(broker.config), broker.features.rng)
+        broker.coordinators[OFFSETS_TOPIC] = coordinator
+        return coordinator
+
+    def metric_tables(self) -> tuple[Table, ...]:
+        from odradek.core.features.groups.metrics import TABLES
+
+        return TABLES
+
+    def topic_deleted(self, broker: Broker, name: str, now: Now, out: Out) -> None:
+        self.of(broker).topic_deleted(name, now, out)
+
+    def totals(self, broker: Broker) -> Iterable[Total]:
+        yield total_of("limits.groups.bytes", self.of(broker).room.used, broker.limits)
+
+    def memory(self, broker: Broker) -> Mapping[str, int]:
+        return {"groups": self.of(broker).room.used}
+
+
+GROUPS: Final = GroupsFeature()

@@ -1,0 +1,17 @@
+"""This protocol is the view of the node for the machines of groups (see `core/services.py`)."""
+
+from typing import Any, Protocol
+
+from odradek.core.base.machine import Out
+from odradek.core.coordinator.ports import CoordinatorServices
+from odradek.core.features.feature import FeatureServices
+from odradek.core.security.authorizer import Authorizer
+
+
+class GroupServices(CoordinatorServices, FeatureServices, Protocol):
+    """All that groups may use of a node.  Only the request handlers get the whole `Broker`."""
+
+    authorizer: Authorizer
+
+    def hand_back(self, asker: Any, body: Any, out: Out) -> None:
+        """Pass a result to a machine that waits for it, in this step or in a later turn."""

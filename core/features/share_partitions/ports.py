@@ -1,0 +1,28 @@
+"""This protocol is the view of the node for the machines of share partitions (see `core/services.py`)."""
+
+from typing import Any, Protocol
+
+from odradek.core.base.machine import Out
+from odradek.core.cluster.ports import ClusterServices
+from odradek.core.connections.fetch_sessions import Key
+from odradek.core.connections.session import Call
+from odradek.core.coordinator.ports import CoordinatorServices
+from odradek.core.features.feature import FeatureServices
+from odradek.core.metadata.metadata_log import MetadataLog
+from odradek.core.replica.leader import Leader
+from odradek.core.types import Now
+
+
+class SharePartitionServices(CoordinatorServices, ClusterServices, FeatureServices, Protocol):
+    """All that share partitions may use of a node.  Only the request handlers get the whole `Broker`."""
+
+    metadata: MetadataLog
+
+    def leader_by_key(self, key: Key) -> Leader:
+        """The leader of a partition, which must be on this node.  Raises `Refused`."""
+
+    def serve_own(self, call: Call, now: Now, out: Out) -> None:
+        """Serve a request that this node sends to itself."""
+
+    def hand_back(self, asker: Any, body: Any, out: Out) -> None:
+        """Pass a result to a machine that waits for it, in this step or in a later turn."""

@@ -1,0 +1,105 @@
+"""This module declares tiered storage to the node: its APIs, its hooks, and how it is loaded."""
+
+# ruff: noqa: PLC0415 - the code of a feature is imported at its first use
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.base.machine import Out
+from odradek.core.configs import TopicConfig
+from odradek.core.errors import ErrorCode
+from odradek.core.features.feature import Feature
+from odradek.core.features.tiering.apis import APIS
+from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.features import RemoteStorage, ReplicaHooks, RoleChange
+from odradek.core.quorum.jumps import EPOCH_JUMP
+from odradek.core.quorum.records import Metadata
+from odradek.core.quorum.tier_records import IncarnationRecord, TierRecord
+from odradek.core.replica.follower import Follower
+from odradek.core.replica.leader import Leader
+from odradek.core.replica.topic import Topic
+from odradek.core.types import NodeId, Now, TopicPartition
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.service import Tiering
+    from odradek.core.metrics.metric import Table
+
+
+class TieringFeature(Feature["Tiering"], ReplicaHooks):
+    """Tiered storage (KIP-405).  It is loaded on a broker that has an object store, or a replica of a tiered topic."""
+
+    name = "tiering"
+    apis = APIS
+
+    def load(self, broker: Broker) -> Tiering:
+        from odradek.core.features.tiering.service import Tiering
+
+        return Tiering(broker)
+
+    def metric_tables(self) -> tuple[Table, ...]:
+        from odradek.core.features.tiering.metrics import TABLES
+
+        return TABLES
+
+    def broker_ready(self, broker: Broker) -> None:
+        if broker.config.remote_storage_url:
+            self.of(broker)
+
+    def disk_full(self, broker: Broker, out: Out) -> None:
+        tiering = self.if_loaded(broker)
+        if tiering is not None:
+            tiering.cache.clear(out)
+
+    def remote_storage(self, broker: Broker) -> RemoteStorage:
+        return self.of(broker)
+
+    def state_report(self, broker: Broker, visible_name: Callable[[str], str]) -> Mapping[str, object]:
+        tiering = self.if_loaded(broker)
+        if tiering is None:
+            return {"bucket": None}
+        from odradek.core.features.tiering.state_report import bucket_report
+
+        return {"bucket": bucket_report(tiering, visible_name)}
+
+    def before_role(self, broker: Broker, change: RoleChange, now: Now, out: Out) -> None:
+        """Align the log with its tier.  An elected replica that must first read its bucket is meanwhile a follower of
+        no leader (see `Tiering.prepare`)."""
+        previous, state = change.previous, change.state
+        leads = state.leader == broker.config.node_id
+        is_new_epoch = previous is None or previous.epoch != state.leader_epoch
+        has_waited = leads and not is_new_epoch and not isinstance(previous, Leader)
+        if not has_waited and not (is_new_epoch and _is_tiered(change)):
+            return
+        if not self.of(broker).prepare(change.partition, change.log, leads, change.retry, now, out):
+            change.state = state._replace(leader=NodeId(-1))
+        elif has_waited:
+            broker.replicas.drop(change.partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
+
+    def after_role(self, broker: Broker, change: RoleChange, replica: Leader | Follower, now: Now, out: Out) -> None:
+        is_recovered_with_bucket = change.state.leader_epoch >= EPOCH_JUMP and broker.config.remote_storage_url
+        if is_recovered_with_bucket and isinstance(replica, Leader) and replica is not change.previous:
+            self.of(broker).guard_start(replica)
+        if _is_tiered(change):
+            self.of(broker).changed(change.partition, now, out)
+
+    def topic_configured(self, broker: Broker, topic: Topic, previous: TopicConfig, now: Now, out: Out) -> None:
+        if previous.remote_storage_enable or topic.config.remote_storage_enable:
+            for index in range(len(topic.leaders)):
+                self.of(broker).changed(TopicPartition(topic.id, index), now, out)
+
+    def owns(self, record: Metadata) -> bool:
+        return isinstance(record, (TierRecord, IncarnationRecord))
+
+    def record_applied(self, broker: Broker, record: Metadata, now: Now, out: Out) -> None:
+        if isinstance(record, TierRecord):
+            self.of(broker).changed(TopicPartition(bytes(record.topic_id), record.partition_id), now, out)
+
+
+def _is_tiered(change: RoleChange) -> bool:
+    """Whether the replica belongs to a tiered topic, or still had a tier when the change began."""
+    return change.log.config.tiered or change.previous_tier is not None
+
+
+TIERING: Final = TieringFeature()

@@ -1,0 +1,64 @@
+"""This module declares transactions to the node: its APIs, its hooks, and how it is loaded."""
+
+# ruff: noqa: PLC0415 - the code of a feature is imported at its first use
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.cluster.totals import Total, total_of
+from odradek.core.features.feature import Feature
+from odradek.core.features.transactions.apis import APIS
+from odradek.core.kernel.broker import Broker, Handler
+from odradek.core.quorum.names import TRANSACTIONS_TOPIC
+from odradek.core.requests.declaration import Lazy
+from odradek.core.wire.keys import ApiKey
+
+if TYPE_CHECKING:
+    from odradek.core.features.transactions.service import Transactions
+    from odradek.core.metrics.metric import Table
+
+
+def _produce() -> Handler:
+    from odradek.core.features.transactions.produce import serve
+
+    return serve
+
+
+def _init_producer_id() -> Handler:
+    from odradek.core.features.transactions.handlers import init
+
+    return init
+
+
+class TransactionsFeature(Feature["Transactions"]):
+    """Transactions (KIP-98, KIP-890).  They are loaded with the first request that needs them, or when this node leads
+    a partition of `__transaction_state`."""
+
+    name = "transactions"
+    apis = APIS
+    delegated = ((ApiKey.PRODUCE, Lazy(_produce)), (ApiKey.INIT_PRODUCER_ID, Lazy(_init_producer_id)))
+    """The requests of these APIs that have a transactional id."""
+    coordinator_topic = TRANSACTIONS_TOPIC
+
+    def load(self, broker: Broker) -> Transactions:
+        from odradek.core.features.transactions.service import Transactions
+
+        transactions = Transactions(broker)
+        broker.coordinators[TRANSACTIONS_TOPIC] = transactions.shards
+        return transactions
+
+    def metric_tables(self) -> tuple[Table, ...]:
+        from odradek.core.features.transactions.metrics import TABLES
+
+        return TABLES
+
+    def totals(self, broker: Broker) -> Iterable[Total]:
+        transactions = self.if_loaded(broker)
+        if transactions is not None:
+            yield total_of("limits.transactional.ids.bytes", transactions.context.room.used, broker.limits)
+            yield total_of("limits.open.transactions.bytes", transactions.context.open_room.used, broker.limits)
+
+
+TRANSACTIONS: Final = TransactionsFeature()

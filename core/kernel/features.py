@@ -1,0 +1,190 @@
+"""This module defines how the kernel loads and calls the features of a node, without knowing any of them by name.
+
+A feature has two parts.  Its *hooks* are a small object without state, which every node imports and calls at fixed
+points, such as when a replica gets a role.  Its *state* is the object that does the work, one for each node.  The
+state, and with it most of the feature's code, is loaded at its first use, so an unused feature costs no time at the
+start.  A hook therefore looks first whether the event concerns its feature, and only then loads the state.
+
+Invariant: hooks are called in the order of `features/installed.py`, and a node has at most one state of each feature.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Mapping
+from random import Random
+from typing import Any, Generic, Protocol, TypeVar
+
+from odradek.core.base.machine import Out
+from odradek.core.cluster.totals import Total
+from odradek.core.configs import TopicConfig
+from odradek.core.events import ObjectDone, ObjectFailed
+from odradek.core.kernel.broker import Broker
+from odradek.core.log.log import Log
+from odradek.core.log.lookup import RecordSearch
+from odradek.core.log.tier import Tier
+from odradek.core.quorum.image import Image, PartitionImage
+from odradek.core.quorum.records import Metadata
+from odradek.core.replica.follower import Follower
+from odradek.core.replica.leader import Leader
+from odradek.core.replica.topic import Topic
+from odradek.core.types import ConnId, Now, Offset, TopicPartition, WallMs
+
+State = TypeVar("State")
+
+
+class RemoteStorage(Protocol):
+    """What the handlers of the kernel need for a log that has records in an object store (`Log.tier`)."""
+
+    def delete_before(self, leader: Leader, offset: Offset, stable: Offset, now: Now) -> None:
+        """Propose a new log start offset for DeleteRecords.  Raises `Refused` as `Log.advance_start` does."""
+
+    def lookup(self, log: Log, target: WallMs | None, upto: Offset) -> RecordSearch:
+        """As `Log.by_time`, or without a `target` as `Log.by_max_time`."""
+
+    def end_of_epoch(self, log: Log, epoch: int) -> tuple[int, Offset]:
+        """As `Log.end_of_epoch`, but also for an epoch that ends before the local start."""
+
+    def request_completed(self, event: ObjectDone | ObjectFailed, now: Now, out: Out) -> None:
+        """A request to the object store has ended."""
+
+
+class FeatureHooks(ABC, Generic[State]):
+    """The calls that the kernel makes to every feature.  A feature overrides `load`, and the hooks that it needs."""
+
+    name: str
+    """The name of the feature's package."""
+
+    coordinator_topic: str | None = None
+    """The internal topic of the feature's coordinator.  The feature is loaded when this node leads a partition of it,
+    and `load` must enter the coordinator in `Broker.coordinators`."""
+
+    loads_at_start = False
+    """Whether the state is created with the node, and not at its first use."""
+
+    @abstractmethod
+    def load(self, broker: Broker) -> State:
+        """Import the feature's code, and create its state.  Only `Features` calls this, once."""
+
+    def broker_ready(self, broker: Broker) -> None:
+        """The partitions have their roles, and the broker is about to serve its first clients."""
+
+    def topic_deleted(self, broker: Broker, name: str, now: Now, out: Out) -> None:
+        """A topic was deleted, and its replicas here are dropped."""
+
+    def session_closed(self, broker: Broker, conn: ConnId, now: Now, out: Out) -> None:
+        """A connection of a client or of another node has closed."""
+
+    def disk_full(self, broker: Broker, out: Out) -> None:
+        """The disk of the data directory has become full."""
+
+    def remote_storage(self, broker: Broker) -> RemoteStorage | None:
+        """The access to the object store, if this is the feature that provides it."""
+        return None
+
+    def totals(self, broker: Broker) -> Iterable[Total]:
+        """The limits of the feature that all clients share, with their use."""
+        return ()
+
+    def memory(self, broker: Broker) -> Mapping[str, int]:
+        """The bytes of the feature's tables, by their labels in the metric `odradek_memory_bytes`."""
+        return {}
+
+    def state_report(self, broker: Broker, visible_name: Callable[[str], str]) -> Mapping[str, object]:
+        """The fields that the feature adds to the report for `odradek cluster health`.  Every topic name must pass
+        through `visible_name`, which hides those that the client may not describe."""
+        return {}
+
+
+class RoleChange:
+    """One replica on this node that is given its role.  The role may be the one that it has already."""
+
+    __slots__ = ("log", "partition", "previous", "previous_tier", "retry", "state")
+
+    def __init__(
+        self,
+        partition: TopicPartition,
+        log: Log,
+        state: PartitionImage,
+        previous: Leader | Follower | None,
+        retry: Callable[[Now, Out], None],
+    ) -> None:
+        self.partition = partition
+        self.log = log
+        self.state = state
+        """The metadata from which the role follows.  `before_role` may replace it, to keep the replica from leading."""
+        self.previous = previous
+        """The replica in its role so far; None if it is new on this node."""
+        self.previous_tier: Tier | None = log.tier
+        """The tier of the log before any hook has run."""
+        self.retry = retry
+        """Gives the replica its role again.  A feature that keeps it from leading calls this when it may lead."""
+
+
+class ReplicaHooks:
+    """The calls that the catalog makes to a feature that changes how replicas behave.  Such a feature inherits from
+    this class too."""
+
+    def before_role(self, broker: Broker, change: RoleChange, now: Now, out: Out) -> None:
+        """A replica is about to get its role.  Its log is open, and may still be changed."""
+
+    def after_role(self, broker: Broker, change: RoleChange, replica: Leader | Follower, now: Now, out: Out) -> None:
+        """A replica has got its role."""
+
+    def dropped(self, broker: Broker, partition: TopicPartition) -> None:
+        """This node has no replica of the partition, or no longer has one."""
+
+    def topic_configured(self, broker: Broker, topic: Topic, previous: TopicConfig, now: Now, out: Out) -> None:
+        """The overrides of a topic have changed, and its logs have their new settings."""
+
+    def owns(self, record: Metadata) -> bool:
+        """Whether a metadata record belongs to this feature.  Only such records reach the next two hooks."""
+        return False
+
+    def reassigned_by(self, record: Metadata, image: Image) -> Iterable[TopicPartition]:
+        """The partitions whose replicas must get their roles again because of a committed record."""
+        return ()
+
+    def record_applied(self, broker: Broker, record: Metadata, now: Now, out: Out) -> None:
+        """A record is committed, and the roles and settings that were committed with it are in force."""
+
+
+class Features:
+    """The features of one node: the hooks of all, and the state of those that are loaded."""
+
+    __slots__ = ("_broker", "_by_topic", "hooks", "loaded", "replica_hooks", "rng")
+
+    def __init__(self, broker: Broker, hooks: Iterable[FeatureHooks[Any]], rng: Random) -> None:
+        self._broker = broker
+        self.hooks = tuple(hooks)
+        self.replica_hooks = tuple([feature for feature in self.hooks if isinstance(feature, ReplicaHooks)])
+        self._by_topic = {feature.coordinator_topic: feature for feature in self.hooks if feature.coordinator_topic}
+        self.rng = rng
+        """Randomness for the features that are loaded at the start."""
+        self.loaded: dict[str, Any] = {}
+        """The state of each loaded feature, by its name.  Each has the type that the feature's `load` returns."""
+
+    def load_at_start(self) -> None:
+        """Load the features that every node needs."""
+        for feature in self.hooks:
+            if feature.loads_at_start:
+                self.state_of(feature)
+
+    def state_of(self, feature: FeatureHooks[State]) -> State:
+        """The state of a feature on this node.  The feature is loaded if this is its first use."""
+        state: State | None = self.loaded.get(feature.name)
+        if state is None:
+            state = self.loaded[feature.name] = feature.load(self._broker)
+        return state
+
+    def load_coordinator(self, topic: str) -> None:
+        """Load the feature whose coordinator keeps its state in this topic, if there is one."""
+        feature = self._by_topic.get(topic)
+        if feature is not None:
+            self.state_of(feature)
+
+    def remote_storage(self) -> RemoteStorage:
+        """The access to the object store, which is loaded if this is its first use."""
+        for feature in self.hooks:
+            storage = feature.remote_storage(self._broker)
+            if storage is not None:
+                return storage
+        raise AssertionError("no installed feature provides remote storage")
