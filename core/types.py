@@ -10,7 +10,7 @@ VERSION = "0.4.0.dev0"
 """The version of this software, as in `pyproject.toml`."""
 
 NODE_STATE = "odradek.node.state"
-"""The name under which DescribeConfigs gives the state of a node."""
+"""The name under which DescribeConfigs gives the state of a node: the form of DescribeNodeState in release 0.3."""
 
 HIDDEN_NAME = "(hidden)"
 """In the state of a node, a topic that the client may not describe has a name that begins so.  No real topic has."""
@@ -19,7 +19,8 @@ RELEASE_QUERY = "odradek-release"
 """A client that sends this name of its software in ApiVersions also finds the feature `odradek-release=VERSION`."""
 
 HISTORY_QUERY = "odradek-group-history"
-"""A DescribeGroups for one group with this client id is answered with the history of the group."""
+"""A DescribeGroups for one group with this client id is answered with the history of the group: the form of
+DescribeGroupHistory in release 0.3."""
 
 Instant = int
 """Monotonic nanoseconds.  Only differences have a meaning."""

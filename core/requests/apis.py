@@ -125,6 +125,12 @@ def _dismiss_losses() -> Handler:
     return dismiss
 
 
+def _describe_node_state() -> Handler:
+    from odradek.core.requests.node_state import describe
+
+    return describe
+
+
 def _sasl() -> Handler:
     from odradek.core.requests.sasl import serve
 
@@ -409,6 +415,10 @@ APIS: Final = (
     Api(ApiKey.DISMISS_LOSSES, Lazy(_dismiss_losses), Listeners.CLIENTS, THIS_NODE,
         rights=(on_cluster(Operation.ALTER),),
         quota=REQUEST_TIME, level=AnyLevel("earlier releases ignore its file"), work=REQUEST_SIZE, order=IN_ORDER),
+    Api(ApiKey.DESCRIBE_NODE_STATE, Lazy(_describe_node_state), Listeners.BOTH, THIS_NODE,
+        rights=(on_cluster(Operation.DESCRIBE_CONFIGS),),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=_PARTITION_COUNT, order=IN_ORDER),
+
     # From nodes to the active controller.
     Api(ApiKey.BROKER_REGISTRATION, brokers.register, Listeners.CONTROLLERS, THIS_NODE,
         rights=(on_cluster(Operation.CLUSTER_ACTION),),

@@ -17,11 +17,11 @@ from odradek.core.quorum.group_settings import configured
 from odradek.core.quorum.image import BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, TOPIC_RESOURCE
 from odradek.core.quorum.settings import Altered, Replacement, ResourceChange
 from odradek.core.quorum.view import Decision
-from odradek.core.requests import loggers, node_state
+from odradek.core.requests import loggers
 from odradek.core.requests.decisions import settle
 from odradek.core.requests.loggers import BROKER_LOGGER
 from odradek.core.requests.mirror_guard import GUARDED_SETTINGS, REFUSAL, is_closed_to
-from odradek.core.types import Now
+from odradek.core.types import NODE_STATE, Now
 from odradek.core.wire.configs import (
     AlterConfigsRequest,
     AlterConfigsResponse,
@@ -41,11 +41,21 @@ LISTED = (TOPIC_RESOURCE, BROKER_RESOURCE, BROKER_LOGGER, CLIENT_METRICS, GROUP)
 LOGGERS_APART = "Change loggers with an IncrementalAlterConfigs request that has no other resources."
 
 
+def _is_for_node_state(request: DescribeConfigsRequest) -> bool:
+    """Whether the request is for the pseudo-setting `NODE_STATE` and nothing else."""
+    if len(request.resources) != 1:
+        return False
+    resource = request.resources[0]
+    return resource.resource_type == BROKER_RESOURCE and tuple(resource.configuration_keys or ()) == (NODE_STATE,)
+
+
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DescribeConfigs request (key 32)."""
     body: DescribeConfigsRequest = call.body
-    if node_state.is_asked(body):
-        broker.reply(call, node_state.response(broker, call.session, body), out)
+    if _is_for_node_state(body):
+        from odradek.core.requests import node_state  # noqa: PLC0415 - start-up time
+
+        broker.reply(call, node_state.as_setting(broker, call.session, body), out)
         return
     results = broker.metadata.viewer.describe_configs(body.resources, body.include_synonyms, body.include_documentation)
     logger_resources = {

@@ -1,8 +1,8 @@
 """This module builds the report that a node gives about itself to `odradek cluster health`.
 
-The report is the value of a pseudo-setting, which exists only when a DescribeConfigs request names it and nothing else.
-DescribeConfigs is used because it is served on every listener, needs a right on the cluster, and other brokers ignore a
-name that they do not know.  The value is a JSON object; a later release may add fields.  The command judges the report.
+The report is the response to DescribeNodeState.  It is a JSON object; a later release may add fields.  The command
+judges the report.  The commands of release 0.3 request it as the pseudo-setting `NODE_STATE` of DescribeConfigs, which
+is still served, with the same right.
 
 The right on the cluster does not include the names of topics.  A topic that the client may not describe keeps its
 entries, so that the health check counts them, but under a placeholder name.  The names of Kafka's internal topics are
@@ -17,38 +17,40 @@ from functools import partial
 from itertools import islice
 from typing import Final
 
+from odradek.core.base.machine import Out
 from odradek.core.config.address import Address
 from odradek.core.config.node import CONTROLLER_ROLE
-from odradek.core.connections.session import Session
+from odradek.core.connections.session import Call, Session
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.losses import Loss
 from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.types import HIDDEN_NAME, NODE_STATE
+from odradek.core.types import HIDDEN_NAME, NODE_STATE, Now
 from odradek.core.wire.configs import (
     DescribeConfigsRequest,
     DescribeConfigsResourceResult,
     DescribeConfigsResponse,
     DescribeConfigsResult,
 )
+from odradek.core.wire.node_state import DescribeNodeStateResponse
 
 QUARANTINED_MAX: Final = 1000
 """The most entries in each list of quarantined, waiting, unreadable or stranded partitions."""
 
 
-def is_asked(request: DescribeConfigsRequest) -> bool:
-    """Whether the request is for this setting and nothing else."""
-    if len(request.resources) != 1:
-        return False
-    resource = request.resources[0]
-    return resource.resource_type == BROKER_RESOURCE and tuple(resource.configuration_keys or ()) == (NODE_STATE,)
+def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a DescribeNodeState request (key 20031)."""
+    broker.reply(call, DescribeNodeStateResponse(state=_report(broker, call.session).encode()), out)
 
 
-def response(broker: Broker, session: Session, request: DescribeConfigsRequest) -> DescribeConfigsResponse:
-    """The state of this node, whichever node the request names."""
-    state = _state(broker, partial(_visible_name, broker, session))
-    setting = DescribeConfigsResourceResult(name=NODE_STATE, value=json.dumps(state), read_only=True)
+def _report(broker: Broker, session: Session) -> str:
+    return json.dumps(_state(broker, partial(_visible_name, broker, session)))
+
+
+def as_setting(broker: Broker, session: Session, request: DescribeConfigsRequest) -> DescribeConfigsResponse:
+    """The state of this node as a response to DescribeConfigs, whichever node the request names."""
+    setting = DescribeConfigsResourceResult(name=NODE_STATE, value=_report(broker, session), read_only=True)
     name = request.resources[0].resource_name
     result = DescribeConfigsResult(resource_type=BROKER_RESOURCE, resource_name=name, configs=(setting,))
     return DescribeConfigsResponse(results=(result,))

@@ -7,7 +7,7 @@ from odradek.core.wire.schema import array, boolean, int16, int64, message
 
 @message(key=20030, versions=(0, 0), flexible=0)
 class DismissLossesRequest:
-    """Stop reporting these losses of the broker that gets the request.  `numbers` are those in its `NODE_STATE`;
+    """Stop reporting these losses of the broker that gets the request.  `numbers` are those of DescribeNodeState;
     unknown ones are ignored.  `unlisted` also dismisses the losses that it has only counted."""
 
     numbers: tuple[int, ...] = array(int64)

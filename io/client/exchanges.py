@@ -42,6 +42,7 @@ from odradek.core.wire.configs import (
 from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
 from odradek.core.wire.features import UpdateFeaturesRequest, UpdateFeaturesResponse
 from odradek.core.wire.fetch import FetchRequest, FetchResponse
+from odradek.core.wire.group_history import DescribeGroupHistoryRequest, DescribeGroupHistoryResponse
 from odradek.core.wire.groups import (
     DeleteGroupsRequest,
     DeleteGroupsResponse,
@@ -78,6 +79,7 @@ from odradek.core.wire.mirrors import (
     DescribeMirrorsRequest,
     DescribeMirrorsResponse,
 )
+from odradek.core.wire.node_state import DescribeNodeStateRequest, DescribeNodeStateResponse
 from odradek.core.wire.offsets import (
     DeleteRecordsRequest,
     DeleteRecordsResponse,
@@ -188,6 +190,10 @@ class Ask(Protocol):
     def __call__(self, body: DescribeMirrorsRequest, **how: Unpack[Options]) -> DescribeMirrorsResponse: ...
     @overload
     def __call__(self, body: DescribeTiersRequest, **how: Unpack[Options]) -> DescribeTiersResponse: ...
+    @overload
+    def __call__(self, body: DescribeGroupHistoryRequest, **how: Unpack[Options]) -> DescribeGroupHistoryResponse: ...
+    @overload
+    def __call__(self, body: DescribeNodeStateRequest, **how: Unpack[Options]) -> DescribeNodeStateResponse: ...
     @overload
     def __call__(self, body: DismissLossesRequest, **how: Unpack[Options]) -> DismissLossesResponse: ...
     @overload

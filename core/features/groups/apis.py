@@ -104,6 +104,12 @@ def _leave_group() -> Handler:
     return leave
 
 
+def _describe_group_history() -> Handler:
+    from odradek.core.features.groups.handlers import describe_history
+
+    return describe_history
+
+
 def _describe_groups() -> Handler:
     from odradek.core.features.groups.handlers import describe
 
@@ -187,9 +193,15 @@ APIS: Final = (
     Api(ApiKey.DESCRIBE_GROUPS, Lazy(_describe_groups), Listeners.CLIENTS, THIS_NODE,
         rights=(
             on_each_group(Operation.DESCRIBE),
-            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "in the history of `odradek group explain`"),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "in a history, as release 0.3 requests it"),
         ),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=InPieces(30), order=IN_ORDER),
+    Api(ApiKey.DESCRIBE_GROUP_HISTORY, Lazy(_describe_group_history), Listeners.CLIENTS, THIS_NODE,
+        rights=(
+            on_group(Operation.DESCRIBE),
+            checked_by_handler(Operation.DESCRIBE, ResourceType.TOPIC, "to be named in the history"),
+        ),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=BoundedBy("the limits on a history"), order=IN_ORDER),
 
     # Consumer groups (KIP-848).
     Api(ApiKey.CONSUMER_GROUP_HEARTBEAT, Lazy(_consumer_group_heartbeat), Listeners.CLIENTS, THIS_NODE,

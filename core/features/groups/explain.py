@@ -1,7 +1,6 @@
-"""This module encodes the history of a group as a DescribeGroups result, for `odradek group explain`.
+"""This module encodes the history of a group as the response to DescribeGroupHistory, for `odradek group explain`.
 
-The result has the protocol type HISTORY_QUERY and one member, whose metadata is the history as JSON.  Fields may be
-added to that JSON.
+The history is a JSON object, to which fields may be added.
 
 Invariant: nothing is changed.  The result shows what this coordinator has seen; it does not wait for a commit.  It
 names no topic that the client may not describe.  So an event that concerns a topic must name it in its field `topic`
@@ -17,6 +16,7 @@ from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.events import GroupEvent, GroupHistory
 from odradek.core.features.groups.kinds import AnyGroup
 from odradek.core.types import HISTORY_QUERY, WallMs
+from odradek.core.wire.group_history import DescribeGroupHistoryResponse
 from odradek.core.wire.groups import DescribedGroup, DescribedGroupMember
 
 
@@ -26,15 +26,15 @@ def explained(
     history: GroupHistory | None,
     may_describe: Callable[[str], bool],
     now: WallMs,
-) -> DescribedGroup:
-    """The DescribeGroups result that carries a group's history.
+) -> DescribeGroupHistoryResponse:
+    """The response that carries a group's history.
 
     A group that no longer exists may still have a history.  `may_describe` says whether the client may see a topic: the
     partitions of other topics are only counted.
     """
     if history is None:
         if group is None:
-            return DescribedGroup(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND)
+            return DescribeGroupHistoryResponse(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND)
         history = group.history
     partitions = _partitions(history, may_describe, now)
     hidden_partitions = len(history.standstills.partitions) - len(partitions)
@@ -49,11 +49,23 @@ def explained(
         "hidden_partitions": hidden_partitions,
     }
     data = json.dumps(document, separators=(",", ":"), default=str).encode()
-    return DescribedGroup(
+    return DescribeGroupHistoryResponse(
         group_id=group_id,
         group_state=(GroupState.DEAD if group is None else group.state).value,
+        history=data,
+    )
+
+
+def as_described_group(response: DescribeGroupHistoryResponse) -> DescribedGroup:
+    """The history as the commands of release 0.3 expect it: a result of DescribeGroups with the protocol type
+    HISTORY_QUERY and one member, whose metadata is the history."""
+    if response.error_code:
+        return DescribedGroup(group_id=response.group_id, error_code=response.error_code)
+    return DescribedGroup(
+        group_id=response.group_id,
+        group_state=response.group_state,
         protocol_type=HISTORY_QUERY,
-        members=(DescribedGroupMember(member_metadata=data),),
+        members=(DescribedGroupMember(member_metadata=response.history),),
     )
 
 

@@ -20,12 +20,14 @@ from odradek.core.coordinator.host import ShardAsker, ShardHost
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.classic.member import Client
+from odradek.core.features.groups.explain import as_described_group
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.responses import join_error, sync_error
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import HISTORY_QUERY, Now
+from odradek.core.wire.group_history import DescribeGroupHistoryResponse
 from odradek.core.wire.groups import (
     DeletableGroupResult,
     DeleteGroupsRequest,
@@ -263,15 +265,34 @@ def _failure(kind: Callable[..., Any], group: str, code: ErrorCode) -> Any:
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DescribeGroups request (key 15)."""
     body: DescribeGroupsRequest = call.body
+    if call.client_id == HISTORY_QUERY and len(body.groups) == 1:
+        _request_history(broker, call, body.groups[0], partial(_history_as_described, broker), now, out)
+        return
 
     def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
-        if call.client_id == HISTORY_QUERY and len(body.groups) == 1:
-            may_describe = partial(broker.authorizer.allows, call.session, Operation.DESCRIBE, ResourceType.TOPIC)
-            shard.explain(group, may_describe, ticket, now, step)
-        else:
-            shard.describe(group, call.version, ticket, step)
+        shard.describe(group, call.version, ticket, step)
 
     ask_each(broker, call, body.groups, partial(_described, broker), DescribedGroup, ask, now, out)
+
+
+def describe_history(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle a DescribeGroupHistory request (key 20020)."""
+    _request_history(broker, call, call.body.group_id, lambda _, parts: parts[0], now, out)
+
+
+def _request_history(broker: Broker, call: Call, group_id: str, combine: Combine, now: Now, out: Out) -> None:
+    may_describe = partial(broker.authorizer.allows, call.session, Operation.DESCRIBE, ResourceType.TOPIC)
+
+    def explain(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
+        shard.explain(group, may_describe, ticket, now, step)
+
+    ask_each(broker, call, [group_id], combine, DescribeGroupHistoryResponse, explain, now, out)
+
+
+def _history_as_described(
+    broker: Broker, call: Call, parts: list[DescribeGroupHistoryResponse]
+) -> DescribeGroupsResponse:
+    return _described(broker, call, [as_described_group(part) for part in parts])
 
 
 def _described(broker: Broker, call: Call, parts: list[DescribedGroup]) -> DescribeGroupsResponse:

@@ -57,6 +57,7 @@ from odradek.core.wire.commits import (
     OffsetFetchRequestGroup,
     OffsetFetchResponseGroup,
 )
+from odradek.core.wire.group_history import DescribeGroupHistoryResponse
 from odradek.core.wire.groups import DeletableGroupResult, DescribedGroup, ListGroupsRequest, ListGroupsResponse
 from odradek.core.wire.membership import (
     HeartbeatRequest,
@@ -354,10 +355,12 @@ class Shard:
     def explain(
         self, group_id: str, may_describe: Callable[[str], bool], ticket: Ticket, now: Now, out: ShardOut
     ) -> None:
-        """Like `describe`, but respond with the history of a group of any type in place of its members (see
-        `explaining`)."""
+        """DescribeGroupHistory, for a group of any type."""
         if not self.serving:
-            out.reply(ticket, DescribedGroup(group_id=group_id, error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
+            out.reply(
+                ticket,
+                DescribeGroupHistoryResponse(group_id=group_id, error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS),
+            )
             return
         history = self.table.histories.get(group_id)
         out.reply(ticket, explained(group_id, self.groups.get(group_id), history, may_describe, now.wall))

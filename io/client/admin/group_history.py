@@ -1,9 +1,9 @@
 """This module reads the history of a group from its coordinator: the events, and how long each partition was not read.
 
-The request is a DescribeGroups with a special client id, which Odradek recognises.
+The request is DescribeGroupHistory.  A broker without that API gets a DescribeGroups with a special client id, which
+release 0.3 recognises; for other brokers that is an ordinary DescribeGroups.
 
-Invariant: for another broker it is an ordinary DescribeGroups.  Texts of clients are passed on unchanged, so the caller
-must escape them.
+Invariant: texts of clients are passed on unchanged, so the caller must escape them.
 """
 
 import json
@@ -11,10 +11,12 @@ from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import HISTORY_QUERY
-from odradek.core.wire.groups import DescribedGroup, DescribeGroupsRequest
+from odradek.core.wire.group_history import DescribeGroupHistoryRequest, DescribeGroupHistoryResponse
+from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import describe_group
 from odradek.io.client.errors import ClientError, Unsupported, check
+from odradek.io.client.link import Link
 
 ADVICE = {
     "session expired": "it sent no heartbeat: it crashed, was suspended, or lost its connection",
@@ -93,29 +95,45 @@ def explain_group(client: Client, name: str) -> Explanation:
     """Read the history of a group, which needs DESCRIBE on it. Raises `ServerError` if there is neither a group nor a
     history of this name, and `Unsupported` if the coordinator is Apache Kafka or an older Odradek."""
 
-    def ask() -> tuple[DescribedGroup, str]:
+    def request() -> tuple[DescribeGroupHistoryResponse, str]:
         link = client.coordinator(name)
-        with link.named(HISTORY_QUERY):
-            groups = link.ask(DescribeGroupsRequest(groups=(name,))).groups
-        if len(groups) != 1:
-            raise ClientError(f"{link.address} described {len(groups)} groups in place of one")
-        if groups[0].error_code != ErrorCode.GROUP_ID_NOT_FOUND:
-            check(groups[0].error_code, f"group {name}")
-        return groups[0], str(link.address)
+        if link.has(DescribeGroupHistoryRequest):
+            response = link.ask(DescribeGroupHistoryRequest(group_id=name))
+        else:
+            response = _from_describe_groups(link, name)
+        if response.error_code != ErrorCode.GROUP_ID_NOT_FOUND:
+            check(response.error_code, f"group {name}")
+        return response, str(link.address)
 
-    described, address = client.retry(ask)
-    if described.error_code:
+    response, address = client.retry(request)
+    if response.error_code:
         describe_group(client, name)  # Another broker also answers so for a group that is not classic.
-    if described.protocol_type != HISTORY_QUERY:
+    if not response.history:
         raise Unsupported(f"the broker at {address} keeps no history of groups: it is not Odradek, or an older release")
     try:
-        return _read(described, address)
+        return _read(response, address)
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         raise ClientError(f"{address} sent a history of group {name} that cannot be read: {error}") from None
 
 
-def _read(group: DescribedGroup, address: str) -> Explanation:
-    history = json.loads(bytes(group.members[0].member_metadata))
+def _from_describe_groups(link: Link, name: str) -> DescribeGroupHistoryResponse:
+    """Request the history as release 0.3 serves it.  It is empty if the broker has only described the group."""
+    with link.named(HISTORY_QUERY):
+        groups = link.ask(DescribeGroupsRequest(groups=(name,))).groups
+    if len(groups) != 1:
+        raise ClientError(f"{link.address} described {len(groups)} groups in place of one")
+    group = groups[0]
+    has_history = group.protocol_type == HISTORY_QUERY and group.members
+    return DescribeGroupHistoryResponse(
+        error_code=group.error_code,
+        group_id=group.group_id,
+        group_state=group.group_state,
+        history=group.members[0].member_metadata if has_history else b"",
+    )
+
+
+def _read(group: DescribeGroupHistoryResponse, address: str) -> Explanation:
+    history = json.loads(bytes(group.history))
     events = [HistoryEvent(at, text, fields.pop("member", None), fields) for at, text, fields, *_ in history["events"]]
     partitions = sorted(
         [PartitionStandstills(*values[: len(PartitionStandstills._fields)]) for values in history["partitions"]]

@@ -19,6 +19,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.types import NODE_STATE
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.core.wire.log_dirs import DescribeLogDirsRequest
+from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.cluster import Described, Quorum, describe_cluster, features_at, quorum_at
 from odradek.io.client.admin.configs import BROKER, TOPIC, describe_configs, read_configs
@@ -277,6 +278,11 @@ def _node(node: NodeEvidence, client: Client) -> NodeEvidence:
 
 def state_at(link: Link, node: int = 0) -> NodeState | None:
     """What a node reports about itself; None if it is not Odradek."""
+    if link.has(DescribeNodeStateRequest):
+        response = link.ask(DescribeNodeStateRequest())
+        check(response.error_code, "the settings of the node", response.error_message)
+        return parse_state(bytes(response.state).decode(errors="replace"))
+    # A node of release 0.3 gives its state as a pseudo-setting.  Other brokers ignore the name.
     resource = DescribeConfigsResource(resource_type=BROKER, resource_name=str(node), configuration_keys=(NODE_STATE,))
     for result in link.ask(DescribeConfigsRequest(resources=(resource,))).results:
         check(result.error_code, "the settings of the node", result.error_message)

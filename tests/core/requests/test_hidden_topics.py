@@ -9,8 +9,10 @@ from odradek.core.log.losses import Loss
 from odradek.core.replica.set_aside import SetAside
 from odradek.core.types import HIDDEN_NAME, HISTORY_QUERY, NODE_STATE
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
+from odradek.core.wire.group_history import DescribeGroupHistoryRequest
 from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.core.wire.mirrors import DescribeMirrorsRequest
+from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.core.wire.tiers import DescribeTiersRequest
 from odradek.io.tools.health.evidence import Evidence, NodeEvidence, parse_state
 from odradek.io.tools.health.findings import BUCKET_LOST, DATA_LOSS, QUARANTINE
@@ -24,7 +26,9 @@ from tests.support.talk import create
 
 def node_state(client):
     resource = DescribeConfigsResource(resource_type=4, resource_name="", configuration_keys=(NODE_STATE,))
-    return client.ask(DescribeConfigsRequest(resources=(resource,))).results[0].configs[0].value
+    state = client.ask(DescribeConfigsRequest(resources=(resource,))).results[0].configs[0].value
+    assert client.ask(DescribeNodeStateRequest()).state == state.encode()
+    return state
 
 
 def findings(state):
@@ -44,7 +48,9 @@ def test_the_history_of_a_group_only_counts_the_partitions_of_hidden_topics():
 
     def history():
         app.send(DescribeGroupsRequest(groups=("g",)), client_id=HISTORY_QUERY)
-        return bytes(app.take().groups[0].members[0].member_metadata).decode()
+        data = bytes(app.take().groups[0].members[0].member_metadata)
+        assert app.ask(DescribeGroupHistoryRequest(group_id="g")).history == data
+        return data.decode()
 
     partly = history()
     assert "secret" not in partly

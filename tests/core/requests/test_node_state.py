@@ -6,6 +6,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.events import CertificateLoaded, SpaceMeasured
 from odradek.core.types import NODE_STATE
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
+from odradek.core.wire.node_state import DescribeNodeStateRequest
 from tests.support.secured import secured
 from tests.support.talk import booted
 
@@ -38,3 +39,10 @@ def test_it_needs_a_right_on_the_cluster():
     *_, app = secured()
     (result,) = app.ask(asking(NODE_STATE)).results
     assert (result.error_code, len(result.configs)) == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, 0)
+
+
+def test_the_api_and_the_setting_of_release_0_3_give_the_same_state():
+    _, client = booted()
+    as_setting = client.ask(asking(NODE_STATE)).results[0].configs[0].value
+
+    assert bytes(client.ask(DescribeNodeStateRequest()).state).decode() == as_setting

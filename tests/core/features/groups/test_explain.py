@@ -6,6 +6,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.groups import events
 from odradek.core.features.groups.events import GroupHistory
 from odradek.core.types import HISTORY_QUERY
+from odradek.core.wire.group_history import DescribeGroupHistoryRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest
 from odradek.io.client.admin.group_history import PartitionStandstills
 from tests.support.consumers import ClassicConsumer, Scene
@@ -102,3 +103,12 @@ def test_other_clients_and_requests_for_several_groups_get_the_ordinary_descript
 
     assert scene.client.ask(DescribeGroupsRequest(groups=("g",))).groups[0].protocol_type == "consumer"
     assert asked(scene, "g", "other").protocol_type == "consumer"
+
+
+def test_the_api_and_the_form_of_release_0_3_give_the_same_history():
+    scene = Scene(2)
+    scene.settled("a")
+    response = scene.client.ask(DescribeGroupHistoryRequest(group_id="g"))
+
+    assert (response.group_state, response.history) == ("Stable", asked(scene, "g").members[0].member_metadata)
+    assert scene.client.ask(DescribeGroupHistoryRequest(group_id="h")).error_code == ErrorCode.GROUP_ID_NOT_FOUND
