@@ -25,7 +25,7 @@ from odradek.sim.testing.kept import stem_of
 from odradek.sim.testing.observed import Observed
 from odradek.sim.testing.runs import CONFIG, Run, Scenario, Setup, failed
 from odradek.sim.testing.shipping import packed
-from odradek.sim.testing.stage import Program
+from odradek.sim.testing.stage import Launch, Program, cluster_variables
 from odradek.sim.testing.warden import Warden
 from odradek.sim.testing.world import World
 
@@ -61,11 +61,16 @@ class RealCluster(Protocol):
 class ChildProcess:
     """This `stage.Process` is a real process. Signals go to its group, so they reach the children of a start script."""
 
-    def __init__(self, command: list[str], servers: str, output: Path, warden: Warden) -> None:
-        environment = os.environ | {"KAFKA_BOOTSTRAP_SERVERS": servers, "ODRADEK_BROKERS": servers}
+    def __init__(self, command: list[str], launch: Launch, output: Path, warden: Warden) -> None:
         with open(output, "ab") as file:
             self._process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=environment, start_new_session=True
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                stderr=file,
+                env=os.environ | launch.environment,
+                cwd=launch.directory or None,
+                start_new_session=True,
             )
         self._warden = warden
         warden.watch(self._process.pid)
@@ -114,12 +119,16 @@ class RealStage:
         self._warden = warden
         self._children: list[ChildProcess] = []
 
-    def start(self, service: str, life: str, program: Program) -> ChildProcess:
+    def start(self, service: str, life: str, program: Program, launch: Launch) -> ChildProcess:
+        environment = cluster_variables(self.bootstrap_servers)
+        if isinstance(program, list) and program[:2] == [sys.executable, "-m"]:
+            environment["PYTHONPATH"] = os.pathsep.join(sys.path)  # It finds the module where the scenario would.
+        launch = launch._replace(environment=environment | launch.environment)
         if not isinstance(program, list):
             parcel = self._home / f"{stem_of(life)}.parcel"
             parcel.write_bytes(pickle.dumps(packed(program)))
             program = [sys.executable, "-P", "-m", "odradek.sim.testing", "service", str(parcel)]
-        self._children.append(ChildProcess(program, self.bootstrap_servers, self._home / "output", self._warden))
+        self._children.append(ChildProcess(program, launch, self._home / "output", self._warden))
         return self._children[-1]
 
     def close(self) -> None:

@@ -15,10 +15,11 @@ from typing import Any, Final, NamedTuple
 
 from odradek.sim.testing.faults import Fault
 from odradek.sim.testing.observed import Event, Partition
+from odradek.sim.testing.stage import Launch
 from odradek.sim.testing.virtual import patches
-from odradek.sim.testing.virtual.cluster import SCENARIO, VirtualStage
+from odradek.sim.testing.virtual.cluster import VirtualStage
 from odradek.sim.testing.virtual.escapes import Escaped, Escapes
-from odradek.sim.testing.virtual.threads import scheduler
+from odradek.sim.testing.virtual.lives import SCENARIO, Lives
 from odradek.sim.testing.world import PromiseBroken, World
 
 Scenario = Callable[[World], Coroutine[Any, Any, object]]
@@ -75,18 +76,18 @@ def failed(run: Run, error: BaseException) -> Run:
 _HIDDEN: Final = (os.path.dirname(__file__), os.path.dirname(asyncio.__file__), threading.__file__)
 
 
-def simulated(scenario: Scenario, setup: Setup, run: Run, home: str, watch_clocks: bool) -> Run:
-    """Run the seed and the faults of `run` on simulated time.  `watch_clocks` takes twice as long."""
+def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
+    """Run the seed and the faults of `run` on simulated time."""
     gc.disable()  # A finalizer would run in whichever thread holds the baton.
     began, escapes = time.process_time(), Escapes()
-    stage = VirtualStage(run.seed, setup.nodes, CONFIG | setup.config, escapes)
-    scheduler().profile = escapes.profile if watch_clocks else None
-    patches.before_run(str(run.seed))
+    stage = VirtualStage(run.seed, setup.nodes, CONFIG | setup.config, escapes, Lives(scenario, home, escapes))
+    patches.before_run(str(run.seed), home)
     world = World(stage, run.seed, run.faults, setup.seconds, home)
-    process = stage.start(SCENARIO, SCENARIO, partial(world.play, scenario))
+    process = stage.start(SCENARIO, SCENARIO, partial(world.play, scenario), Launch({}))
     try:
         if not stage.run_until(lambda: process.ending() is not None, setup.seconds + LIMIT_S):
-            run = run._replace(failure=f"the scenario did not end within {LIMIT_S:g} simulated seconds", rule="end")
+            failure = f"the scenario did not end within {LIMIT_S:g} simulated seconds: it waits at {world.waits_at()}"
+            run = run._replace(failure=failure, rule="end")
     except Escaped:
         assert escapes.found
     if escapes.found:

@@ -58,8 +58,8 @@ class Forks:
         self._home = home
         self._cores = sorted(os.sched_getaffinity(0)) if sys.platform == "linux" else list(range(os.cpu_count() or 1))
 
-    def results(self, runs: Sequence[Run], watched: int = 0) -> Iterator[Run]:
-        """Yield the results in the order of `runs`. The first `watched` runs look for reads of the real clock."""
+    def results(self, runs: Sequence[Run]) -> Iterator[Run]:
+        """Yield the results in the order of `runs`."""
         turn = os.getpid() % len(self._cores)  # Searches that run side by side begin on different cores.
         free, ahead_max = self._cores[turn:] + self._cores[:turn], AHEAD_PER_CORE * len(self._cores)
         running: dict[int, tuple[int, int, Path]] = {}
@@ -70,7 +70,7 @@ class Forks:
                 while due not in ended:
                     while free and begun < min(len(runs), due + ahead_max):
                         core, home = free.pop(0), Path(tempfile.mkdtemp(dir=self._home))
-                        running[self._fork(runs[begun], core, home, begun < watched)] = begun, core, home
+                        running[self._fork(runs[begun], core, home)] = begun, core, home
                         begun += 1
                     pid, status = os.wait()
                     if pid in running:  # The import of the application may have started a process too.
@@ -83,7 +83,7 @@ class Forks:
                 os.kill(pid, signal.SIGKILL)
                 os.waitpid(pid, 0)
 
-    def _fork(self, run: Run, core: int, home: Path, watch_clocks: bool) -> int:
+    def _fork(self, run: Run, core: int, home: Path) -> int:
         sys.stdout.flush()
         if pid := os.fork():
             return pid
@@ -96,7 +96,7 @@ class Forks:
             output = os.open(home / "output", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
             os.dup2(output, 1)
             os.dup2(output, 2)
-            result = simulated(self._scenario, self._setup, run, str(home), watch_clocks)
+            result = simulated(self._scenario, self._setup, run, str(home))
             (home / "result").write_bytes(pickle.dumps((result, _loaded())))
         except BaseException:
             traceback.print_exc()
@@ -135,7 +135,7 @@ def _load(modules: list[str], decoders: Codecs, encoders: Codecs) -> None:
 def searched(forks: Forks, search: Search) -> Findings:
     """Run the seeds up to the first that fails, and that one again."""
     passed = []
-    with closing(forks.results(search.runs, watched=1)) as results:  # type: ignore[type-var]
+    with closing(forks.results(search.runs)) as results:  # type: ignore[type-var]
         for run in results:
             if run.failure:
                 break
@@ -144,7 +144,7 @@ def searched(forks: Forks, search: Search) -> Findings:
             return Findings(passed)
     if run.rule in ("escape", "process"):
         return Findings(passed, run)
-    (repeated,) = forks.results([Run(run.seed, run.faults)], watched=1)
+    (repeated,) = forks.results([Run(run.seed, run.faults)])
     return Findings(passed, run, repeated._replace(events=()), shrunk(forks, run) if search.shrink else None)
 
 
@@ -169,5 +169,7 @@ def main(home: Path) -> None:
     """Read `search` from the directory, and write `findings`."""
     search: Search = pickle.loads((home / "search").read_bytes())
     patches.before_imports()
-    forks = Forks(unpacked(search.parcel), search.setup, home)
+    scenario = unpacked(search.parcel)
+    patches.after_imports(scenario)
+    forks = Forks(scenario, search.setup, home)
     (home / "findings").write_bytes(pickle.dumps(searched(forks, search)))

@@ -6,30 +6,92 @@ Invariant: at most one life runs at a time. A service whose code returns by itse
 """
 
 import asyncio
+import os
+import pkgutil
+import re
+import shlex
+import sys
 from collections.abc import Callable, Sequence
 from functools import partial
+from importlib.util import find_spec
 from typing import Final
 
 from odradek.sim.testing.observed import CRASH, START
-from odradek.sim.testing.stage import Process, Program, Stage
+from odradek.sim.testing.stage import Launch, Process, Program, Stage
 
 LOOK_S: Final = 0.25
 RESTART_S: Final = 1.0
 GRACE_S: Final = 30.0
 """The time from SIGTERM to SIGKILL."""
+MODULE: Final = re.compile(r"[A-Za-z_]\w*(?:\.\w+)*")
+FUNCTION: Final = re.compile(rf"{MODULE.pattern}:[A-Za-z_][\w.]*")
+
+Code = Callable[..., object] | Sequence[str] | os.PathLike[str]
+"""A function; a script, a module or `module:function`; or a command, as one string or as a list of words."""
 
 
-def program_of(code: Callable[..., object] | Sequence[str], arguments: Sequence[object]) -> Program:
-    """A function or a command, with its arguments."""
-    if isinstance(code, str):
-        raise TypeError(f"give a command as a list of words, not as the string {code!r}")
-    return partial(code, *arguments) if callable(code) else [*code, *map(str, arguments)]
+def program_of(code: Code, arguments: Sequence[object], directory: str = "") -> Program:
+    """Bind a service's code to its arguments.  Raises ValueError if a script or a module does not exist."""
+    if callable(code):
+        return partial(code, *arguments)
+    if isinstance(code, str) and FUNCTION.fullmatch(code):
+        _check_module(code.partition(":")[0], directory or os.getcwd())
+        return partial(call_by_name, code, *arguments)
+    words = _words(code)
+    if words[0].endswith(".py"):
+        words = [sys.executable, _script(words[0], directory), *words[1:]]
+    elif isinstance(code, str) and MODULE.fullmatch(code):
+        _check_module(code, directory or os.getcwd())
+        words = [sys.executable, "-m", code]
+    return [*words, *map(str, arguments)]
+
+
+def call_by_name(name: str, *arguments: object) -> object:
+    """Import `module:function`, also from the working directory, and call it."""
+    sys.path.append(os.getcwd())
+    return pkgutil.resolve_name(name)(*arguments)
+
+
+def name_of(code: Code) -> str:
+    """Return the name that a service has by default: that of its function, script or module."""
+    if callable(code):
+        return getattr(code, "__name__", "service")
+    if not isinstance(code, str | os.PathLike):
+        return "service"
+    words = _words(code)
+    named = [word for word in words if word.endswith(".py") or FUNCTION.fullmatch(word)]
+    word = named[0] if named else words[words.index("-m") + 1] if "-m" in words[:-1] else words[0]
+    return os.path.basename(word).removesuffix(".py").partition(":")[0].rpartition(".")[2]
+
+
+def _words(code: Sequence[str] | os.PathLike[str]) -> list[str]:
+    if isinstance(code, os.PathLike) or (isinstance(code, str) and os.path.isfile(code)):
+        return [os.fspath(code)]
+    words = shlex.split(code) if isinstance(code, str) else [str(word) for word in code]
+    if not words:
+        raise ValueError("the command of a service is empty")
+    return words
+
+
+def _script(path: str, directory: str) -> str:
+    """The import path is searched too, because it has the folder of the scenario, wherever pytest was started."""
+    for folder in (directory, *sys.path):
+        if os.path.isfile(os.path.join(folder, path)):
+            return os.path.abspath(os.path.join(folder, path))
+    raise ValueError(f"there is no script {path} in {os.path.abspath(directory)} or on the import path")
+
+
+def _check_module(module: str, directory: str) -> None:
+    package = module.partition(".")[0]
+    in_directory = any(os.path.exists(os.path.join(directory, package + suffix)) for suffix in ("", ".py"))
+    if not (in_directory or package in sys.modules or find_spec(package)):
+        raise ValueError(f"there is no module {module}: give a script with its .py, and a command as a list of words")
 
 
 class Service:
     """A service is the handle with which a scenario kills, stops, pauses or upgrades one of its processes."""
 
-    def __init__(self, stage: Stage, name: str, program: Program) -> None:
+    def __init__(self, stage: Stage, name: str, program: Program, launch: Launch) -> None:
         self.name = name
         self.lives = 0
         """The number of times that the service has been started."""
@@ -37,6 +99,7 @@ class Service:
         """The name of its latest process, such as `billing-2#1`."""
         self._stage = stage
         self._program = program
+        self._launch = launch
         self._down_s: float | None = None
         """The delay before the restart after `kill` or `stop`; None if neither was called for this life."""
         self._deadline: asyncio.TimerHandle | None = None
@@ -64,9 +127,9 @@ class Service:
         """Suspend the process, as a long garbage collection or a frozen machine would."""
         self._process.pause(seconds)
 
-    def upgrade(self, code: Callable[..., object] | Sequence[str], *arguments: object) -> None:
+    def upgrade(self, code: Code, *arguments: object) -> None:
         """Stop the service gracefully, and run this code from its next start on."""
-        self._program = program_of(code, arguments)
+        self._program = program_of(code, arguments, self._launch.directory)
         self.stop()
 
     def _start(self) -> Process:
@@ -74,7 +137,7 @@ class Service:
         self.life = f"{self.name}#{self.lives}"
         self._down_s = None
         self._stage.observed.add(self.life, START, "started")
-        return self._stage.start(self.name, self.life, self._program)
+        return self._stage.start(self.name, self.life, self._program, self._launch)
 
     async def _supervise(self) -> None:
         try:

@@ -5,6 +5,7 @@ It also applies the options of the fixture `kafka_seeds`.
 Invariant: the calling process is not changed. Clocks and sockets are replaced only in a process of the simulation.
 """
 
+import ctypes
 import os
 import pickle
 import shlex
@@ -13,8 +14,8 @@ import subprocess
 import sys
 import tempfile
 import warnings
-from collections.abc import Callable, Iterable, Mapping
-from contextlib import AbstractContextManager, suppress
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -31,6 +32,9 @@ from odradek.sim.testing.warden import Warden
 
 NODES_MAX: Final = 9
 OUTPUT_LINES: Final = 8
+ADDR_NO_RANDOMIZE: Final = 0x0040000
+PROXY_VARIABLES: Final = ("http_proxy", "https_proxy", "all_proxy")
+"""The simulation does not inherit these, because its network has no such proxy."""
 
 
 class ScenarioFailed(AssertionError):
@@ -115,8 +119,13 @@ def _searched(search: Search) -> Findings:
     with tempfile.TemporaryDirectory(prefix="odradek-scenario-") as home, Warden(home) as warden:
         Path(home, "search").write_bytes(pickle.dumps(search))
         command = [sys.executable, "-P", "-u", "-m", "odradek.sim.testing", "search", home]
-        environment = os.environ | {"PYTHONHASHSEED": "0"}
-        with subprocess.Popen(command, stderr=subprocess.PIPE, env=environment, start_new_session=True) as process:
+        environment = {name: value for name, value in os.environ.items() if name.lower() not in PROXY_VARIABLES}
+        environment["PYTHONHASHSEED"] = "0"
+        with _without_address_randomization():
+            process = subprocess.Popen(
+                command, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, env=environment, start_new_session=True
+            )
+        with process:
             try:
                 warden.watch(process.pid)
                 errors = process.communicate()[1].decode(errors="replace")
@@ -130,6 +139,24 @@ def _searched(search: Search) -> Findings:
             raise RuntimeError(f"the scenario's module could not be run in the simulation:\n{errors[-3000:]}")
         findings: Findings = pickle.loads(Path(home, "findings").read_bytes())
         return findings
+
+
+@contextmanager
+def _without_address_randomization() -> Iterator[None]:
+    """Let the processes that this thread starts have the same addresses each time, if the system allows it.
+
+    Python hashes classes and functions by their addresses, and before 3.12 also None.
+    """
+    if sys.platform != "linux":
+        yield
+        return
+    personality = ctypes.CDLL(None).personality
+    before = personality(0xFFFFFFFF)
+    personality(before | ADDR_NO_RANDOMIZE)
+    try:
+        yield
+    finally:
+        personality(before)
 
 
 def _in_turn(runs: list[Run], perform: Callable[[Run], Run]) -> Findings:

@@ -1,12 +1,26 @@
 """A stage is what a scenario runs on: a cluster, and a way to start processes. It is either simulated or real."""
 
 from collections.abc import Callable
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from odradek.sim.testing.observed import Observed
 
 Program = Callable[[], object] | list[str]
 """A function or coroutine function with its arguments bound, or a command."""
+
+
+class Launch(NamedTuple):
+    """A launch says in which surroundings the processes of a service start."""
+
+    environment: dict[str, str]
+    """The variables that they have besides those of the scenario."""
+    directory: str = ""
+    """Their working directory; empty for that of the scenario."""
+
+
+def cluster_variables(bootstrap_servers: str) -> dict[str, str]:
+    """Return the environment variables from which every service can learn the cluster's address."""
+    return {"KAFKA_BOOTSTRAP_SERVERS": bootstrap_servers, "ODRADEK_BROKERS": bootstrap_servers}
 
 
 class Process(Protocol):
@@ -35,7 +49,7 @@ class Stage(Protocol):
     sees_wire: bool
     """Whether `observed` includes the requests of the services."""
 
-    def start(self, service: str, life: str, program: Program) -> Process:
+    def start(self, service: str, life: str, program: Program, launch: Launch) -> Process:
         """Start a process of a service."""
 
     def expose_cluster(self, address: str) -> None:

@@ -20,8 +20,8 @@ from odradek.sim.testing.client import Message, ScenarioClient
 from odradek.sim.testing.faults import KINDS, OF_SERVICES, Fault
 from odradek.sim.testing.ledger import Ledger
 from odradek.sim.testing.observed import ACK, DELIVERY, FAULT, Partition, named, spans
-from odradek.sim.testing.services import Service, program_of
-from odradek.sim.testing.stage import Stage
+from odradek.sim.testing.services import Code, Service, name_of, program_of
+from odradek.sim.testing.stage import Launch, Stage
 
 Value = bytes | str | None
 Input = Value | tuple[Value, Value]
@@ -64,6 +64,8 @@ class World:
         self._inputs: dict[str, None] = {}
         self._ledgers = 0
         self._records_read = 0
+        self._playing: Any = None
+        """The coroutine of the scenario."""
 
     # Topics ------------------------------------------------------------------------------------------------------
 
@@ -91,15 +93,30 @@ class World:
 
     # Services ----------------------------------------------------------------------------------------------------
 
-    def spawn(self, code: Callable[..., object] | Sequence[str], *arguments: object, name: str = "") -> Service:
-        """Start a service: a coroutine function or a blocking function with its arguments; in real time also a
-        command as a list of words.  The world may kill it and start it again."""
+    def spawn(
+        self,
+        code: Code,
+        *arguments: object,
+        name: str = "",
+        env: Mapping[str, object] | None = None,
+        cwd: str | os.PathLike[str] = "",
+    ) -> Service:
+        """Start a service, which the world may kill and start again.
+
+        `code` is a function, a script (`"billing.py"`), a module (`"shop.billing"`), `"module:function"`, or a command
+        (`"uvicorn shop.api:app"`, or a list of words).  On simulated time a command must be written in Python.  `env`
+        adds environment variables, and `cwd` is the working directory.  Other services reach it at the host `name`.
+        """
+        if cwd and not os.path.isdir(cwd):
+            raise ValueError(f"cwd: there is no directory {cwd}")
+        launch = Launch({key: str(value) for key, value in (env or {}).items()}, os.path.abspath(cwd) if cwd else "")
+        program = program_of(code, arguments, launch.directory)
         if not self.services:
             for fault in self._faults:
                 self._in_background(self._strike(fault))
-        stem = name or getattr(code, "__name__", "service")
+        stem = name or name_of(code)
         number = 1 + sum(service.name.rpartition("-")[0] == stem for service in self.services)
-        self.services.append(Service(self._stage, f"{stem}-{number}", program_of(code, arguments)))
+        self.services.append(Service(self._stage, f"{stem}-{number}", program, launch))
         self._stage.add_host(stem, self.services[-1].name)
         return self.services[-1]
 
@@ -185,6 +202,7 @@ class World:
         try:
             if not inspect.isawaitable(playing := scenario(self)):
                 raise TypeError("a scenario is an asynchronous function: define it with `async def`")
+            self._playing = playing
             await playing
             if not self._records_read and not any(event.kind == ACK for event in self._stage.observed.events):
                 raise PromiseBroken("no record was acknowledged, so this run tested nothing")
@@ -194,6 +212,11 @@ class World:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
             self._client.close()
+
+    def waits_at(self) -> str:
+        """Return the line at which the scenario waits."""
+        frame = getattr(self._playing, "cr_frame", None)
+        return "an unknown line" if frame is None else f"{frame.f_code.co_filename}:{frame.f_lineno}"
 
     def _in_background(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         self._pending.append(asyncio.create_task(coroutine))

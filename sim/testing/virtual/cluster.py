@@ -4,10 +4,6 @@ Invariant: `digest` covers every byte that the application sent, and its time. T
 run.
 """
 
-import asyncio
-import inspect
-import threading
-import traceback
 from collections.abc import Callable, Mapping
 from functools import partial
 from hashlib import blake2b
@@ -22,11 +18,11 @@ from odradek.sim.checkers.settled import unsettled
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.plans.plan import PORT, Plan, configured
 from odradek.sim.testing.observed import Observed
-from odradek.sim.testing.stage import Program
+from odradek.sim.testing.stage import Launch, Program, cluster_variables
 from odradek.sim.testing.virtual.escapes import Escapes
+from odradek.sim.testing.virtual.lives import SCENARIO, Lives, VirtualProcess
 from odradek.sim.testing.virtual.network import LOCALHOST, Endpoint, Network, parse_endpoint
-from odradek.sim.testing.virtual.sockets import close_sockets_of
-from odradek.sim.testing.virtual.threads import SECOND, Scheduler, SimulatedProcess, SimulatedThread, current
+from odradek.sim.testing.virtual.threads import SECOND, Scheduler, SimulatedProcess
 from odradek.sim.testing.virtual.wire import ConnectionTap, Conversation
 from odradek.sim.world import World
 from odradek.sim.world.chance import chosen
@@ -34,7 +30,6 @@ from odradek.sim.world.faults import KINDS, Faults
 from odradek.sim.world.host import Host
 from odradek.sim.world.net import Net
 
-SCENARIO: Final = "scenario"
 HAPPENINGS_MAX: Final = 20_000_000
 GATHER_NS: Final = 50_000
 """A node takes the appends that complete within this time in one step, as under the real driver."""
@@ -67,56 +62,6 @@ class Unwatched:
     def dies(self, host: Host, power: bool) -> None: ...
 
 
-class VirtualProcess:
-    """This `stage.Process` is simulated. It ends when its first thread ends."""
-
-    def __init__(self, stage: "VirtualStage", machine: str, name: str, function: Callable[[], object]) -> None:
-        self.error: BaseException | None = None
-        self._stage = stage
-        self._process = SimulatedProcess(name, machine)
-        self._process.at_exit(partial(close_sockets_of, self._process))
-        self._main = SimulatedThread(self._process, threading.Thread(None, _call, name, (function,)), self._ended)
-        self._process.on_terminate = partial(self._main.interrupt, _exit)
-
-    def ending(self) -> str | None:
-        if not self._process.dead:
-            return None
-        return "" if self.error is None else "".join(traceback.format_exception_only(self.error)).strip()
-
-    def kill(self) -> None:
-        self._process.end()
-
-    def terminate(self) -> None:
-        if self._process.on_terminate is not None:
-            self._process.on_terminate()
-
-    def pause(self, seconds: float) -> None:
-        self._process.paused_until = self._stage.world.now + int(seconds * SECOND)
-
-    def _ended(self, error: BaseException | None) -> None:
-        orderly = isinstance(error, asyncio.CancelledError) or (isinstance(error, SystemExit) and not error.code)
-        self.error = None if orderly else error
-        self.kill()
-        self._stage.world.interrupt()
-
-
-def _call(function: Callable[[], object]) -> None:
-    result = function()
-    if inspect.iscoroutine(result):
-        asyncio.run(_cancelled_by_sigterm(result))
-
-
-async def _cancelled_by_sigterm(coroutine: Any) -> None:
-    task = asyncio.current_task()
-    assert task is not None
-    current().process.on_terminate = partial(asyncio.get_running_loop().call_soon_threadsafe, task.cancel)
-    await coroutine
-
-
-def _exit() -> None:
-    raise SystemExit
-
-
 def check_config(nodes: int, config: Mapping[str, str]) -> list[str]:
     """What the nodes would warn of at their start.  Raises ValueError if one would refuse these settings."""
     try:
@@ -135,7 +80,7 @@ class VirtualStage:
 
     sees_wire = True
 
-    def __init__(self, seed: int, nodes: int, config: Mapping[str, str], escapes: Escapes) -> None:
+    def __init__(self, seed: int, nodes: int, config: Mapping[str, str], escapes: Escapes, lives: Lives) -> None:
         plan = _plan(seed, nodes, config)
         self.world = World(plan.seed, hashed=False)
         self.net = Net(self.world, plan.net)
@@ -144,12 +89,15 @@ class VirtualStage:
             host.gather_ns = GATHER_NS
         self._faults = Faults(self.world, self.net, self._hosts, plan)
         self._escapes = escapes
+        self._lives = lives
         self._hash = blake2b(digest_size=8)
         self._topics: dict[bytes, str] = {}
         self._conversations: dict[str, Conversation] = {}
         self.nodes = list(self._hosts)
         self.bootstrap_servers = ",".join(f"{name}:{PORT}" for name in self.nodes)
         Scheduler.active = Scheduler(self.world, escapes.watch)
+        Scheduler.active.before_turn = lives.before_turn
+        Scheduler.active.after_turn = escapes.after_turn
         self.network = Network.active = Network(self.net, self._tap, escapes)
         for node in self.nodes:
             self.network.add_host(node, node)
@@ -186,13 +134,12 @@ class VirtualStage:
         self.network.check_all_served()
         return True
 
-    def start(self, service: str, life: str, program: Program) -> VirtualProcess:
-        if isinstance(program, list):
-            raise self._escapes.escaped(f"spawned the command {program[0]}: commands run only in real time")
+    def start(self, service: str, life: str, program: Program, launch: Launch) -> VirtualProcess:
         if service != SCENARIO:
             self._conversations[life] = Conversation(life, self.observed, self._topics)
         self.network.add_host(service, service)
-        return VirtualProcess(self, service, life, program)
+        environment = cluster_variables(self.bootstrap_servers) | launch.environment
+        return self._lives.start(service, life, program, launch._replace(environment=environment))
 
     def expose_cluster(self, address: str) -> None:
         self.network.add_alias(parse_endpoint(address), [Endpoint(node, PORT) for node in self.nodes])

@@ -1,14 +1,14 @@
-"""This module detects escapes: uses of real sockets, processes, threads or clocks by a simulated application.
+"""This module detects escapes: uses of real sockets, processes or threads by a simulated application.
 
-Invariant: an escape that would make a result wrong ends the run, even if the application catches the exception. A read
-of the real clock is only a warning, because it is mostly for a log line.
+Invariant: an escape that would make a result wrong ends the run, even if the application catches the exception.
 """
 
 import os
+import stat
 import sys
 import traceback
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from types import FrameType
 from typing import Any, Final
 
@@ -25,10 +25,10 @@ AUDITED: Final = {
     "_thread.start_new_thread": "started a real thread",
     "_thread.start_joinable_thread": "started a real thread",
 }
-REAL_CLOCKS: Final = ("datetime.now", "datetime.utcnow", "clock_gettime", "clock_gettime_ns", "process_time")
 THREADS: Final = "/proc/self/task"
 OWN_CODE: Final = os.path.dirname(os.path.dirname(__file__))
-LIBRARIES: Final = (os.path.dirname(os.__file__), "<frozen")
+PYTHON: Final = (os.path.dirname(os.__file__), "<", os.path.dirname(sys.executable) + os.sep)
+"""How the names of Python's own files begin, and those of generated code and of installed commands."""
 
 
 class Escaped(BaseException):
@@ -42,6 +42,8 @@ class Escapes:
         self.found = ""
         """The description of the first escape."""
         self.warnings: dict[str, None] = {}
+        self._warned_at: set[str] = set()
+        self._free_descriptor = 0
         sys.addaudithook(self._audit)
 
     def escaped(self, what: str, frame: FrameType | None = None) -> Escaped:
@@ -76,17 +78,45 @@ class Escapes:
         if active is not None and len(running) > len(active.native_ids) + 1:  # One may be just starting.
             raise self.escaped("uses a library with threads in C, such as confluent-kafka: run it in real time", frame)
 
-    def profile(self, frame: FrameType, event: str, function: Any) -> None:
-        """For `sys.setprofile`: finds the clocks that cannot be replaced."""
-        if event == "c_call" and getattr(function, "__qualname__", "") in REAL_CLOCKS:
-            location = f"{frame.f_code.co_filename}:{frame.f_lineno}"
-            self.warnings[f"{function.__qualname__}() gives the real time, at {location}: use time.time()"] = None
+    def warn_once(self, what: str, advice: str) -> None:
+        """Warn that the running thread did this, unless its line of code has a warning already."""
+        location = application_line()
+        if location not in self._warned_at:
+            self._warned_at.add(location)
+            self.warnings[f"a service {what}, at {location}. {advice}"] = None
+
+    def before_turn(self) -> None:
+        """Note the lowest free file descriptor: a socket that is made in C during the turn gets it."""
+        self._free_descriptor = _lowest_free_descriptor()
+        _Trust.used = False
+
+    def after_turn(self, thread: SimulatedThread) -> None:
+        """Record an escape if the thread has opened a socket in C. It has most likely blocked to wait for it."""
+        if _Trust.used or thread.trusted:
+            return
+        for descriptor in range(self._free_descriptor, _lowest_free_descriptor()):
+            with suppress(OSError):
+                if stat.S_ISSOCK(os.fstat(descriptor).st_mode):
+                    location = thread.origin or application_line(sys._current_frames()[thread.ident])
+                    what = "opened a real socket through a library in C, which the simulation does not support"
+                    self.record(f"{thread.process.name} {what}, at {location} or just before")
 
     def _audit(self, event: str, arguments: tuple[Any, ...]) -> None:
         if event in AUDITED and Scheduler.active is not None:
             thread = Scheduler.active.current
             if thread is not None and not thread.trusted:
                 raise self.escaped(AUDITED[event])
+
+
+class _Trust:
+    used = False
+    """Whether the running thread has been trusted in this turn."""
+
+
+def _lowest_free_descriptor() -> int:
+    descriptor = os.dup(1)
+    os.close(descriptor)
+    return descriptor
 
 
 @contextmanager
@@ -101,15 +131,16 @@ def trusted() -> Iterator[None]:
         yield
     finally:
         thread.trusted = False
+        _Trust.used = True
 
 
 def application_line(frame: FrameType | None = None) -> str:
-    """Return the innermost line of the running thread that belongs neither to the simulator nor to Python's library."""
+    """Return the running thread's innermost line in the application, or else in a library, or else in Python's."""
     thread = Scheduler.active.current if Scheduler.active else None
     if thread is not None and thread.origin:
         return thread.origin
-    stack = [entry for entry in traceback.extract_stack(frame) if not entry.filename.startswith(OWN_CODE)]
-    own = [
-        caller for caller in stack if not caller.filename.startswith(LIBRARIES) or "-packages" in caller.filename
-    ] or stack
-    return f"{own[-1].filename}:{own[-1].lineno}" if own else "an unknown place"
+    lines = [(caller.f_code.co_filename, line) for caller, line in traceback.walk_stack(frame or sys._getframe())]
+    lines = [(file, line) for file, line in lines if not file.startswith(OWN_CODE)]
+    in_libraries = [(file, line) for file, line in lines if "-packages" in file]
+    in_application = [(file, line) for file, line in lines if "-packages" not in file and not file.startswith(PYTHON)]
+    return next((f"{file}:{line}" for file, line in (*in_application, *in_libraries, *lines)), "an unknown line")

@@ -6,13 +6,15 @@ Invariant: tasks and futures are hashed by their order of creation, so a set of 
 """
 
 import asyncio
-import signal
+import os
+import socket
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from odradek.sim.testing.virtual.network import getaddrinfo
+from odradek.sim.testing.virtual.network import Network, getaddrinfo
 from odradek.sim.testing.virtual.polling import SimulatedSelector
+from odradek.sim.testing.virtual.sockets import SimulatedSocket
 from odradek.sim.testing.virtual.threads import current, scheduler
 
 
@@ -37,7 +39,7 @@ class NumberedTask(asyncio.Task[Any]):
 class SimulatedLoop(asyncio.selector_events.BaseSelectorEventLoop):
     """This class replaces every new event loop."""
 
-    def __init__(self) -> None:
+    def __init__(self, selector: object = None) -> None:
         super().__init__(SimulatedSelector())
         self.set_task_factory(lambda loop, coroutine, **options: NumberedTask(coroutine, loop=loop, **options))
 
@@ -48,8 +50,21 @@ class SimulatedLoop(asyncio.selector_events.BaseSelectorEventLoop):
         return getaddrinfo(host, port, **options)
 
     def add_signal_handler(self, sig: int, callback: Callable[..., object], *args: Any) -> None:  # type: ignore[override]
-        if sig == signal.SIGTERM:
-            current().process.on_terminate = partial(self.call_soon_threadsafe, callback, *args)
+        current().process.loop_signal_handlers[sig] = partial(self._signalled, callback, *args)
 
     def remove_signal_handler(self, sig: int) -> bool:
-        return True
+        return current().process.loop_signal_handlers.pop(sig, None) is not None
+
+    def _signalled(self, callback: Callable[..., object], *args: Any) -> None:
+        if not self.is_closed():
+            self.call_soon_threadsafe(callback, *args)
+
+    async def _make_subprocess_transport(self, *arguments: object, **options: object) -> None:
+        raise Network.active.escapes.escaped("started a process")
+
+    async def create_unix_connection(self, protocol_factory: Any, path: Any = None, **options: Any) -> Any:
+        connection: Any = SimulatedSocket(socket.AF_UNIX) if options.get("sock") is None else options["sock"]
+        if path is not None:
+            connection.setblocking(False)
+            await self.sock_connect(connection, os.fspath(path))
+        return await self.create_connection(protocol_factory, **options | {"sock": connection})

@@ -1,52 +1,37 @@
-"""This module replaces the clocks, randomness, threads and sockets that Python and the Kafka libraries use.
+"""This module replaces the clocks, randomness, threads, sockets and files that Python and its libraries use.
 
 Invariant: it is used only in a process that exists for simulations. The originals are never restored.
 """
 
 import asyncio
+import logging
 import os
 import queue
-import random
 import select
 import selectors
-import signal
 import socket
 import socketserver
 import ssl  # noqa: F401 - it derives a class from the real socket, so it is imported before that is replaced
-import sys
+import tempfile
 import threading
 import time
 import traceback
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final
+from typing import Any
 
 from odradek.core.types import MS
+from odradek.sim.testing.virtual import clocks, files, imports, process_globals, randomness, signals
 from odradek.sim.testing.virtual.loops import SimulatedLoop
 from odradek.sim.testing.virtual.network import Network, getaddrinfo
 from odradek.sim.testing.virtual.polling import SimulatedPoll, SimulatedSelector, simulated_select
 from odradek.sim.testing.virtual.sockets import SimulatedSocket
-from odradek.sim.testing.virtual.threads import (
-    SECOND,
-    Scheduler,
-    SimulatedLock,
-    SimulatedThread,
-    current,
-    scheduler,
-)
-from odradek.sim.world.host import EPOCH_WALL_MS
-
-BOOT_NS: Final = 1000 * SECOND
-WALL_NS: Final = EPOCH_WALL_MS * MS + SECOND
-"""The wall clock of the nodes when the world begins."""
+from odradek.sim.testing.virtual.threads import SimulatedLock, SimulatedThread, calling_thread, current, scheduler
 
 
 def before_imports() -> None:
     """Replace the names that modules bind when they are imported, as `from time import sleep` does."""
-    for name, start_ns in (("time", WALL_NS), ("monotonic", BOOT_NS), ("perf_counter", BOOT_NS)):
-        setattr(time, name, partial(_seconds, start_ns))
-        setattr(time, f"{name}_ns", partial(_nanoseconds, start_ns))
-    _replace(time, sleep=_sleep)
+    clocks.install()
     _replace(threading, Lock=SimulatedLock, _allocate_lock=SimulatedLock, _CRLock=None, _time=time.monotonic)
     _replace(threading.Thread, start=_start, join=_join, is_alive=_is_alive)
     _replace(queue, SimpleQueue=queue._PySimpleQueue, time=time.monotonic)  # type: ignore[attr-defined]
@@ -54,14 +39,29 @@ def before_imports() -> None:
     _replace(socketserver, _ServerSelector=SimulatedSelector, time=time.monotonic)
     for module in (asyncio, asyncio.events):
         _replace(module, new_event_loop=SimulatedLoop)
+    _replace(asyncio, SelectorEventLoop=SimulatedLoop)
+    for policy in ("DefaultEventLoopPolicy", "_DefaultEventLoopPolicy"):  # It has the second name from Python 3.14 on.
+        if policy in vars(asyncio.unix_events):
+            _replace(vars(asyncio.unix_events)[policy], _loop_factory=SimulatedLoop)
+    for part in (randomness, signals, files, process_globals, imports):
+        part.install()
+    imports.when_imported("aiokafka", _patch_aiokafka)
+    imports.when_imported("kafka.net.selector", _patch_kafka_python)
+    imports.when_imported("prometheus_client.registry", _patch_prometheus_client)
+    imports.when_imported("sqlite3", _patch_sqlite)
+    imports.when_imported("uvloop", partial(_replace, Loop=SimulatedLoop))
 
 
-def before_run(seed: str) -> None:
-    """Replace the rest, once the application is imported."""
-    entropy = random.Random(f"entropy {seed}")
-    random.seed(f"application {seed}")
-    _replace(os, urandom=entropy.randbytes, getpid=lambda: 1)
-    _replace(random, _urandom=entropy.randbytes)
+def after_imports(scenario: Callable[..., object]) -> None:
+    """Finish the state of the search process from which every run begins."""
+    randomness.end_imports()
+
+
+def before_run(seed: str, home: str) -> None:
+    """Replace the rest, in the process of one run. `home` is the directory for its files."""
+    randomness.begin_run(seed)
+    _replace(tempfile, tempdir=home)
+    _replace(os, getpid=lambda: signals.PID)
     _replace(socket, socket=SimulatedSocket, socketpair=SimulatedSocket.pair, getaddrinfo=getaddrinfo)
     _replace(socket, gethostname=lambda: current().process.machine, gethostbyname=Network.active.ip_address)
     _replace(socket, getfqdn=lambda name="": name or current().process.machine)
@@ -69,12 +69,14 @@ def before_run(seed: str) -> None:
     for name in ("SelectSelector", "PollSelector", "EpollSelector", "KqueueSelector"):
         if hasattr(selectors, name):
             setattr(selectors, name, SimulatedSelector)
-    _replace(signal, signal=_signal)
+    for name in ("epoll", "kqueue"):
+        if hasattr(select, name):
+            setattr(select, name, _ForeignEventLoop)
     _replace(threading.Thread, __hash__=_number)
-    if "aiokafka" in sys.modules:
-        _patch_aiokafka()
-    if (selector := sys.modules.get("kafka.net.selector")) is not None:
-        _replace(selector.Task, __hash__=_number, __lt__=lambda task, other: _number(task) < _number(other))
+    _replace(threading, enumerate=_threads, active_count=lambda: len(_threads()))
+    _replace(logging, _startTime=time.time_ns() if isinstance(vars(logging)["_startTime"], int) else time.time())
+    for name in ("addHandler", "removeHandler"):
+        setattr(logging.Logger, name, _with_own_handlers(getattr(logging.Logger, name)))
 
 
 def _replace(owner: object, **names: object) -> None:
@@ -82,21 +84,11 @@ def _replace(owner: object, **names: object) -> None:
         setattr(owner, name, value)
 
 
-def _nanoseconds(start_ns: int) -> int:
-    active = Scheduler.active
-    return start_ns if active is None else start_ns + active.world.now
+class _ForeignEventLoop:
+    """Stands for `select.epoll` and `select.kqueue`."""
 
-
-def _seconds(start_ns: int) -> float:
-    active = Scheduler.active  # Not through `_nanoseconds`: an event loop reads this clock twice in each turn.
-    return (start_ns if active is None else start_ns + active.world.now) / SECOND
-
-
-def _sleep(seconds: float) -> None:
-    if seconds > 0:
-        current().block_until(lambda: False, seconds)
-    else:
-        current().block(0)
+    def __init__(self, *arguments: object, **options: object) -> None:
+        raise Network.active.escapes.escaped("started an event loop that is not asyncio's, such as trio's")
 
 
 def _number(instance: object) -> int:
@@ -108,6 +100,8 @@ def _number(instance: object) -> int:
 
 
 def _start(thread: Any) -> None:
+    if hasattr(thread, "_simulated"):
+        raise RuntimeError("threads can only be started once")
     thread._simulated = SimulatedThread(current().process, thread, _thread_ended)
     thread._started.set()
 
@@ -118,23 +112,35 @@ def _thread_ended(error: BaseException | None) -> None:
 
 
 def _join(thread: Any, timeout: float | None = None) -> None:
+    if not hasattr(thread, "_simulated"):
+        raise RuntimeError("cannot join thread before it is started")
     thread._simulated.joiners.append(current())
     current().block_until(lambda: thread._simulated.over, timeout)
 
 
 def _is_alive(thread: Any) -> bool:
-    return hasattr(thread, "_simulated") and not thread._simulated.over
+    return hasattr(thread, "_simulated") and not thread._simulated.over and not thread._simulated.process.dead
 
 
-def _signal(number: int, handler: Callable[..., object] | int) -> int:
-    if number == signal.SIGTERM and callable(handler):
-        current().process.on_terminate = partial(current().interrupt, partial(handler, number, None))
-    return signal.SIG_DFL
+def _threads() -> list[threading.Thread]:
+    return [simulated.thread for simulated in current().process.threads if not simulated.over]
 
 
-def _patch_aiokafka() -> None:
+def _with_own_handlers(change: Callable[[logging.Logger, logging.Handler], None]) -> Callable[..., None]:
+    """Each life configures logging anew. With a shared list of handlers, its lines would appear once for each life."""
+
+    def changed(logger: logging.Logger, hdlr: logging.Handler) -> None:
+        thread = calling_thread()
+        if thread is not None and not thread.trusted and process_globals.active() is not process_globals.SCENARIO:
+            process_globals.make_local(logger, "handlers")
+        change(logger, hdlr)
+
+    return changed
+
+
+def _patch_aiokafka(aiokafka: Any) -> None:
     """Its compiled batch builder reads the real clock, and it has sets of objects that are hashed by an address."""
-    batches, structs = sys.modules["aiokafka.producer.message_accumulator"], sys.modules["aiokafka.structs"]
+    batches = aiokafka.producer.message_accumulator
     append = batches.BatchBuilder.append
 
     def stamped(builder: object, *, timestamp: int | None, **record: object) -> object:
@@ -142,4 +148,21 @@ def _patch_aiokafka() -> None:
 
     _replace(batches.BatchBuilder, append=stamped)
     _replace(batches.MessageBatch, __hash__=_number)
-    _replace(structs.BrokerMetadata, __hash__=lambda broker: hash(broker.nodeId))
+    _replace(aiokafka.structs.BrokerMetadata, __hash__=lambda broker: hash(broker.nodeId))
+
+
+def _patch_kafka_python(selector: Any) -> None:
+    """It orders its tasks by their addresses."""
+    _replace(selector.Task, __hash__=_number, __lt__=lambda task, other: _number(task) < _number(other))
+
+
+def _patch_prometheus_client(registry: Any) -> None:
+    """Each life defines its metrics again, which one registry would refuse as duplicates."""
+    for name in ("_collector_to_names", "_names_to_collectors"):
+        process_globals.make_local(registry.REGISTRY, name, lambda collectors: {})
+
+
+def _patch_sqlite(sqlite3: object) -> None:
+    from odradek.sim.testing.virtual import sqlite  # noqa: PLC0415 - Python may be built without SQLite
+
+    sqlite.install()

@@ -205,6 +205,18 @@ class SimulatedSocket:
         view[: len(data)] = data
         return len(data)
 
+    def recvfrom(self, size: int, flags: int = 0) -> tuple[bytes, object]:
+        return self.recv(size, flags), self._remote
+
+    def recvfrom_into(self, buffer: Any, size: int = 0, flags: int = 0) -> tuple[int, object]:
+        return self.recv_into(buffer, size, flags), self._remote
+
+    def recvmsg(self, size: int, ancillary_size: int = 0, flags: int = 0) -> tuple[bytes, list[object], int, object]:
+        return self.recv(size, flags), [], 0, self._remote
+
+    def recvmsg_into(self, buffers: Iterable[Any], *ancillary: int) -> tuple[int, list[object], int, object]:
+        return self.recv_into(next(iter(buffers))), [], 0, self._remote
+
     def send(self, data: Any, flags: int = 0) -> int:
         data = bytes(data)
         if self.type == socket.SOCK_DGRAM and self._remote is not None:

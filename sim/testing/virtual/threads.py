@@ -8,12 +8,10 @@ A thread of a killed process never gets the baton again, so none of its `finally
 
 import _thread
 import math
-import sys
 import threading
 from collections.abc import Callable
 from functools import partial
-from types import FrameType
-from typing import Any, ClassVar, Final
+from typing import ClassVar, Final
 
 from odradek.core.types import Instant
 from odradek.sim.world import World
@@ -48,8 +46,8 @@ class Scheduler:
         self.world = world
         self.watch = watch
         """Called with a thread that keeps the baton, and the real seconds for which it has done so. It may raise."""
-        self.profile: Callable[[FrameType, str, Any], None] | None = None
-        """The profile function that is installed in each new thread."""
+        self.before_turn: Callable[[SimulatedThread], None] = lambda thread: None
+        self.after_turn: Callable[[SimulatedThread], None] = lambda thread: None
         self.current: SimulatedThread | None = None
         self.native_ids: set[int] = {_thread.get_native_id()}
         self.baton = real_lock()
@@ -76,17 +74,35 @@ def current() -> "SimulatedThread":
     return thread
 
 
+def calling_thread() -> "SimulatedThread | None":
+    """The thread of the application that calls this; None if the caller is the world or the search process."""
+    thread = None if Scheduler.active is None else Scheduler.active.current
+    return thread if thread is not None and thread.ident == _thread.get_ident() else None
+
+
 class SimulatedProcess:
     """One life of a service: threads that are paused and killed together."""
 
-    def __init__(self, name: str, machine: str) -> None:
+    def __init__(self, name: str, machine: str, home: str = "") -> None:
         self.name = name
         self.machine = machine
         """Its name in the network."""
+        self.home = home
+        """The directory in which it should keep its files; empty if it may write anywhere."""
         self.dead = False
+        self.error: BaseException | None = None
+        """What ended it; None if it has returned or was killed."""
+        self.threads: list[SimulatedThread] = []
+        """Its threads in the order of their starts. The first is its main thread."""
         self.paused_until: Instant = 0
         self.on_terminate: Callable[[], object] | None = None
-        """What the process does when it gets SIGTERM."""
+        """What SIGTERM does if the process has no handler for it; None if it ends the process at once."""
+        self.signal_handlers: dict[int, Callable[..., object] | int] = {}
+        self.loop_signal_handlers: dict[int, Callable[[], object]] = {}
+        """The handlers from asyncio's `add_signal_handler`. Each schedules a callback in its loop."""
+        self.alarm_at: Instant | None = None
+        self.exit_handlers: list[partial[object]] = []
+        """The functions from `atexit.register`. A kill does not call them."""
         self._releases: list[Callable[[], object]] = []
 
     def at_exit(self, release: Callable[[], object]) -> None:
@@ -97,8 +113,10 @@ class SimulatedProcess:
         """
         self._releases.append(release)
 
-    def end(self) -> None:
+    def end(self, error: BaseException | None = None) -> None:
         """Let no thread of the process run again, and release what it holds."""
+        if not self.dead:
+            self.error = error
         self.dead = True
         while self._releases:
             self._releases.pop()()
@@ -123,7 +141,8 @@ class SimulatedThread:
         """Whether it waits inside C code, where no signal handler may run."""
         self.origin = ""
         """For a thread of a library in C: the line of the application that made the library start it."""
-        self._thread = thread
+        self.thread = thread
+        process.threads.append(self)
         self._ended = ended
         self._scheduler = scheduler()
         self._ticket = 0
@@ -196,6 +215,7 @@ class SimulatedThread:
         self._ticket += 1
         if ticket == 0:
             start_real_thread(self._run, ())
+        scheduler.before_turn(self)
         scheduler.current = self
         self._baton.release()
         held_s = 0.0
@@ -203,19 +223,18 @@ class SimulatedThread:
             held_s += WATCH_S
             scheduler.watch(self, held_s)
         scheduler.current = None
+        scheduler.after_turn(self)
 
     def _run(self) -> None:
         self._scheduler.native_ids.add(_thread.get_native_id())
         self._baton.acquire()
-        self.ident = self._thread._ident = _thread.get_ident()  # type: ignore[attr-defined]
-        threading._active[self.ident] = self._thread  # type: ignore[attr-defined]
-        sys.setprofile(self._scheduler.profile)
+        self.ident = self.thread._ident = _thread.get_ident()  # type: ignore[attr-defined]
+        threading._active[self.ident] = self.thread  # type: ignore[attr-defined]
         error = None
         try:
-            self._thread.run()
+            self.thread.run()
         except BaseException as raised:
             error = raised
-        sys.setprofile(None)
         self.over = True
         for joiner in self.joiners:
             joiner.wake()
@@ -225,25 +244,38 @@ class SimulatedThread:
 
 
 class SimulatedLock:
-    """This class replaces `threading.Lock`, on which conditions, events and queues are built."""
+    """This class replaces `threading.Lock`, on which conditions, events and queues are built.
+
+    A lock that services share, as an argument of `spawn`, is free when the process that holds it is dead.
+    """
 
     def __init__(self) -> None:
         self._held = False
+        self._holder: SimulatedProcess | None = None
         self._waiting: list[SimulatedThread] = []
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
-        if self._held:
+        if self._held and self.locked():
             if not blocking:
                 return False
             thread = current()
             self._waiting.append(thread)
             try:
-                if not thread.block_until(lambda: not self._held, None if timeout < 0 else timeout):
+                if not thread.block_until(partial(self._is_free_for, thread), None if timeout < 0 else timeout):
                     return False
             finally:
                 self._waiting.remove(thread)
         self._held = True
+        running = Scheduler.active and Scheduler.active.current
+        self._holder = running.process if running else None
         return True
+
+    def _is_free_for(self, thread: SimulatedThread) -> bool:
+        if not self.locked():
+            return True
+        if self._holder is not None and self._holder is not thread.process:
+            self._holder.at_exit(thread.wake)
+        return False
 
     def release(self) -> None:
         if not self._held:
@@ -253,7 +285,7 @@ class SimulatedLock:
             thread.wake()
 
     def locked(self) -> bool:
-        return self._held
+        return self._held and not (self._holder is not None and self._holder.dead)
 
     def _at_fork_reinit(self) -> None:
         self._held = False

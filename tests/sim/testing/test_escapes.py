@@ -1,7 +1,6 @@
 """What leaves the simulation is named, with its place."""
 
 import asyncio
-import datetime
 import os
 import socket
 import subprocess
@@ -56,15 +55,6 @@ def uses_librdkafka():
 def test_an_escape_fails_the_run_even_if_the_service_catches_it(service, text):
     with pytest.raises(ScenarioFailed, match=f"left the simulation: service-1#1 {text}.*, at {__file__}:"):
         simulate(partial(running, service), [0], faults="none", nodes=1)
-
-
-def reads_the_real_clock():
-    datetime.datetime.now()
-
-
-def test_a_read_of_the_real_clock_is_a_warning():
-    with pytest.warns(UserWarning, match=rf"datetime.now\(\) gives the real time, at {__file__}:"):
-        simulate(partial(running, reads_the_real_clock), [0], faults="none", nodes=1)
 
 
 async def depends_on_the_machine(world):
