@@ -24,7 +24,7 @@ from odradek.core.wire.acls import AclDescription, DescribeAclsResource, Describ
 from odradek.core.wire.refusal import refusal
 
 ACL_WORK: Final = 5
-"""The cost of listing one ACL, in the units of `work.py`."""
+"""The cost of listing one ACL, in the units of `base/work.py`."""
 
 DISABLED: Final = (
     "No Authorizer is configured: start all nodes with "

@@ -27,7 +27,7 @@ from odradek.core.wire.log_dirs import (
 )
 
 ENTRY_WORK: Final = 3
-"""The cost of listing one topic or partition, in the units of `work.py`."""
+"""The cost of listing one topic or partition, in the units of `base/work.py`."""
 
 
 def describe_log_dirs(broker: Broker, call: Call, now: Now, out: Out) -> None:

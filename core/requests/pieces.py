@@ -2,8 +2,8 @@
 responses.
 
 One long request would otherwise block the node for all clients.  Each piece runs in a turn of the scheduler
-(`work.py`), and looks like an ordinary request to its handler.  An API opts in by declaring `InPieces`, with the work
-of one entry.
+(`base/work.py`), and looks like an ordinary request to its handler.  An API opts in by declaring `InPieces`, with the
+work of one entry.
 
 Invariant: a handler, and the authorization before it, sees one piece at a time, and the next only after it has
 responded.  Entries that name the same resource are in the same piece.
@@ -32,7 +32,7 @@ from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.refusal import Answered, lists_of, refusal
 
 PIECE_WORK: Final = 7_500
-"""The work of one piece, in the units of `work.py`."""
+"""The work of one piece, in the units of `base/work.py`."""
 
 PARTITIONS_PER_ENTRY: Final = 2
 """An entry that creates or deletes partitions counts as one more entry for every this many partitions."""

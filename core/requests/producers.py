@@ -1,6 +1,7 @@
 """This module handles InitProducerId and DescribeProducers for idempotent producers.
 
-An InitProducerId with a transactional id is passed to `txns.py`.  Retried batches are detected in `log.producers`.
+An InitProducerId with a transactional id is passed to the feature of transactions (`Broker.delegates`).  Retried
+batches are detected in `log.producers`.
 
 Invariant: two producers never get the same id.
 """

@@ -1,6 +1,6 @@
 """This module defines client quotas: their entities, their keys, and which quota applies to a client (KIP-546).
 
-What clients have used is tracked in `throttling.py`.
+What clients have used is tracked in `connections/throttling.py`.
 
 Invariant: each key is resolved on its own, and the most specific entity that has it wins.
 """

@@ -1,7 +1,7 @@
 """A draft collects the changes that one request or timer makes to a consumer, share or streams group.
 
-Such a group is stored as *rows*: one keyed record for each part of it, such as one member's assignment (see `rows`).
-The ledger is the shard's copy of the latest value of each record.
+Such a group is stored as *rows*: one keyed record for each part of it, such as one member's assignment (see
+`state_records`). The ledger is the shard's copy of the latest value of each record.
 
 Invariant: after `write` or `discard`, the group in memory matches the rows in the ledger.
 """

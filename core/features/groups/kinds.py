@@ -73,7 +73,7 @@ class AnyGroup(Protocol):
 
 
 class RowGroup(AnyGroup, Protocol):
-    """A group whose durable state is stored as rows: one keyed record for each part of the group (see `rows`,
+    """A group whose durable state is stored as rows: one keyed record for each part of the group (see `state_records`,
     `drafts`)."""
 
     def apply(self, key: RowKey, value: Any) -> None:

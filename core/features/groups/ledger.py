@@ -1,7 +1,7 @@
 """The ledger is the durable state of a group shard: the latest value of every record in its partition.
 
-It holds the stored generations of classic groups, the rows of other groups (see `rows`), committed offsets, and the
-offsets of open transactions.  Sessions and parked requests are not part of it.
+It holds the stored generations of classic groups, the rows of other groups (see `state_records`), committed offsets,
+and the offsets of open transactions.  Sessions and parked requests are not part of it.
 
 An offset that is written in a transaction is an *offer* until the transaction's marker commits or aborts it.  The
 record that is last in the log wins, as in compaction: an offset that takes effect removes the offers written before it.

@@ -36,7 +36,7 @@ RETRY_MS: Final = 50
 ENTRIES_PER_STEP: Final = 100
 """The most entries that are sent in one step."""
 RESULT_WORK: Final = 40
-"""The units of work (see `work.py`) that handling one result costs."""
+"""The units of work (see `base/work.py`) that handling one result costs."""
 
 RETRIABLE: Final = (
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,

@@ -24,7 +24,7 @@ OPENING, CLOSING = 0, -1
 EPOCH_MAX: Final = 2**31 - 1
 
 RELEASE_WORK: Final = 20
-"""The units of work (see `work.py`) that releasing one partition of a session costs."""
+"""The units of work (see `base/work.py`) that releasing one partition of a session costs."""
 
 
 class ShareSession:

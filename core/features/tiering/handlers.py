@@ -1,7 +1,7 @@
 """This module handles AlterTiers and DescribeTiers.
 
 With AlterTiers, leaders propose to the controller which parts of their logs are in the object store; the rules are in
-`quorum.tiers`.  With DescribeTiers, tools read that state.
+`controller.py`.  With DescribeTiers, tools read that state.
 """
 
 from functools import partial

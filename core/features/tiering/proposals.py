@@ -1,6 +1,6 @@
 """This module sends the tiers that this node's leaders propose to the controller, batched in AlterTiers requests.
 
-The controller decides by the rules in `quorum.tiers`. A leader learns the result from the metadata, not from the
+The controller decides by the rules in `controller.py`. A leader learns the result from the metadata, not from the
 response.
 
 Invariant: at most one AlterTiers request is in flight. A proposal is repeated until the metadata has settled it.

@@ -2,7 +2,7 @@
 AddPartitionsToTxn, AddOffsetsToTxn and EndTxn.
 
 The handlers translate each version of a request into a version-independent `TxnAsk` for the coordinator's shard, which
-applies the rules (`coordinator.txns.rules`).  The shard's response is delivered to the method `told` of the ticket that
+applies the rules (`rules.py`).  The shard's response is delivered to the method `told` of the ticket that
 was passed with the request.
 
 Invariant: a client gets no error code that its version lacks (KAFKA-9911).

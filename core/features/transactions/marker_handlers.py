@@ -1,7 +1,7 @@
 """This module handles WriteTxnMarkers, with which a coordinator ends transactions in partitions of this node, or an
 operator aborts a hanging transaction.
 
-The markers themselves are written by `coordinator.txns.markers`.
+The markers themselves are written by `markers.py`.
 
 Invariant: the results are in the order of the request.  A request that its coordinator has given up and sent again is
 not served, because it could end the producer's next transaction.

@@ -3,7 +3,7 @@ commits.
 
 The request is first admitted: the transaction coordinator must have the group's partition of the offsets topic in the
 transaction.  It is then converted to an OffsetCommit for the group's shard, which decides whether the member may commit
-(`coordinator.groups.commits`).
+(`groups/commits.py`).
 
 Invariant: offsets are written only into a partition that the transaction's coordinator knows of.
 """

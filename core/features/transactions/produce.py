@@ -1,7 +1,7 @@
 """This module handles a Produce that has a transactional id.
 
 Its batches are appended only when the transaction coordinator has their partitions in the transaction.  This check is
-called admission (`coordinator.txns.admission`).  After it, `produce.py` appends the batches as usual.
+called admission (`admission.py`).  After it, `produce.py` appends the batches as usual.
 
 Invariant: a later batch is never appended in place of a first batch that has to be sent again (KAFKA-14904).
 """

@@ -1,9 +1,9 @@
 """This module is the transaction coordinator of one partition of `__transaction_state`.
 
 `rules.py` decides each request. The shard applies the new state at once, appends its record, and rolls the state back
-if the log rejects that record. When the record of a prepared transaction is committed, `sending.py` sends its markers.
-Requests that depend on the end of that transaction wait meanwhile. Timers abort transactions that have timed out, and
-expire idle ids.
+if the log rejects that record. When the record of a prepared transaction is committed, `marker_sender.py` sends its
+markers. Requests that depend on the end of that transaction wait meanwhile. Timers abort transactions that have timed
+out, and expire idle ids.
 
 Invariant: `entries` equals a replay of the log. No response is sent from a state, and no marker is sent for it, before
 its record is committed.

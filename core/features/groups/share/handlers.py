@@ -1,6 +1,6 @@
 """This module handles ShareGroupHeartbeat and ShareGroupDescribe (KIP-932), and the deletion of a share group.
 
-The handlers check the client's rights on topics.  The rules of share groups are in `coordinator.shares`.
+The handlers check the client's rights on topics.  The rules of share groups are in this package.
 
 Invariant: a client can neither subscribe to a topic that it may not describe, nor see such a topic assigned.
 """

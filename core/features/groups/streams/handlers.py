@@ -1,7 +1,7 @@
 """This module handles StreamsGroupHeartbeat and StreamsGroupDescribe (KIP-1071).
 
 The handlers check the client's rights on the topics of a topology, and request missing internal topics.  The rules of
-streams groups are in `coordinator.streams`.
+streams groups are in this package.
 
 Invariant: a client neither joins with a topology, nor sees one, that has a topic which it may not describe.  Internal
 topics are created only with the rights and the quota of a member.

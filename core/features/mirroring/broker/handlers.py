@@ -1,7 +1,7 @@
 """This module handles AlterMirrors, AppendMirrors, DescribeMirrors and CheckpointMirrors.
 
 `wire.mirrors` has their contract. The rules of an append are in `mirrored`, and those of the controller in
-`quorum.mirrors`.
+`controller.py`.
 
 Invariant: an append succeeds only when the log is committed up to the end offset in its result.
 """
