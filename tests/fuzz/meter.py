@@ -1,10 +1,10 @@
 """Fails a step of a node that is slow or large.
 
 Knows: how to count the calls and the memory of one step.  Does not know: what the step is about.
-Invariant: no clock is read, so the same bytes always get the same verdict.
+Invariant: no time is judged, so the same bytes always get the same verdict.
 """
 
-import sys
+import cProfile
 import tracemalloc
 from importlib import import_module
 from pkgutil import walk_packages
@@ -29,28 +29,26 @@ class TooCostly(AssertionError):
     """One step would have made other clients wait, or taken too much memory."""
 
 
+def is_probe(code):
+    """Whether a function of the profile is one of the fuzzer's.  For a function in C, the profile has a name."""
+    return isinstance(code, str) and "_trace_" in code
+
+
 def metered_step(node, event, now):
     """`node.step`, which must stay within the bounds above."""
-    calls = 0
-
-    def count(frame, what, argument):
-        nonlocal calls
-        calls += what == "call" or (what == "c_call" and not argument.__name__.startswith("_trace_"))
-
-    turns, traced, profile = node.broker.turns, tracemalloc.is_tracing(), sys.getprofile()
+    turns, traced, profiler = node.broker.turns, tracemalloc.is_tracing(), cProfile.Profile()
     spent = turns.spent
     tracemalloc.start()
     tracemalloc.reset_peak()
     before = tracemalloc.get_traced_memory()[0]
-    sys.setprofile(count)
     try:
-        effects = node.step(event, now)
+        effects = profiler.runcall(node.step, event, now)
     finally:
-        sys.setprofile(profile)
         taken = tracemalloc.get_traced_memory()[1] - before
         if not traced:
             tracemalloc.stop()
 
+    calls = sum(entry.callcount for entry in profiler.getstats() if not is_probe(entry.code))
     what = f"one step for {type(event).__name__}"
     if calls > CALLS_MAX:
         raise TooCostly(f"{what} made {calls} calls, at most {CALLS_MAX} are allowed")
