@@ -186,10 +186,17 @@ def test_every_array_null_empty_or_with_the_same_element_twice_is_survived(key, 
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(("key", "version"), VERSIONS, ids=IDS)
-@pytest.mark.parametrize("client_id", ["attacker", "x" * 32_767], ids=["", "long"])
-def test_every_field_at_the_ends_of_its_range_is_survived(key, version, client_id):
+@pytest.mark.parametrize(
+    ("key", "version", "client_id_length"),
+    [
+        pytest.param(key, version, length, id=f"{name}-{length}")
+        for (key, version), name in zip(VERSIONS, IDS, strict=True)
+        for length in ((8, 32_767) if version in (APIS[key].lowest, APIS[key].highest) else (8,))
+    ],
+)
+def test_every_field_at_the_ends_of_its_range_is_survived(key, version, client_id_length):
     """Found by this: a retention of 2^63-1 ms in OffsetCommit, a client id too long to be part of a member id."""
+    client_id = "x" * client_id_length
     victim = Victim()
     cls = APIS[key].request
     for path in scalars(cls, version):

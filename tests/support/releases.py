@@ -32,22 +32,23 @@ PRESENT: Command = SERVE
 
 
 def earlier(release: str, home: Path) -> Command:
-    """What starts a broker with the code of a release (see `running`), from now on in `home`."""
+    """What starts a broker with the code of a release (see `running`)."""
     return *running(release, home), "odradek.io.main", "serve"
 
 
 def running(release: str, home: Path) -> Command:
-    """`python -m` with the code of a release, which is unpacked into `home`; a module and its arguments follow.
-    `release` is the path of an archive, or a commit."""
-    root = home / "odradek"
-    root.mkdir()
+    """`python -m` with the code of a release; a module and its arguments follow.
+
+    `release` is a commit, which is unpacked into `home`, or the path of an archive.  An archive is unpacked into the
+    cache of `peers.py`, so that its code is compiled once and not for each test.
+    """
     if Path(release).is_file():
-        archive = Path(release).read_bytes()
+        from tests.support.peers import cached  # noqa: PLC0415  As a script, this file cannot import `tests`.
+
+        home = cached("release", [Path(release)], lambda into: unpack(Path(release).read_bytes(), into / "odradek"))
     else:
         git = ["git", "-C", str(HERE.parents[2]), "archive", "--format=tar.gz", "-1", release]
-        archive = subprocess.run(git, stdout=subprocess.PIPE, check=True, timeout=GIT_TIMEOUT_S).stdout
-    unpack(archive, root)
-    # Only the first of its processes compiles it, also in CI.
+        unpack(subprocess.run(git, stdout=subprocess.PIPE, check=True, timeout=GIT_TIMEOUT_S).stdout, home / "odradek")
     return "env", "PYTHONDONTWRITEBYTECODE=", f"PYTHONPATH={home}", sys.executable, "-P", "-m"
 
 

@@ -95,8 +95,11 @@ class Running(NamedTuple):
 
 
 @contextmanager
-def started(names: list[str], nodes: int = 1, tiered: bool = False) -> Iterator[dict[str, Running]]:
-    """The brokers of these sides, by their names.  `tiered`: Odradek gets a bucket.  Kafka needs a plug-in for one."""
+def started(
+    names: list[str], nodes: int = 1, tiered: bool = False, quick: bool = False
+) -> Iterator[dict[str, Running]]:
+    """The brokers of these sides, by their names.  `tiered`: Odradek gets a bucket.  Kafka needs a plug-in for one.
+    `quick`: Kafka starts sooner, and is too slow to be measured."""
     with ExitStack() as stack:
         home = stack.enter_context(sides.scratch())
         authority = Authority(home)
@@ -106,7 +109,7 @@ def started(names: list[str], nodes: int = 1, tiered: bool = False) -> Iterator[
             tls, http = (stack.enter_context(held_port()).getsockname()[1] for _ in range(2))
             bucket = home / "bucket" if tiered and broker == "odradek" else None
             if broker == "kafka":
-                processes = _kafka(stack, nodes, keys, tls, http)
+                processes = _kafka(stack, nodes, keys, tls, http, quick)
             else:
                 processes = _odradek(stack, nodes, keys | (_tiering(bucket) if bucket else {}), tls, http)
             secured = {"bootstrap.servers": f"127.0.0.1:{tls}", "security.protocol": "SSL"}
@@ -128,12 +131,12 @@ def _odradek(stack: ExitStack, nodes: int, settings: dict[str, str], tls: int, h
     return [stack.enter_context(Broker(config=SETTINGS | settings | listeners))]
 
 
-def _kafka(stack: ExitStack, nodes: int, keys: dict[str, str], tls: int, http: int) -> list[ApacheKafka]:
-    made = [ApacheKafka(SETTINGS | KAFKA_SETTINGS | {"node.id": str(n + 1)}, quick=False) for n in range(nodes)]
+def _kafka(stack: ExitStack, nodes: int, keys: dict[str, str], tls: int, http: int, quick: bool) -> list[ApacheKafka]:
+    made = [ApacheKafka(SETTINGS | KAFKA_SETTINGS | {"node.id": str(n + 1)}, quick=quick) for n in range(nodes)]
     voters = [f"{n + 1}@{one.config['controller.quorum.voters'].partition('@')[2]}" for n, one in enumerate(made)]
     for one in made:
         one.config["controller.quorum.voters"] = ",".join(voters)
-        one.flags += KAFKA_FLAGS
+        one.flags += () if quick else KAFKA_FLAGS
     first = made[0]
     first.class_path, first.main = jvm.compiled(*SOURCES), "Scraped"
     first.flags += (f"-Dscraped.port={http}",)

@@ -125,7 +125,7 @@ def measure(java: JavaClient, options: Namespace) -> str:
     """One node of each broker."""
     found: dict[str, dict[str, list[Trial]]] = {}
     limits = {f"produce {name}": figure(disk_limit(ROWS[name]) / 1000) for name in options.rows}
-    with started(options.sides) as brokers:
+    with started(options.sides, quick=options.quick) as brokers:
         warm(java, brokers, [ROWS[name] for name in options.rows], options.warm_s)
         for number in range(options.trials):
             for name in options.rows:
@@ -143,7 +143,7 @@ def replicated(java: JavaClient, options: Namespace) -> str:
     found: dict[str, dict[str, list[Trial]]] = {}
     row = ROWS["1k"]._replace(reads=False)
     for nodes in (1, 3):
-        with started(options.sides, nodes) as brokers:
+        with started(options.sides, nodes, quick=options.quick) as brokers:
             warm(java, brokers, [row], options.warm_s / 2, nodes)
             for number in range(options.trials):
                 for side in turns(options.sides, number):

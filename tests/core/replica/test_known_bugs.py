@@ -97,6 +97,10 @@ BUGS = (
 )
 
 
+LIKELY_SEEDS = {"R2": 10, "R3": 4, "R13": 2, "R15": 9}
+"""For bugs that few walks show, a seed that is tried first.  A stale entry only costs time."""
+
+
 def found_by(bug: Bug, seed: int) -> str:
     """The invariant that is broken in one walk; empty if none is."""
     try:
@@ -110,7 +114,8 @@ def found_by(bug: Bug, seed: int) -> str:
 @pytest.mark.interpreted
 def test_a_planted_bug_is_found_by_name(bug: Bug, monkeypatch: Patch) -> None:
     bug.plant(monkeypatch)
-    found = next(filter(None, (found_by(bug, seed) for seed in range(bug.seeds))), "")
+    seeds = sorted(range(bug.seeds), key=lambda seed: seed != LIKELY_SEEDS.get(bug.id))
+    found = next(filter(None, (found_by(bug, seed) for seed in seeds)), "")
     assert found in bug.names
 
 
