@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from odradek.core.wire.compile import compiled, decoder, encoder
+from odradek.sim.testing.librdkafka.watchdog import describe_death
 from odradek.sim.testing.runs import Run, Scenario, Setup, simulated
 from odradek.sim.testing.shipping import Parcel, unpacked
 from odradek.sim.testing.virtual import patches
@@ -109,7 +110,8 @@ class Forks:
             run, loaded = pickle.loads((home / "result").read_bytes())
             _load(*loaded)
         except (OSError, EOFError):
-            why = f"took more than {RUN_S_MAX} real seconds" if code == -signal.SIGALRM else f"ended with code {code}"
+            why = describe_death(-code) if code < 0 else f"ended with code {code}"
+            why = f"took more than {RUN_S_MAX} real seconds" if code == -signal.SIGALRM else why
             run = run._replace(failure=f"the process of the run {why}\n{output[-3000:]}", rule="process")
         shutil.rmtree(home, ignore_errors=True)
         return run._replace(output=output)

@@ -76,7 +76,7 @@ class Escapes:
         active = Scheduler.active
         running = os.listdir(THREADS) if os.path.isdir(THREADS) else ()
         if active is not None and len(running) > len(active.native_ids) + 1:  # One may be just starting.
-            raise self.escaped("uses a library with threads in C, such as confluent-kafka: run it in real time", frame)
+            raise self.escaped("uses a library with threads in C: run it in real time", frame)
 
     def warn_once(self, what: str, advice: str) -> None:
         """Warn that the running thread did this, unless its line of code has a warning already."""

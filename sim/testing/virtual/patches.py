@@ -21,6 +21,7 @@ from functools import partial
 from typing import Any
 
 from odradek.core.types import MS
+from odradek.sim.testing.librdkafka import loading as librdkafka
 from odradek.sim.testing.virtual import clocks, files, imports, process_globals, randomness, signals
 from odradek.sim.testing.virtual.loops import SimulatedLoop
 from odradek.sim.testing.virtual.network import Network, getaddrinfo
@@ -46,6 +47,7 @@ def before_imports() -> None:
     for part in (randomness, signals, files, process_globals, imports):
         part.install()
     imports.when_imported("aiokafka", _patch_aiokafka)
+    imports.when_imported(librdkafka.EXTENSION, librdkafka.adapt)
     imports.when_imported("kafka.net.selector", _patch_kafka_python)
     imports.when_imported("prometheus_client.registry", _patch_prometheus_client)
     imports.when_imported("sqlite3", _patch_sqlite)
@@ -60,6 +62,7 @@ def after_imports(scenario: Callable[..., object]) -> None:
 def before_run(seed: str, home: str) -> None:
     """Replace the rest, in the process of one run. `home` is the directory for its files."""
     randomness.begin_run(seed)
+    librdkafka.before_run()
     _replace(tempfile, tempdir=home)
     _replace(os, getpid=lambda: signals.PID)
     _replace(socket, socket=SimulatedSocket, socketpair=SimulatedSocket.pair, getaddrinfo=getaddrinfo)
@@ -123,7 +126,8 @@ def _is_alive(thread: Any) -> bool:
 
 
 def _threads() -> list[threading.Thread]:
-    return [simulated.thread for simulated in current().process.threads if not simulated.over]
+    """Python does not know the threads of a library in C."""
+    return [simulated.thread for simulated in current().process.threads if not (simulated.over or simulated.origin)]
 
 
 def _with_own_handlers(change: Callable[[logging.Logger, logging.Handler], None]) -> Callable[..., None]:

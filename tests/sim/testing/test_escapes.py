@@ -1,6 +1,7 @@
 """What leaves the simulation is named, with its place."""
 
 import asyncio
+import ctypes
 import os
 import socket
 import subprocess
@@ -9,7 +10,6 @@ from contextlib import suppress
 from functools import partial
 
 import pytest
-from confluent_kafka import Consumer
 
 from odradek.sim.testing import ScenarioFailed, simulate
 
@@ -38,8 +38,11 @@ def starts_a_process():
     subprocess.run(["true"], check=True)
 
 
-def uses_librdkafka():
-    Consumer({"group.id": "g", "log_level": 0}).poll(0.5)
+def starts_threads_in_c():
+    libc = ctypes.CDLL(None)
+    for _ in range(3):
+        libc.pthread_create(ctypes.byref(ctypes.c_void_p()), None, libc.pause, None)
+    libc.usleep(500_000)
 
 
 @pytest.mark.parametrize(
@@ -49,7 +52,7 @@ def uses_librdkafka():
         (connects_with_asyncio, "connected to localhost:1, which is no node"),
         (binds_a_real_socket, "bound a real socket"),
         (starts_a_process, "started a process"),
-        (uses_librdkafka, "uses a library with threads in C"),
+        (starts_threads_in_c, "uses a library with threads in C"),
     ],
 )
 def test_an_escape_fails_the_run_even_if_the_service_catches_it(service, text):
