@@ -4,10 +4,22 @@
 """
 
 from odradek.sim.testing.client import Message
+from odradek.sim.testing.http_stand_in import HttpRequest, HttpStandIn
 from odradek.sim.testing.ledger import Ledger
 from odradek.sim.testing.runs import Run
 from odradek.sim.testing.services import Service
 from odradek.sim.testing.simulation import ScenarioFailed, simulate
 from odradek.sim.testing.world import PromiseBroken, World
 
-__all__ = ["Ledger", "Message", "PromiseBroken", "Run", "ScenarioFailed", "Service", "World", "simulate"]
+__all__ = [
+    "HttpRequest",
+    "HttpStandIn",
+    "Ledger",
+    "Message",
+    "PromiseBroken",
+    "Run",
+    "ScenarioFailed",
+    "Service",
+    "World",
+    "simulate",
+]

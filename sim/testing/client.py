@@ -10,6 +10,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
 from odradek.core.config.address import Address, parse_address
@@ -20,7 +21,7 @@ from odradek.core.records.read import Record, records
 from odradek.core.wire import commits, fetch, membership, metadata, produce, producers, topics
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.sim.testing.batches import batches_in
-from odradek.sim.testing.observed import Partition
+from odradek.sim.testing.observed import Partition, named
 
 T = TypeVar("T")
 Route = tuple[Address, str, int]
@@ -28,18 +29,22 @@ Route = tuple[Address, str, int]
 
 VERSIONS: Final = {0: 8, 1: 11, 3: 8, 9: 7, 10: 2, 19: 5, 22: 1}
 """The version in which each API is used, by API key."""
-ANSWER_S: Final = 3.0
+REQUEST_TIMEOUT_S: Final = 3.0
 """The timeout of one request, including the time to connect."""
-TOPIC_S: Final = 120.0
+TOPIC_TIMEOUT_S: Final = 120.0
 BACKOFF_S: Final = 0.2
 FETCH_BYTES: Final = 4 << 20
+READ_UNCOMMITTED: Final = 0
+READ_COMMITTED: Final = 1
+COMMIT_MARKER: Final = bytes((0, 0, 0, 1))
+"""The key of the control record that commits a transaction."""
 
 
 class KafkaRefused(Exception):
     """The broker responded with an error that is not retriable."""
 
 
-class Again(Exception):
+class RetriableError(Exception):
     """The broker responded with a retriable error."""
 
 
@@ -55,7 +60,7 @@ class Message(NamedTuple):
 def check(code: int, what: str) -> None:
     if code:
         error = ErrorCode(code)
-        raise (Again if error in RETRIABLE else KafkaRefused)(f"{what}: {error.name}")
+        raise (RetriableError if error in RETRIABLE else KafkaRefused)(f"{what}: {error.name}")
 
 
 class ScenarioClient:
@@ -70,6 +75,8 @@ class ScenarioClient:
         """The batches of the next request, and the task that sends it."""
         self._read: dict[Partition, tuple[int, list[Message]]] = {}
         """For each partition: the offset up to which it was read, and its records so far."""
+        self.unstable: dict[Partition, range] = {}
+        """For each partition, as it was last read: the offsets from its last stable offset to its high watermark."""
 
     def close(self) -> None:
         for _, writer in self._streams.values():
@@ -80,29 +87,29 @@ class ScenarioClient:
         configs = tuple(topics.CreatableTopicConfig(name=key, value=value) for key, value in config.items())
         topic = topics.CreatableTopic(name=name, num_partitions=partitions, replication_factor=-1, configs=configs)
 
-        async def act() -> None:
-            (result,) = (await self._ask_any(topics.CreateTopicsRequest(topics=(topic,), timeout_ms=2000))).topics
+        async def attempt() -> None:
+            (result,) = (await self._call_any(topics.CreateTopicsRequest(topics=(topic,), timeout_ms=2000))).topics
             if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
                 check(result.error_code, f"topic {name} ({result.error_message})")
 
-        await self._retry(act)
+        await self._retry(attempt)
         await self.partitions(name)
 
     async def partitions(self, topic: str) -> list[Partition]:
         """The partitions of a topic, when each has a leader."""
         try:
-            async with asyncio.timeout(TOPIC_S):
-                return await self._retry(lambda: self._look_up(topic))
+            async with asyncio.timeout(TOPIC_TIMEOUT_S):
+                return await self._retry(lambda: self._fetch_metadata(topic))
         except TimeoutError:
-            raise KafkaRefused(f"topic {topic} was not found within {TOPIC_S:g} s: create it first") from None
+            raise KafkaRefused(f"topic {topic} was not found within {TOPIC_TIMEOUT_S:g} s: create it first") from None
 
     async def producer_id(self) -> int:
-        async def act() -> int:
-            response = await self._ask_any(producers.InitProducerIdRequest(transactional_id=None))
+        async def attempt() -> int:
+            response = await self._call_any(producers.InitProducerIdRequest(transactional_id=None))
             check(response.error_code, "a producer id")
             return int(response.producer_id)
 
-        return await self._retry(act)
+        return await self._retry(attempt)
 
     async def append(
         self, partition: Partition, pairs: Sequence[tuple[bytes | None, bytes | None]], producer: int, sequence: int
@@ -116,7 +123,7 @@ class ScenarioClient:
         batch = build(batch_records, producer_id=producer, producer_epoch=0, base_sequence=sequence)
         data = produce.PartitionProduceData(index=partition[1], records=memoryview(batch))
 
-        async def act() -> range:
+        async def attempt() -> range:
             route = await self._leader(partition), partition[0], producer
             if route not in self._unsent:
                 self._unsent[route] = [], asyncio.create_task(self._send(route))
@@ -126,13 +133,13 @@ class ScenarioClient:
             check(result.error_code, f"writing to {partition[0]}")
             return range(result.base_offset, result.base_offset + len(batch_records))
 
-        return await self._retry(act)
+        return await self._retry(attempt)
 
     async def read(self, partition: Partition) -> tuple[list[Message], bool]:
         """All committed records of a partition, and whether no transaction is open in it."""
         while True:
             position, messages = self._read.setdefault(partition, (0, []))
-            data = await self._retry(lambda: self._fetch(partition, position))  # noqa: B023 - it is used at once
+            data = await self._retry(partial(self._fetch, partition, position, READ_COMMITTED))
             aborted = {(txn.producer_id, txn.first_offset) for txn in data.aborted_transactions or ()}
             for batch in batches_in(data.records):
                 header, unread = parse(batch), [record for record in records(batch) if record.offset >= position]
@@ -151,16 +158,32 @@ class ScenarioClient:
             position = max(position, data.log_start_offset)
             self._read[partition] = position, messages
             if position >= data.last_stable_offset:
-                return messages, data.last_stable_offset == data.high_watermark
+                self.unstable[partition] = range(data.last_stable_offset, data.high_watermark)
+                return messages, not self.unstable[partition]
+
+    async def has_hidden_records(self, partition: Partition) -> bool:
+        """Whether an open transaction has kept the last `read` from records that are committed."""
+        position, end = self.unstable[partition].start, self.unstable[partition].stop
+        while position < end:
+            data = await self._retry(partial(self._fetch, partition, position, READ_UNCOMMITTED))
+            for batch in batches_in(data.records):
+                header = parse(batch)
+                commits_transaction = header.is_control and any(
+                    record.key == COMMIT_MARKER for record in records(batch)
+                )
+                if commits_transaction or not header.is_transactional:
+                    return True
+                position = header.next_offset
+        return False
 
     async def committed(self, group: str) -> dict[Partition, int]:
         """Return the committed offsets of a group, once no open transaction has offsets pending."""
 
-        async def act() -> dict[Partition, int]:
-            coordinator = await self._ask_any(membership.FindCoordinatorRequest(key=group))
+        async def attempt() -> dict[Partition, int]:
+            coordinator = await self._call_any(membership.FindCoordinatorRequest(key=group))
             check(coordinator.error_code, f"group {group}")
             request = commits.OffsetFetchRequest(group_id=group, topics=None, require_stable=True)
-            response = await self._ask(Address(coordinator.host, coordinator.port), request)
+            response = await self._call(Address(coordinator.host, coordinator.port), request)
             results = {
                 (topic.name, fetched.partition_index): fetched
                 for topic in response.topics
@@ -170,29 +193,32 @@ class ScenarioClient:
                 check(code, f"group {group}")
             return {partition: entry.committed_offset for partition, entry in results.items()}
 
-        return await self._retry(act)
+        return await self._retry(attempt)
 
     async def _send(self, route: Route) -> dict[int, Any]:
         """The results by partition.  Its task begins when the other tasks that are ready have added their batches."""
         topic = produce.TopicProduceData(name=route[1], partition_data=tuple(self._unsent.pop(route)[0]))
         request = produce.ProduceRequest(transactional_id=None, acks=-1, timeout_ms=2000, topic_data=(topic,))
         return {
-            result.index: result for result in (await self._ask(route[0], request)).responses[0].partition_responses
+            result.index: result for result in (await self._call(route[0], request)).responses[0].partition_responses
         }
 
-    async def _fetch(self, partition: Partition, offset: int) -> Any:
+    async def _fetch(self, partition: Partition, offset: int, isolation_level: int) -> Any:
         wanted = fetch.FetchPartition(partition=partition[1], fetch_offset=offset, partition_max_bytes=FETCH_BYTES)
         topic = fetch.FetchTopic(topic=partition[0], partitions=(wanted,))
-        request = fetch.FetchRequest(isolation_level=1, topics=(topic,))
-        response = await self._ask(await self._leader(partition), request)
+        request = fetch.FetchRequest(isolation_level=isolation_level, topics=(topic,))
+        response = await self._call(await self._leader(partition), request)
         check(response.error_code, f"reading {partition[0]}")
         (data,) = response.responses[0].partitions
+        if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+            why = "were deleted before the scenario read them"
+            raise KafkaRefused(f"cannot see all records of {named(partition)}: those from offset {offset} on {why}")
         check(data.error_code, f"reading {partition[0]}")
         return data
 
-    async def _look_up(self, topic: str) -> list[Partition]:
+    async def _fetch_metadata(self, topic: str) -> list[Partition]:
         wanted = (metadata.MetadataRequestTopic(name=topic),)
-        response = await self._ask_any(metadata.MetadataRequest(topics=wanted, allow_auto_topic_creation=False))
+        response = await self._call_any(metadata.MetadataRequest(topics=wanted, allow_auto_topic_creation=False))
         check(response.topics[0].error_code, f"topic {topic}")
         brokers = {broker.node_id: Address(broker.host, broker.port) for broker in response.brokers}
         leaders = {
@@ -200,32 +226,32 @@ class ScenarioClient:
             for partition_metadata in response.topics[0].partitions
         }
         if not brokers.keys() >= set(leaders.values()):
-            raise Again
+            raise RetriableError
         self._leaders |= {partition: brokers[node] for partition, node in leaders.items()}
         return sorted(leaders)
 
-    async def _retry(self, act: Callable[[], Awaitable[T]]) -> T:
+    async def _retry(self, attempt: Callable[[], Awaitable[T]]) -> T:
         while True:
-            with suppress(Again, OSError, EOFError):
-                return await act()
+            with suppress(RetriableError, OSError, EOFError):
+                return await attempt()
             self._leaders.clear()
             self._bootstrap.append(self._bootstrap.pop(0))
             await asyncio.sleep(BACKOFF_S)
 
     async def _leader(self, partition: Partition) -> Address:
         if partition not in self._leaders:
-            await self._look_up(partition[0])
+            await self._fetch_metadata(partition[0])
         return self._leaders[partition]
 
-    async def _ask_any(self, body: Any) -> Any:
-        return await self._ask(self._bootstrap[0], body)
+    async def _call_any(self, body: Any) -> Any:
+        return await self._call(self._bootstrap[0], body)
 
-    async def _ask(self, address: Address, body: Any) -> Any:
+    async def _call(self, address: Address, body: Any) -> Any:
         key = type(body).__wire__.key
         async with self._locks.setdefault(address, asyncio.Lock()):
             stream = self._streams.pop(address, None)
             try:
-                async with asyncio.timeout(ANSWER_S):
+                async with asyncio.timeout(REQUEST_TIMEOUT_S):
                     reader, writer = stream = stream or await asyncio.open_connection(*address)
                     writer.write(b"".join(encode_request(key, VERSIONS[key], 0, "scenario", body)))  # type: ignore[arg-type]
                     frame = await reader.readexactly(int.from_bytes(await reader.readexactly(4)))

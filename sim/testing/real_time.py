@@ -142,6 +142,9 @@ class RealStage:
     def refuse_connections(self, address: str) -> None:
         raise ValueError(f"in real time connections to {address} cannot be refused")
 
+    def forward(self, address: str, port: int) -> bool:
+        return False
+
     def add_host(self, host: str, service: str) -> None:
         """Real services have no host names: they all listen on this machine."""
 
@@ -188,4 +191,4 @@ def in_real_time(
         except Exception as error:
             run = failed(run, error)
         output_tail = output.read_bytes()[-OUTPUT_BYTES_MAX:].decode(errors="replace")
-        return run._replace(events=tuple(stage.observed.events), output=output_tail)
+        return run._replace(events=tuple(stage.observed.events), output=output_tail, warnings=tuple(world.warnings))

@@ -97,6 +97,6 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
     return run._replace(
         events=tuple(stage.observed.events),
         digest=stage.digest,
-        warnings=tuple(escapes.warnings),
+        warnings=(*escapes.warnings, *world.warnings),
         processor_s=time.process_time() - began,
     )

@@ -58,6 +58,9 @@ class Stage(Protocol):
     def refuse_connections(self, address: str) -> None:
         """Let connections to `host:port` be refused."""
 
+    def forward(self, address: str, port: int) -> bool:
+        """Lead connections to `host:port` to a port of the scenario; False if this stage cannot."""
+
     def add_host(self, host: str, service: str) -> None:
         """Lead connections to a host name to a service."""
 

@@ -18,8 +18,9 @@ from typing import Any, Final
 
 from odradek.sim.testing.client import Message, ScenarioClient
 from odradek.sim.testing.faults import KINDS, OF_SERVICES, Fault
+from odradek.sim.testing.http_stand_in import Handler, HttpStandIn, address_of
 from odradek.sim.testing.ledger import Ledger
-from odradek.sim.testing.observed import ACK, DELIVERY, FAULT, Partition, named, spans
+from odradek.sim.testing.observed import ACK, ASSIGNED, DELIVERY, FAULT, Partition, named, spans
 from odradek.sim.testing.services import Code, Service, name_of, program_of
 from odradek.sim.testing.stage import Launch, Stage
 
@@ -35,6 +36,10 @@ RECORD_BYTES: Final = 20
 TRIGGER_S: Final = 2.0
 QUIET_S: Final = 2.0
 STALL_S: Final = 120.0
+MARKER_DELAY_S: Final = 6.0
+"""After `settled`, a transaction that looks open may be committed, with its marker on the way. It gets this long."""
+JOIN_S: Final = 15.0
+"""How long `settled` waits for a group of which it knows no topic."""
 
 
 class PromiseBroken(AssertionError):
@@ -55,6 +60,8 @@ class World:
         """A directory for the files of the services."""
         self.bootstrap_servers = stage.bootstrap_servers
         self.services: list[Service] = []
+        self.warnings: list[str] = []
+        """What `simulate` warns of after this run."""
         self._stage = stage
         self._faults = faults
         self._seconds = seconds
@@ -64,6 +71,10 @@ class World:
         self._inputs: dict[str, None] = {}
         self._ledgers = 0
         self._records_read = 0
+        self._has_settled = False
+        self._stand_ins: dict[str, asyncio.Task[None]] = {}
+        """The task that serves each address of `serve_http`."""
+        self._play_task: asyncio.Task[Any] | None = None
         self._playing: Any = None
         """The coroutine of the scenario."""
 
@@ -81,14 +92,33 @@ class World:
         encoded = [(_bytes(key), _bytes(value)) for key, value in pairs]
         return self._in_background(self._produce(topic, encoded, self._seconds if seconds is None else seconds))
 
-    async def read(self, topic: str) -> list[Message]:
-        """All committed records of a topic, by partition and offset."""
+    async def read(self, topic: str, stall_s: float = STALL_S) -> list[Message]:
+        """All committed records of a topic, by partition and offset.  If some lie behind an open transaction, this
+        waits for its end.  Raises `PromiseBroken` if that takes more than `stall_s` seconds."""
         messages = [
             message
             for partition in await self._client.partitions(topic)
-            for message in (await self._client.read(partition))[0]
+            for message in await self._read_partition(partition, stall_s)
         ]
         self._records_read += len(messages)
+        return messages
+
+    async def _read_partition(self, partition: Partition, stall_s: float) -> list[Message]:
+        messages, stable = await self._client.read(partition)
+        if stable:
+            return messages
+        began, end = time.monotonic(), self._client.unstable[partition].stop
+        while (first_open := self._client.unstable[partition].start) < end:
+            waited_s = time.monotonic() - began
+            if not await self._client.has_hidden_records(partition):
+                if not self._has_settled or waited_s >= MARKER_DELAY_S:
+                    break
+            elif waited_s >= stall_s:
+                hidden = {partition: range(first_open, end)}
+                why = f"a transaction is still open after {stall_s:g} s, and hides the committed records behind it"
+                raise PromiseBroken(f"all records are visible: cannot read {spans(hidden)}: {why}", hidden)
+            await asyncio.sleep(QUIET_S)
+            messages, _ = await self._client.read(partition)
         return messages
 
     # Services ----------------------------------------------------------------------------------------------------
@@ -120,6 +150,24 @@ class World:
         self._stage.add_host(stem, self.services[-1].name)
         return self.services[-1]
 
+    def serve_http(self, url: str, handler: Handler, *, timeouts: float = 0.0) -> HttpStandIn:
+        """Answer the HTTP requests to `url` with `handler(request)`, as a stand-in for a web service.
+
+        The handler may be a coroutine function.  It returns a value for JSON, bytes or text, or `(status, body)`, or
+        `(status, body, headers)`.  The share `timeouts` of its responses is lost after it has acted, and so is the
+        response if it raises `TimeoutError`.  Any other exception fails the run.
+        """
+        if address_of(url) in self._stand_ins:
+            raise ValueError(f"{address_of(url)} has a stand-in already: let one handler serve all its paths")
+        stand_in = HttpStandIn(self._stage, self.seed, url, handler, timeouts)
+        self._stand_ins[stand_in.address] = asyncio.create_task(stand_in.serve())
+        self._stand_ins[stand_in.address].add_done_callback(self._stand_in_ended)
+        return stand_in
+
+    def _stand_in_ended(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and self._play_task is not None:
+            self._play_task.cancel()
+
     def expose_cluster(self, *addresses: str) -> None:
         """Let these addresses (`host:port`) lead to the cluster, as `localhost:9092` does."""
         for address in addresses:
@@ -148,7 +196,7 @@ class World:
             committed = await self._client.committed(group)
             logs = {
                 partition: await self._client.read(partition)
-                for topic in names or sorted({topic for topic, _ in committed}) or self._inputs
+                for topic in names or self._topics_of(group, committed)
                 for partition in await self._client.partitions(topic)
             }
             ends = {partition: messages[-1].offset + 1 for partition, (messages, _) in logs.items() if messages}
@@ -159,7 +207,11 @@ class World:
             }
             if (committed, ends) != before:
                 before, changed_at = (committed, ends), time.monotonic()
+            elif not logs:
+                if time.monotonic() - changed_at >= JOIN_S:
+                    return self.warnings.append(f"settled checked nothing, because the group {group} has no topic")
             elif not lag and all(stable for _, stable in logs.values()):
+                self._has_settled = True
                 self._records_read += len(ends)
                 return self._check_received(group, {partition: log for partition, (log, _) in logs.items()})
             elif time.monotonic() - changed_at >= stall_s:
@@ -178,6 +230,14 @@ class World:
             locations = " and ".join(f"{named((topic, copy.partition))} at {copy.offset}" for copy in copies[:2])
             text = f"{len(messages) - len(counts)} records of {topic} are duplicates; {twice!r:.80} is in {locations}"
             raise PromiseBroken(f"nothing twice in the output: {text}")
+
+    def _topics_of(self, group: str, committed: dict[Partition, int]) -> list[str]:
+        """A topic of `produce` counts if it is assigned to the group, even if the group never commits any of it."""
+        events = [event for event in self._stage.observed.events if event.kind == ASSIGNED and event.detail == group]
+        assigned = {topic for event in events for topic, _ in event.offsets}
+        if committed:
+            return sorted({topic for topic, _ in committed} | assigned.intersection(self._inputs))
+        return list(self._inputs) or sorted(assigned)
 
     def _check_received(self, group: str, logs: dict[Partition, list[Message]]) -> None:
         if not self._stage.sees_wire:
@@ -203,15 +263,26 @@ class World:
             if not inspect.isawaitable(playing := scenario(self)):
                 raise TypeError("a scenario is an asynchronous function: define it with `async def`")
             self._playing = playing
-            await playing
+            self._play_task = asyncio.current_task()
+            try:
+                await playing
+            finally:
+                self._raise_from_background()
             if not self._records_read and not any(event.kind == ACK for event in self._stage.observed.events):
                 raise PromiseBroken("no record was acknowledged, so this run tested nothing")
         finally:
-            tasks = [*self._pending, *(service.supervisor for service in self.services)]
+            tasks = [*self._pending, *self._stand_ins.values(), *(service.supervisor for service in self.services)]
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
             self._client.close()
+
+    def _raise_from_background(self) -> None:
+        """Raise the error of a stand-in, a producer or a fault, unless the scenario has awaited its task."""
+        self._play_task = None
+        for task in (*self._stand_ins.values(), *self._pending):
+            if task.done() and task._log_traceback and (error := task.exception()) is not None:
+                raise error from None
 
     def waits_at(self) -> str:
         """Return the line at which the scenario waits."""

@@ -31,6 +31,8 @@ from odradek.sim.world.host import Host
 from odradek.sim.world.net import Net
 
 HAPPENINGS_MAX: Final = 20_000_000
+SASL_HANDSHAKE: Final = (17).to_bytes(2)
+"""The API key of that request, as it follows the size of a frame."""
 GATHER_NS: Final = 50_000
 """A node takes the appends that complete within this time in one step, as under the real driver."""
 BOOT_MS: Final = 20
@@ -147,6 +149,10 @@ class VirtualStage:
     def refuse_connections(self, address: str) -> None:
         self.network.add_alias(parse_endpoint(address), [])
 
+    def forward(self, address: str, port: int) -> bool:
+        self.network.add_alias(parse_endpoint(address), [Endpoint(SCENARIO, port)])
+        return True
+
     def add_host(self, host: str, service: str) -> None:
         self.network.add_host(host, service)
 
@@ -164,6 +170,10 @@ class VirtualStage:
 
     def _tap(self, process: SimulatedProcess, peer: str) -> ConnectionTap:
         def digest(data: bytes) -> None:
+            if data[4:6] == SASL_HANDSHAKE and peer in self._hosts and int.from_bytes(data[:4]) == len(data) - 4:
+                raise self._escapes.escaped(
+                    "uses SASL, which the simulated cluster does not have: set PLAINTEXT or SSL"
+                )
             if peer not in self.network.undigested:
                 self._hash.update(f"{self.world.now} {process.name} {peer}".encode() + data)
 

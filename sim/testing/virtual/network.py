@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 LOCALHOST: Final = "localhost"
 LOCAL_NAMES: Final = (LOCALHOST, "127.0.0.1", "::1", "0.0.0.0", "::", "")
+REGISTRY_PORT: Final = 8081
 UNSERVED_S_MAX: Final = 30
 """How long an application may connect to an address that nothing serves, because its server may still be starting."""
 
@@ -130,7 +131,7 @@ class Network:
         targets = self._targets(process.machine, address)
         if targets is None and (process.machine, address) not in self._unserved:
             what = f"connected to {address}, which is no node of the simulated cluster, and which no service serves"
-            self._unserved[process.machine, address] = self.escapes.describe(what)
+            self._unserved[process.machine, address] = f"{self.escapes.describe(what)}. {_advice(address)}"
             check = partial(self._check_served, process.machine, address)
             self.net.world.after(UNSERVED_S_MAX * SECOND, "", check)
         if not targets:
@@ -183,6 +184,16 @@ class Network:
     def _check_served(self, caller: str, address: Endpoint) -> None:
         if self._targets(caller, address) is None:
             self.escapes.record(self._unserved[caller, address])
+
+
+def _advice(address: Endpoint) -> str:
+    if address.port == REGISTRY_PORT:
+        call = f"world.serve_http('{address}', InMemoryRegistry())"
+        return f"If it is the schema registry, call {call}, with the class of odradek.io.web.registry.memory"
+    return (
+        "Name the address in the scenario: world.expose_cluster if it is Kafka, world.serve_http for a stand-in, or "
+        "world.refuse_connections"
+    )
 
 
 def getaddrinfo(

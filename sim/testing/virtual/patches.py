@@ -4,6 +4,7 @@ Invariant: it is used only in a process that exists for simulations. The origina
 """
 
 import asyncio
+import datetime
 import logging
 import os
 import queue
@@ -11,7 +12,6 @@ import select
 import selectors
 import socket
 import socketserver
-import ssl  # noqa: F401 - it derives a class from the real socket, so it is imported before that is replaced
 import tempfile
 import threading
 import time
@@ -22,7 +22,7 @@ from typing import Any
 
 from odradek.core.types import MS
 from odradek.sim.testing.librdkafka import loading as librdkafka
-from odradek.sim.testing.virtual import clocks, files, imports, process_globals, randomness, signals
+from odradek.sim.testing.virtual import clocks, files, imports, preloading, process_globals, randomness, signals, tls
 from odradek.sim.testing.virtual.loops import SimulatedLoop
 from odradek.sim.testing.virtual.network import Network, getaddrinfo
 from odradek.sim.testing.virtual.polling import SimulatedPoll, SimulatedSelector, simulated_select
@@ -44,18 +44,20 @@ def before_imports() -> None:
     for policy in ("DefaultEventLoopPolicy", "_DefaultEventLoopPolicy"):  # It has the second name from Python 3.14 on.
         if policy in vars(asyncio.unix_events):
             _replace(vars(asyncio.unix_events)[policy], _loop_factory=SimulatedLoop)
-    for part in (randomness, signals, files, process_globals, imports):
+    for part in (randomness, signals, files, tls, process_globals, imports):
         part.install()
     imports.when_imported("aiokafka", _patch_aiokafka)
     imports.when_imported(librdkafka.EXTENSION, librdkafka.adapt)
     imports.when_imported("kafka.net.selector", _patch_kafka_python)
     imports.when_imported("prometheus_client.registry", _patch_prometheus_client)
     imports.when_imported("sqlite3", _patch_sqlite)
+    imports.when_imported("urllib3.connection", partial(_replace, RECENT_DATE=datetime.date.min))  # It checks the year.
     imports.when_imported("uvloop", partial(_replace, Loop=SimulatedLoop))
 
 
 def after_imports(scenario: Callable[..., object]) -> None:
     """Finish the state of the search process from which every run begins."""
+    preloading.preload(scenario)
     randomness.end_imports()
 
 
