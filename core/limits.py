@@ -1,6 +1,9 @@
-"""This module holds every bound of the broker. They are passed in, so that the simulator can use tiny ones.
+"""This module holds the bounds of the broker that are passed in, so that the simulator can use tiny ones.
 
-Invariant: a table, buffer or queue in core is bounded by a field of `Limits` or by a Kafka config of its own.
+Other bounds are constants named `…_MAX` beside the code that they bound: those of a format, of one request, of one
+group or partition, and of small caches.
+
+Invariant: a table, buffer or queue in core is bounded by a field of `Limits`, by a Kafka config or by such a constant.
 """
 
 from __future__ import annotations
@@ -286,6 +289,13 @@ class Limits:
     group_bytes_total: int = 768 * MIB
     """Bytes of all groups of this node together: members, generations, committed offsets."""
 
+    group_histories_bytes: int = 32 * MIB
+    """Bytes of the event histories of all groups of this node.  They are not a part of `group_bytes_total`."""
+
+    group_senders_max: int = 100_000
+    """Entries of each table in which this node remembers the last connections of members of groups, and of those who
+    reset the offsets of share groups."""
+
     offsets_per_group: int = 100_000
     """Committed offsets kept for one group."""
 
@@ -328,8 +338,7 @@ class Limits:
     """Bytes of the open transactions that this node coordinates.  Beyond it new ids and large transactions wait."""
 
     txn_senders_max: int = 100_000
-    """Entries of each table in which this node remembers the last connections and batches of producers, and the
-    last connections of members of groups."""
+    """Entries of each table in which this node remembers the last connections and batches of producers."""
 
     txns_per_request: int = 2_000
     """Transactions in one AddPartitionsToTxn or WriteTxnMarkers; brokers send at most 500."""
@@ -381,6 +390,14 @@ class Limits:
 
     link_idle_ms_max: int = 300_000
     """An unused lane is closed after this time, before the other node closes it."""
+
+    # Client telemetry --------------------------------------------------------------------------------------------
+    telemetry_instances_max: int = 16_384
+    """Client instances that a broker remembers.  Beyond that, the one that was silent for longest is forgotten; it
+    loses only the time at which its next push is allowed."""
+
+    telemetry_series_max: int = 20_000
+    """Series that all clients together have pushed to a broker."""
 
     # The driver --------------------------------------------------------------------------------------------------
     receive_buffer_bytes: int = 256 * KIB

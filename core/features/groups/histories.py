@@ -7,11 +7,8 @@ Invariant: `used` is the sum of the weights of the histories that are kept, and 
 """
 
 from collections import OrderedDict
-from typing import Final
 
 from odradek.core.features.groups.events import GroupEvent, GroupHistory
-
-BYTES_MAX: Final = 32 << 20
 
 Shelf = dict[str, GroupHistory]
 """The histories of one shard, by group id."""
@@ -23,7 +20,7 @@ class GroupHistories:
 
     __slots__ = ("_kept", "bytes_max", "used")
 
-    def __init__(self, bytes_max: int = BYTES_MAX) -> None:
+    def __init__(self, bytes_max: int) -> None:
         self.bytes_max = bytes_max
         self.used = 0
         self._kept: OrderedDict[GroupHistory, tuple[Shelf, str, int]] = OrderedDict()

@@ -17,7 +17,6 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.handlers import GatheredPart, ask_each
 from odradek.core.features.groups.shard import Shard
-from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.kernel.broker import Broker
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import Now
@@ -64,7 +63,7 @@ def drops_delayed(broker: Broker, call: Call, out: Out) -> bool:
     """
     body, conn = call.body, call.session.conn
     sender = (call.api_key, blake2b(f"{body.group_id}\0{body.member_id}".encode(), digest_size=16).digest())
-    if not body.member_id or (TRANSACTIONS.of(broker).newest.saw(sender, conn) and not _has_returned(broker, call)):
+    if not body.member_id or (GROUPS.of(broker).newest.saw(sender, conn) and not _has_returned(broker, call)):
         return False
     out.note("delayed heartbeat dropped", conn=conn, key=call.api_key)
     call.session.close(out)

@@ -7,6 +7,7 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.connections.newest import NewestConnections
 from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.routing import shard_of
@@ -30,7 +31,7 @@ exist."""
 class GroupCoordinator(ShardHosts["Shard"]):
     """The group coordinator of one node.  It has no shards until the node leads a partition of its topic."""
 
-    __slots__ = ("_cluster", "_config", "_services", "room")
+    __slots__ = ("_cluster", "_config", "_services", "newest", "room")
 
     def __init__(self, broker: GroupServices, config: GroupConfig, rng: Random) -> None:
         super().__init__(broker, ShardKind(OFFSETS_TOPIC, shard_of, self._new_shard, CHECKPOINT_KEY), rng)
@@ -38,7 +39,9 @@ class GroupCoordinator(ShardHosts["Shard"]):
         self._config = config
         self._cluster: ClusterView | None = None
         """The view of the metadata that all shards share; None until the first shard."""
-        self.room = Room(broker.limits.group_bytes_total)
+        self.newest = NewestConnections(broker.limits.group_senders_max)
+        """The newest connection of each member, by which a delayed heartbeat is recognised."""
+        self.room = Room(broker.limits.group_bytes_total, broker.limits.group_histories_bytes)
         """The memory budget that all shards share."""
 
     def _new_shard(self, leader: Leader, rng: Random) -> Shard:

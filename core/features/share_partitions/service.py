@@ -10,6 +10,7 @@ from collections import Counter
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from odradek.core.connections.newest import NewestConnections
 from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.routing import txn_shard_of
@@ -54,13 +55,15 @@ class Shares:
 
     __slots__ = (
         "_settings", "_settings_for", "acknowledged", "broker", "coordinator_room", "delivered", "expired", "labels",
-        "letters", "partitions", "peers", "persister", "room", "sessions", "shards",
+        "letters", "newest", "partitions", "peers", "persister", "room", "sessions", "shards",
     )  # fmt: skip
 
     letters_of = DeadLetters
 
     def __init__(self, broker: SharePartitionServices) -> None:
         self.broker = broker
+        self.newest = NewestConnections(broker.limits.group_senders_max)
+        """The newest connection on which each reset of offsets has arrived, by which a delayed copy is recognised."""
         self.room = Room(broker.limits.share_bytes_total)
         """The memory budget for records in flight."""
         kind = ShardKind(SHARE_STATE_TOPIC, txn_shard_of, self._shard, CHECKPOINT_KEY)

@@ -24,7 +24,6 @@ from odradek.core.features.share_partitions.coordinator_shard import StateResult
 from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.service import StateWritten
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
-from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire import share_state as wire
@@ -94,7 +93,7 @@ def _is_given_up(broker: Broker, call: Call, entries: list[Any]) -> bool:
     if epoch is None or call.session.conn == INSIDE:
         return False
     sender = (INITIALIZE, blake2b(call.body.group_id.encode(), digest_size=16).digest(), epoch)
-    return not TRANSACTIONS.of(broker).newest.saw(sender, call.session.conn)
+    return not SHARE_PARTITIONS.of(broker).newest.saw(sender, call.session.conn)
 
 
 def _check(broker: Broker, key: ShareKey) -> None:

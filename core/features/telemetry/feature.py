@@ -24,7 +24,7 @@ class TelemetryFeature(Feature["Telemetry"]):
     def load(self, broker: Broker) -> Telemetry:
         from odradek.core.features.telemetry.service import Telemetry
 
-        return Telemetry(broker.timers)
+        return Telemetry(broker.timers, broker.limits)
 
     def metric_tables(self) -> tuple[Table, ...]:
         from odradek.core.features.telemetry.metrics import TABLES

@@ -14,7 +14,6 @@ from odradek.core.base.timers import Timers
 from odradek.core.types import Instant, Now
 from odradek.core.wire.otlp import Point
 
-SERIES_MAX: Final = 20_000
 SERIES_PER_CLIENT_MAX: Final = 1_000
 LABELS_MAX: Final = 16
 SERIES_CHARS_MAX: Final = 1024
@@ -50,7 +49,8 @@ class Silence(NamedTuple):
 class Readings:
     """The latest pushed metrics of all clients."""
 
-    def __init__(self, timers: Timers) -> None:
+    def __init__(self, timers: Timers, series_max: int) -> None:
+        self._series_max = series_max
         self.by_client: dict[Hashable, dict[tuple[str, Labels], MetricReading]] = {}
         """The series of each client.  A push replaces the inner table and never changes it, so a reader may keep it."""
         self.series = 0
@@ -61,7 +61,7 @@ class Readings:
     def take(self, client: Hashable, own: dict[str, str], points: Iterable[Point], until: Instant) -> None:
         """Replace the series of a client.  They get the client's labels `own`, and are shown until the time `until`."""
         old = self.by_client.pop(client, {})
-        max_series = min(SERIES_PER_CLIENT_MAX, SERIES_MAX - self.series + len(old))
+        max_series = min(SERIES_PER_CLIENT_MAX, self._series_max - self.series + len(old))
         new: dict[tuple[str, Labels], MetricReading] = {}
         for point in points:
             key = _series(point, own) if len(new) < max_series and isfinite(point.value) else None

@@ -16,6 +16,7 @@ from odradek.core.config.pattern import Matcher, OutOfSteps
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.telemetry.readings import Readings
+from odradek.core.limits import Limits
 from odradek.core.quorum import subscriptions
 from odradek.core.quorum.image import CLIENT_METRICS_RESOURCE, Image
 from odradek.core.records.compress import unpack
@@ -25,10 +26,6 @@ from odradek.core.wire.primitives import WireError
 
 CODECS: Final = (4, 3, 1, 2)
 """zstd, lz4, gzip and snappy, in Kafka's order of preference."""
-
-INSTANCES_MAX: Final = 16_384
-"""The most client instances that are remembered.  Beyond that, the one that was silent for longest is forgotten; it
-loses only the time at which its next push is allowed."""
 
 MATCH_STEPS_MAX: Final = 20_000
 FIELDS_MAX: Final = 20_000
@@ -64,8 +61,9 @@ class Telemetry:
     An instance belongs to its principal: another principal cannot terminate it, or push for it.
     """
 
-    def __init__(self, timers: Timers) -> None:
-        self.readings = Readings(timers)
+    def __init__(self, timers: Timers, limits: Limits) -> None:
+        self._instances_max = limits.telemetry_instances_max
+        self.readings = Readings(timers, limits.telemetry_series_max)
         self.instances: OrderedDict[tuple[str, bytes], ClientInstance] = OrderedDict()
         self._subscriptions: dict[tuple[tuple[str, str], ...], MetricsSubscription] = {}
         """The parsed subscriptions, by their settings."""
@@ -141,7 +139,7 @@ class Telemetry:
         key = (call.session.principal, instance_id)
         self.instances[key] = self.instances.get(key) or self._matched(call, instance_id)
         self.instances.move_to_end(key)
-        if len(self.instances) > INSTANCES_MAX:
+        if len(self.instances) > self._instances_max:
             self.instances.popitem(last=False)
         return self.instances[key]
 

@@ -18,7 +18,7 @@ def test_the_history_that_changed_longest_ago_makes_room():
 
 
 def test_a_group_that_is_created_again_continues_its_history():
-    histories, shelf = GroupHistories(), {}
+    histories, shelf = GroupHistories(1 << 20), {}
     first = histories.add(shelf, "g", GroupHistory(8), EVENT)
 
     assert histories.add(shelf, "g", GroupHistory(8), EVENT) is first

@@ -7,6 +7,7 @@ from odradek.core.features.telemetry import metrics as pushed
 from odradek.core.features.telemetry import readings
 from odradek.core.features.telemetry import service as telemetry
 from odradek.core.features.telemetry.feature import TELEMETRY
+from odradek.core.limits import Limits
 from odradek.core.records.compress import pack
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.io.broker.metrics.exposition import Exposition
@@ -103,10 +104,8 @@ def test_no_push_imitates_the_node_or_breaks_the_page():
 
 
 def test_series_instances_and_the_fields_of_a_push_are_bounded(monkeypatch):
-    monkeypatch.setattr(readings, "SERIES_MAX", 5)
     monkeypatch.setattr(readings, "SERIES_PER_CLIENT_MAX", 3)
-    monkeypatch.setattr(telemetry, "INSTANCES_MAX", 2)
-    lab, client = booted()
+    lab, client = booted(limits=Limits(telemetry_series_max=5, telemetry_instances_max=2))
     subscribe(client)
     for _ in range(3):
         assert push(client, subscribed(client), metrics_data(*(metric(name, 1) for name in "abcd"))) == 0
