@@ -14,8 +14,8 @@ from random import Random
 from typing import Any
 
 from odradek.core import events as ev
-from odradek.core.base.facts import HighMoved, IsrWanted, ReplicaDamaged, Returned
-from odradek.core.base.machine import Out, ReadFor
+from odradek.core.base.facts import HighMoved, IsrWanted, ReplicaDamaged, Returned, Soon
+from odradek.core.base.machine import FileToken, Out
 from odradek.core.base.work import Chore
 from odradek.core.cluster.controllers import Controllers
 from odradek.core.cluster.damaged_replicas import DamagedReplicas
@@ -118,6 +118,7 @@ class Node:
             log_facts.SpaceChanged: self._space_changed,
             HighMoved: self._high_moved,
             Returned: self._returned,
+            Soon: self._soon,
             ItsTurn: self._its_turn,
             IsrWanted: self._isr_changes.want,
             ReplicaDamaged: self._damaged.found,
@@ -234,7 +235,7 @@ class Node:
 
     def _done(self, event: ev.Done, now: Now, out: Out) -> None:
         token, value = event
-        if type(token) is ReadFor:
+        if type(token) is FileToken:
             reader = self.broker.reader_of(token.ticket)
             if reader is not None:
                 reader.read_done(token.ticket, value, now, out)
@@ -264,7 +265,7 @@ class Node:
 
     def _failed(self, event: ev.Failed, now: Now, out: Out) -> None:
         token = event.then
-        if type(token) is ReadFor:
+        if type(token) is FileToken:
             reader = self.broker.reader_of(token.ticket)
             if reader is not None:
                 reader.read_failed(token.ticket, event.why, now, out)
@@ -311,6 +312,9 @@ class Node:
 
     def _quorum_fact(self, fact: Any, now: Now, out: Out) -> None:
         self.broker.metadata.told(fact, now, out)
+
+    def _soon(self, fact: Soon, now: Now, out: Out) -> None:
+        fact.action(now, out)
 
     def _returned(self, fact: Returned, now: Now, out: Out) -> None:
         if isinstance(fact.body, Unanswered):

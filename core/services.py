@@ -7,7 +7,7 @@ checker rejects a call that goes upwards.  The protocols cost nothing at run tim
 
 from typing import Protocol
 
-from odradek.core.base.machine import FileReader, ReadFor
+from odradek.core.base.machine import FileReader, FileToken, FileWriter
 from odradek.core.base.timers import Timers
 from odradek.core.base.work import Turns
 from odradek.core.configs import BrokerConfig
@@ -35,5 +35,8 @@ class DiskServices(NodeServices, Protocol):
     space: SpaceMeasured
     """The space on the disk; -1 until the driver reports it."""
 
-    def expect_read(self, reader: FileReader) -> ReadFor:
+    def expect_read(self, reader: FileReader) -> FileToken:
         """Return the token for a `Read` effect whose bytes are to go to `reader`."""
+
+    def expect_write(self, writer: FileWriter) -> FileToken:
+        """Return the token for an effect that writes, syncs or removes a file, whose result is to go to `writer`."""

@@ -6,9 +6,10 @@ it concerns.  The facts of logs are in `log.facts`.
 Invariant: a fact states what is already true for the machine that emits it.
 """
 
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from odradek.core.types import NodeId, Offset, TopicPartition
+from odradek.core.types import NodeId, Now, Offset, TopicPartition
 
 
 class HighMoved(NamedTuple):
@@ -49,11 +50,15 @@ class ReplicaDamaged(NamedTuple):
     partition: TopicPartition
 
 
-class Returned(NamedTuple):
-    """A request that this node sent to itself has completed.
+class Soon(NamedTuple):
+    """A machine continues later in the same step, after the code that is running now has returned."""
 
-    The fact also serves to resume a machine later in the same step.
-    """
+    action: Callable[[Now, Any], None]
+    """It gets the time and the `Out` of the step."""
+
+
+class Returned(NamedTuple):
+    """A request that this node sent to itself has completed, or a machine passes a result to another."""
 
     asker: Any
     """The machine that sent the request. Its method `answered` or `unanswered` is called."""

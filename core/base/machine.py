@@ -41,10 +41,21 @@ class FileReader(Protocol):
         """The bytes cannot be read."""
 
 
-class ReadFor(NamedTuple):
-    """This token of a `Read` effect identifies the machine that waits for the bytes (see `DiskServices.expect_read`).
+class FileWriter(Protocol):
+    """A file writer is a machine that has emitted an effect which changes a file, and waits for its result."""
 
-    A crash loses the token.  If the reader has stopped waiting, the ticket no longer leads to it.
+    def write_done(self, ticket: int, now: Now, out: Out) -> None:
+        """The file was written, synced or removed."""
+
+    def write_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
+        """The effect has failed."""
+
+
+class FileToken(NamedTuple):
+    """This token of an effect on a file identifies the machine that waits for the result (see `Broker.expect_read`
+    and `Broker.expect_write`).
+
+    The token is a number and not the machine itself, so that effects remain plain data.
     """
 
     ticket: int

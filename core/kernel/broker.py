@@ -12,10 +12,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
-from odradek.core.base.facts import Returned
-from odradek.core.base.machine import FileReader, Out, ReadFor
+from odradek.core.base.facts import Returned, Soon
+from odradek.core.base.machine import FileReader, FileToken, FileWriter, Out
 from odradek.core.base.timers import Timers
 from odradek.core.base.traffic import Traffic
 from odradek.core.base.work import Chore, Turns
@@ -51,6 +51,18 @@ if TYPE_CHECKING:
 
 RETURN_WORK = 10
 """The units of work (see `work`) that are charged for one callback that `Broker.hand_back` has deferred."""
+
+
+class WriteCompletion(NamedTuple):
+    """Passes the result of a write to its `FileWriter`.  Writes wait in the same table as reads."""
+
+    writer: FileWriter
+
+    def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
+        self.writer.write_done(ticket, now, out)
+
+    def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
+        self.writer.write_failed(ticket, why, now, out)
 
 
 class Clocked(Protocol):
@@ -315,6 +327,13 @@ class Broker:
         else:
             self.turns.add(Returned, Chore(self.turns, RETURN_WORK, partial(asker.answered, body)))
 
+    def soon(self, action: Callable[[Now, Out], None], out: Out) -> None:
+        """Call `action` later in this step, or in a later turn if the step has many facts already."""
+        if len(out.facts) < self.limits.facts_per_step // 10:
+            out.tell(Soon(action))
+        else:
+            self.turns.add(Returned, Chore(self.turns, RETURN_WORK, action))
+
     # Connections that close --------------------------------------------------------------------------------------
 
     def node_disconnected(self, conn: ConnId, now: Now, out: Out) -> None:
@@ -326,13 +345,17 @@ class Broker:
         for feature in self.features.hooks:
             feature.session_closed(self, conn, now, out)
 
-    # Reading files -----------------------------------------------------------------------------------------------
+    # Files -------------------------------------------------------------------------------------------------------
 
-    def expect_read(self, reader: FileReader) -> ReadFor:
+    def expect_read(self, reader: FileReader) -> FileToken:
         """Return the token for a `Read` effect whose bytes are to go to `reader`."""
         self._tickets += 1
         self._readers[self._tickets] = reader
-        return made(ReadFor, (self._tickets,))
+        return made(FileToken, (self._tickets,))
+
+    def expect_write(self, writer: FileWriter) -> FileToken:
+        """Return the token for an effect that writes, syncs or removes a file, whose result is to go to `writer`."""
+        return self.expect_read(WriteCompletion(writer))
 
     def forget_reads(self, tickets: Iterable[int]) -> None:
         """Stop waiting for these reads: their completions will be ignored."""

@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.core.base.machine import Out
+from odradek.core.base.machine import FileToken, Out
 from odradek.core.effects import Append, Read, Remove, Replace, Sync
 from odradek.core.errors import Refused
 from odradek.core.limits import MIB
@@ -51,17 +51,24 @@ class _Completion:
     """Passes the result of one read or write of the disk to its continuation. A write that fails for another reason
     than a full disk fails the whole data directory, as it does for a log."""
 
-    def __init__(self, broker: ReplicaServices, then: Continuation, writes: bool) -> None:
+    def __init__(self, broker: ReplicaServices, then: Continuation) -> None:
         self._store = broker.store
         self._then = then
-        self._writes = writes
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         if not self._store.committer.refusal:
             self._then(data, now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        if self._writes and why != "ENOSPC":
+        if not self._store.committer.refusal:
+            self._then(EffectFailed(), now, out)
+
+    def write_done(self, ticket: int, now: Now, out: Out) -> None:
+        if not self._store.committer.refusal:
+            self._then(None, now, out)
+
+    def write_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
+        if why != "ENOSPC":
             self._store.failed(self, why, now, out)
         elif not self._store.committer.refusal:
             self._then(EffectFailed(), now, out)
@@ -82,15 +89,18 @@ class SetAside:
         self._after_save: list[Continuation] = []
         """The continuations to run when the next write of `LOSSES_FILE` has ended."""
 
-    def _token(self, then: Continuation, writes: bool = True) -> Any:
-        return self._broker.expect_read(_Completion(self._broker, then, writes))
+    def _read_token(self, then: Continuation) -> FileToken:
+        return self._broker.expect_read(_Completion(self._broker, then))
+
+    def _write_token(self, then: Continuation) -> FileToken:
+        return self._broker.expect_write(_Completion(self._broker, then))
 
     # The file of losses ------------------------------------------------------------------------------------------
 
     def load(self, size: int, files: Collection[str], out: Out) -> None:
         """Read `LOSSES_FILE`, which has `size` bytes.  `files` are those in `SET_ASIDE_FOLDER`."""
         self._loading = True
-        out.do(Read(LOSSES_FILE, 0, max(size, 1), self._token(partial(self._loaded, size, files), writes=False)))
+        out.do(Read(LOSSES_FILE, 0, max(size, 1), self._read_token(partial(self._loaded, size, files))))
 
     def _loaded(self, size: int, files: Collection[str], data: Any, now: Now, out: Out) -> None:
         losses = None if isinstance(data, EffectFailed) else decode(data)
@@ -123,7 +133,7 @@ class SetAside:
         self._saving = True
         self._unsaved = False
         waiting, self._after_save = self._after_save, []
-        out.do(Replace(LOSSES_FILE, self.losses.encode(), self._token(partial(self._saved, waiting))))
+        out.do(Replace(LOSSES_FILE, self.losses.encode(), self._write_token(partial(self._saved, waiting))))
 
     def _saved(self, waiting: list[Continuation], result: Any, now: Now, out: Out) -> None:
         self._saving = False
@@ -217,10 +227,10 @@ class SetAside:
             except Refused:
                 found = None
         if isinstance(found, Probe):
-            out.do(Read(found.file, found.at, found.size, self._token(partial(self._probed, loss, found), False)))
+            out.do(Read(found.file, found.at, found.size, self._read_token(partial(self._probed, loss, found))))
         elif found is not None and 0 < found.size <= free:
             file, at, size = found.slices[0]
-            out.do(Read(file, at, size, self._token(partial(self._read, loss, found), writes=False)))
+            out.do(Read(file, at, size, self._read_token(partial(self._read, loss, found))))
         else:
             self._finish(loss, out)
 
@@ -237,7 +247,7 @@ class SetAside:
             self._finish(loss, out)
         else:
             longer = loss._replace(kept_end=batches.next, size=loss.size + batches.size)
-            out.do(Append(loss.file, (data,), self._token(partial(self._appended, longer))))
+            out.do(Append(loss.file, (data,), self._write_token(partial(self._appended, longer))))
 
     def _appended(self, loss: Loss, result: Any, now: Now, out: Out) -> None:
         if isinstance(result, EffectFailed):
@@ -247,7 +257,7 @@ class SetAside:
             self._copy(loss, now, out)
 
     def _finish(self, loss: Loss, out: Out) -> None:
-        out.do(Sync(loss.file, self._token(partial(self._synced, loss)), behind=True))
+        out.do(Sync(loss.file, self._write_token(partial(self._synced, loss)), behind=True))
 
     def _synced(self, loss: Loss, result: Any, now: Now, out: Out) -> None:
         abandoned = self._followers[0].failure is not None  # The follower of the next epoch begins again.

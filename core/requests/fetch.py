@@ -18,7 +18,7 @@ from functools import partial
 from operator import attrgetter
 from typing import NamedTuple, Protocol
 
-from odradek.core.base.machine import Out, ReadFor
+from odradek.core.base.machine import FileToken, Out
 from odradek.core.base.work import Computation, Task
 from odradek.core.config.broker import RACK_AWARE
 from odradek.core.connections.fetch_sessions import FetchSession, Key, Wanted, Watched
@@ -223,7 +223,7 @@ class FetchCall:
         """Whether the fetch must respond as soon as its reads are complete, without waiting for more records."""
         self.since: Instant = 0
         """Bytes that were written or checked before this time are checked again."""
-        self.unchecked: deque[ReadFor] = deque()
+        self.unchecked: deque[FileToken] = deque()
         """Probes of bytes to check that are not being read yet."""
         self.reading = 0
         """Number of probes of bytes to check that are being read."""

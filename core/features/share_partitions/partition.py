@@ -490,9 +490,9 @@ class SharePartition:
         """Schedule a wake-up: there may be more to deliver, or the leader has failed (see `ReadListener`)."""
         if not self.stirred and (self.waiting or self.leader.failure is not None):
             self.stirred = True
-            self.shares.broker.hand_back(self, None, out)  # One log has a share partition for each group.
+            self.shares.broker.soon(self._wake_up, out)  # One log has a share partition for each group.
 
-    def answered(self, body: None, now: Now, out: Out) -> None:
+    def _wake_up(self, now: Now, out: Out) -> None:
         """Run the wake-up that `poke` scheduled: serve the fetches that have waited longest."""
         self.stirred = False
         if self.leader.failure is not None:

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.core.base.facts import Returned
+from odradek.core.base.facts import Soon
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Chore
 from odradek.core.coordinator.routing import txn_shard_of
@@ -98,7 +98,7 @@ class SharePersister:
     def ask(self, key: ShareKey, entry: Any, then: Then, now: Now, out: Out) -> None:
         """Queue an entry. `then` gets the response's entry, or an object with `error_code` and `error_message`."""
         if not self._queue:
-            out.tell(Returned(self, None))
+            out.tell(Soon(self._send_queued))
         self._queue.append(PendingStateEntry(key, entry, then, now.mono + PATIENCE_MS * MS))
 
     def ask_all(self, group: str, entries: dict[TopicPartition, Any], then: Then, now: Now, out: Out) -> None:
@@ -118,8 +118,8 @@ class SharePersister:
         if not entries:
             then(results, now, out)
 
-    def answered(self, body: None, now: Now, out: Out) -> None:
-        """Send the next entries of the queue. This runs after `ask` has returned (see `facts.Returned`)."""
+    def _send_queued(self, now: Now, out: Out) -> None:
+        """Send the next entries of the queue. This runs after `ask` has returned."""
         broker = self._peers.broker
         topic = broker.metadata.image.topics.get(SHARE_STATE_TOPIC)
         if topic is None:
@@ -147,7 +147,7 @@ class SharePersister:
         """Retry the entries that failed, and go on with a long queue."""
         self._queue += self._failed
         self._failed = []
-        self.answered(None, now, out)
+        self._send_queued(now, out)
 
     def take(self, batch: list[PendingStateEntry], results: dict[TopicPartition, Any], now: Now, out: Out) -> None:
         """Deliver the results of one request as a task, because one commit may complete any number of requests."""

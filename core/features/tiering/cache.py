@@ -164,7 +164,7 @@ class ChunkCache:
         self._files += 1
         chunk = CachedChunk(download.key, f"{CACHE}{self._run}-{self._files}", place, table, ahead)
         self._make_room(chunk, out)
-        token = self._broker.expect_read(self)
+        token = self._broker.expect_write(self)
         self._writing[token.ticket] = (download, chunk)
         out.do(Append(chunk.file, (data,), token))
 
@@ -180,15 +180,15 @@ class ChunkCache:
         while self._chunks and (self.bytes > self.capacity or self._memory > self._broker.limits.tier_memory_bytes):
             self.drop(next(iter(self._chunks.values())), out)
 
-    def read_done(self, ticket: int, data: bytes | None, now: Now, out: Out) -> None:
-        """Handle the completion of a write or a removal, which arrives through the interface for reads."""
+    def write_done(self, ticket: int, now: Now, out: Out) -> None:
+        """A file was written or removed."""
         if ticket in self._writing:
             download, chunk = self._writing.pop(ticket)
             chunk.checked = now.mono
             self._chunks[chunk.key] = self.by_file[chunk.file] = chunk
             download.finish(now, out)
 
-    def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
+    def write_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """A file was not written or removed.  On a full disk the cache gives up all its space."""
         if why != "ENOSPC":
             self._broker.store.committer.die(f"the cache of the bucket: {why}", out)
@@ -211,7 +211,7 @@ class ChunkCache:
 
     def _remove(self, file: FileName, out: Out) -> None:
         if not self._broker.store.committer.refusal:
-            out.do(Remove(file, self._broker.expect_read(self)))
+            out.do(Remove(file, self._broker.expect_write(self)))
 
 
 def _walk(data: Buffer) -> Sliced[BatchTable]:

@@ -14,7 +14,7 @@ from collections import OrderedDict, deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from odradek.core.base.facts import Returned
+from odradek.core.base.facts import Soon
 from odradek.core.base.machine import Out
 from odradek.core.connections.newest import sender_of
 from odradek.core.connections.session import Call
@@ -187,11 +187,11 @@ class Admissions:
     def settled(self, conn: ConnId, out: Out) -> None:
         """Schedule the queue of a connection to be served, because one of its admissions has its result."""
         if not self._settled:
-            out.tell(Returned(self, None))
+            out.tell(Soon(self._serve_settled))
         self._settled[conn] = None
 
-    def answered(self, body: None, now: Now, out: Out) -> None:
-        """Serve the calls that need not wait any longer (see `facts.Returned`)."""
+    def _serve_settled(self, now: Now, out: Out) -> None:
+        """Serve the calls that need not wait any longer."""
         settled, self._settled = self._settled, {}
         for conn in settled:
             queue = self._by_conn.get(conn)

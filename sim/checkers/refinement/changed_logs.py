@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from odradek.core import events as ev
-from odradek.core.base.machine import ReadFor
+from odradek.core.base.machine import FileToken
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.log import Log
 from odradek.core.log.rounds import FrameWritten
@@ -21,7 +21,7 @@ from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 
-APART: Final = frozenset([ReadFor, FrameWritten])
+APART: Final = frozenset([FileToken, FrameWritten])
 """The types of the tokens whose completion changes no log."""
 
 READS: Final = frozenset([1, 2, 3, 9, 10, 12, 15, 16, 18, 23, 32, 60, 75])

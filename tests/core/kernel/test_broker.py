@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.base.machine import Out, ReadFor
+from odradek.core.base.machine import FileToken, Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
@@ -149,7 +149,7 @@ def test_a_read_goes_to_its_reader_once_and_is_dropped_when_that_no_longer_waits
     broker = booted()[0].node.broker
     reader, other = Reader(), Reader()
     first, second = broker.expect_read(reader), broker.expect_read(other)
-    assert isinstance(first, ReadFor)
+    assert isinstance(first, FileToken)
     assert first != second
     broker.forget_reads([second.ticket])
     assert broker.reader_of(first.ticket) is reader

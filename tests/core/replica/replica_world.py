@@ -16,7 +16,7 @@ from typing import Any
 import attrs
 
 from odradek.core.base.facts import IsrWanted
-from odradek.core.base.machine import Out, ReadFor
+from odradek.core.base.machine import FileToken, Out
 from odradek.core.base.traffic import Traffic
 from odradek.core.configs import parse_broker
 from odradek.core.connections.fetch_sessions import Key
@@ -377,7 +377,7 @@ class Node:
         if event is None:
             return
         token = event.then
-        if type(token) is ReadFor:
+        if type(token) is FileToken:
             reader = self.broker.reader_of(token.ticket)
             if reader is not None:
                 self.feed(reader.read_done, token.ticket, event.value)  # type: ignore[union-attr]
