@@ -11,6 +11,7 @@ from functools import partial
 
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import LOGIN_FAILED
 from odradek.core.config.authentication import OAUTHBEARER, PLAIN, ListenerSettings
 from odradek.core.config.jaas import plain_users
 from odradek.core.config.principal_rules import RULES, rules_of, user_of
@@ -100,7 +101,7 @@ class Authenticator:
     def failed(self, session: Session, failure: LoginFailed, now: Now, out: Out) -> None:
         """Log a failed login with its user, address and reason."""
         about = {"user": failure.user, "peer": session.peer[0], "listener": session.listener, "why": failure.why}
-        out.note("login failed", **self._failures.fields(now.mono, **about))
+        out.note(LOGIN_FAILED, **self._failures.fields(now.mono, **about))
         if isinstance(failure, UnknownKey):
             out.note(KEY_WANTED, level="debug", listener=session.listener)
 

@@ -15,8 +15,9 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import LOGGED_IN, LOGGED_IN_AGAIN
 from odradek.core.config.setting import INT_MAX, shown
-from odradek.core.connections.session import LOGGED_IN, Call, Session
+from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Send
 from odradek.core.errors import ErrorCode
 from odradek.core.security.sasl.exchange import LoginFailed, Proven, Verifier
@@ -159,7 +160,7 @@ class Login:
         self.stage, self._verifier, self._raw, self._frames = LoginStage.IN, None, False, 0
         self._logins += 1
         about = {"conn": session.conn, "principal": proven.principal, "peer": session.peer[0]}
-        out.note(LOGGED_IN if self._logins == 1 else "logged in again", level="debug", **about)
+        out.note(LOGGED_IN if self._logins == 1 else LOGGED_IN_AGAIN, level="debug", **about)
         return lifetime_ms
 
     def _refuse(self, call: Call | None, response: Any, failure: LoginFailed, now: Now, out: Out) -> None:

@@ -18,8 +18,6 @@ from odradek.core.types import ConnId, Instant, Now, made
 if TYPE_CHECKING:
     from odradek.core.connections.login import Login
 
-LOGGED_IN: Final = "logged in"
-"""The note after which the driver lets the connection in its field `conn` send frames of the full size."""
 
 NO_ANSWER: Chunks = ()
 """Completes a request that has no response (Produce with acks=0): nothing is sent."""

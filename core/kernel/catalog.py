@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import REPLICA_REMOVED
 from odradek.core.base.work import Sweep
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.configs import TopicConfig, topic_config, with_dynamic
@@ -321,7 +322,7 @@ class Catalog:
         self._drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         if name in self._broker.store.logs:
             topic = self._image.topics_by_id[partition.topic_id].name
-            out.note("replica removed", topic=topic, partition=partition.partition, **self._content_of(name))
+            out.note(REPLICA_REMOVED, topic=topic, partition=partition.partition, **self._content_of(name))
             self._broker.store.delete(name, now, out)
 
     def _drop(self, partition: TopicPartition, code: ErrorCode, out: Out) -> None:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import JOINING_QUORUM, READY
 from odradek.core.cluster.controller_registration import ControllerRegistration
 from odradek.core.cluster.registration import BrokerRegistration, registration
 from odradek.core.config.node import BROKER_ROLE
@@ -176,7 +177,7 @@ class Life:
         else:
             self._controller_registration = ControllerRegistration(broker, self._rng, self)
         self._catalog.load_losses(out)
-        out.note("joining the quorum")
+        out.note(JOINING_QUORUM)
         broker.metadata.begin(now, out)
 
     def controller_known(self, now: Now, out: Out) -> None:
@@ -219,7 +220,7 @@ class Life:
     def _ready(self, out: Out) -> None:
         broker = self._broker
         self.stage = Stage.SERVING
-        out.note("ready", cluster_id=broker.cluster_id, node_id=broker.config.node_id, clean=self.clean)
+        out.note(READY, cluster_id=broker.cluster_id, node_id=broker.config.node_id, clean=self.clean)
 
     def publish(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
         """Metadata is committed (see `Publisher`).  A broker that is stopping applies it too: it must not write to

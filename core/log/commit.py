@@ -20,6 +20,7 @@ from random import Random
 from typing import Final
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import FRAME_REFUSED
 from odradek.core.effects import Remove, Replace, Sync, Truncate
 from odradek.core.limits import Limits
 from odradek.core.log import journal, state
@@ -497,7 +498,7 @@ class Committer:
 
     def frame_refused(self, token: FrameWritten, now: Now, out: Out) -> None:
         """ENOSPC on the journal: sync the files directly, and repeat the frame's entries in the next frame."""
-        out.note("journal frame refused, the disk is full", at=token.at)
+        out.note(FRAME_REFUSED, at=token.at)
         self.fullness.begin(now, out)
         recorder = self.recorder
         if recorder.unsay(token, now):  # After that a new journal may begin, before later frames are refused too.

@@ -14,6 +14,7 @@ from random import Random
 from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import LOG_QUARANTINED
 from odradek.core.base.traffic import Traffic
 from odradek.core.effects import Append, Replace, Sync, Truncate
 from odradek.core.errors import ErrorCode, Refused
@@ -554,7 +555,7 @@ class Log:
         self.extent = (self.start, self.written)
         self.ledger.recorder.quarantined(self)
         out.tell(LogQuarantined(self.name, why))
-        out.note("log quarantined", log=self.name, why=why)
+        out.note(LOG_QUARANTINED, log=self.name, why=why)
 
     # Reading -----------------------------------------------------------------------------------------------------
 

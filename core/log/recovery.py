@@ -14,6 +14,7 @@ from collections.abc import Generator
 from typing import Any, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import JOURNAL_DAMAGED, RECOVERING, TORN_FRAME, TORN_TAIL
 from odradek.core.effects import Append, Effect, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.limits import Limits
 from odradek.core.log import journal
@@ -128,7 +129,7 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
         directory.clean = {name: decode_state(data) for name, data in states.items()}
         return directory
     if directory.journals or directory.names:
-        out.note("recovering after an unclean stop", level="warning", journals=len(directory.journals))
+        out.note(RECOVERING, level="warning", journals=len(directory.journals))
     for file in directory.journals:
         yield from _read_journal(directory, file, limits, out)
     yield from _make_durable(directory.journals)
@@ -183,11 +184,11 @@ def _read_journal(
     beheaded = parsed.headless and after_gap and file == directory.journals[-1]
     if parsed.damaged or garbled or beheaded:
         directory.rotten, directory.damaged = True, file
-        out.note("the commit journal is damaged: frames are missing", level="error", file=file)
+        out.note(JOURNAL_DAMAGED, level="error", file=file)
     elif parsed.rotten:
         out.note("torn frame of the commit journal skipped", level="warning", file=file)
     elif parsed.torn:
-        out.note("torn frame at the end of the commit journal dropped", file=file, at=parsed.end)
+        out.note(TORN_FRAME, file=file, at=parsed.end)
 
 
 def _put_back(
@@ -629,9 +630,7 @@ class Scanner:
                 dropped["bytes"] += directory.files.get(self._file(base)) if base > segment.base else 0
                 effects.append(Remove(self._file(base), None))
                 directory.files.drop(self._file(base))
-        self.out.note(
-            "torn tail dropped", log=self.name, segment=segment.base, at=segment.size, size=size, **dropped, why=why
-        )
+        self.out.note(TORN_TAIL, log=self.name, segment=segment.base, at=segment.size, size=size, **dropped, why=why)
         for value in (yield effects):
             if isinstance(value, Fault):
                 raise Unrecoverable(f"cutting {segment.file} failed: {value.why}")

@@ -12,6 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import SEGMENTS_DELETED
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.tier import continues, is_locally_older
 from odradek.core.types import MS, Now, Offset
@@ -123,4 +124,4 @@ def _start_at(log: Log, offset: Offset, now: Now, out: Out) -> None:
         log.ledger.indexes.forget(log.name, gone)
         log.ledger.recorder.doom(log, gone, now)
         size = sum(segment.size for segment in gone)
-        out.note("segments deleted", log=log.name, count=len(gone), first_offset=gone[0].base, start=offset, bytes=size)
+        out.note(SEGMENTS_DELETED, log=log.name, count=len(gone), first_offset=gone[0].base, start=offset, bytes=size)

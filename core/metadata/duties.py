@@ -16,6 +16,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import BROKER_FENCED, NODE_GONE
 from odradek.core.errors import Refused
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.metadata.process_probe import ProcessProbe
@@ -183,12 +184,12 @@ class ControllerDuties:
         assert metadata.controller is not None
         for node in [node for node, due in self._missing.items() if due <= now.mono]:
             del self._missing[node]
-            out.note("a node no longer runs", level="warning", node=node)
+            out.note(NODE_GONE, level="warning", node=node)
             self._liveness.end(node, now.mono)
         for node, epoch in self._liveness.overdue(now.mono):
             decision = metadata.controller.fence(node, epoch)
             if decision.reply:
-                out.note("broker fenced, it sent no heartbeat in time", level="warning", broker=node)
+                out.note(BROKER_FENCED, level="warning", broker=node)
                 self._fenced_below[node] = metadata.log.end + len(decision.records)
                 metadata.propose(decision.records, None, now, out)
 

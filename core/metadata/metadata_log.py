@@ -19,6 +19,7 @@ from random import Random
 from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import UNCLEAN_ELECTION
 from odradek.core.base.work import Computation
 from odradek.core.cluster.advice import Advice
 from odradek.core.cluster.links import Unanswered
@@ -387,7 +388,7 @@ class MetadataLog:
         """
         if self.controller is not None and topic is not None:
             out.note(
-                "unclean leader election: acknowledged records may be lost",
+                UNCLEAN_ELECTION,
                 level="warning",
                 topic=topic.name,
                 partition=record.partition_id,

@@ -8,6 +8,16 @@ from collections.abc import Iterator
 from operator import attrgetter
 from typing import NamedTuple
 
+from odradek.core.base.notes import (
+    HANDSHAKE_FAILED,
+    ISR_CHANGE_REFUSED,
+    LOGGED_IN,
+    LOGGED_IN_AGAIN,
+    LOGIN_FAILED,
+    RECOVERING,
+    REPLICA_COPIED_AGAIN,
+    UNCLEAN_ELECTION,
+)
 from odradek.core.cluster.totals import Total, of_cluster
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.kernel.broker import Broker
@@ -169,30 +179,30 @@ def noted(name: str, help: str, *texts: str, flat: str = "") -> Figure:
 NOTED = Table(
     lambda source: (source.notes,),
     each=(
-        noted("odradek_logins_total", "SASL logins, with those that renew a session.", "logged in", "logged in again"),
+        noted("odradek_logins_total", "SASL logins, with those that renew a session.", LOGGED_IN, LOGGED_IN_AGAIN),
         noted(
             "odradek_failed_authentications_total",
             "SASL logins and TLS handshakes of clients that failed.",
-            "login failed",
-            "TLS handshake failed",
+            LOGIN_FAILED,
+            HANDSHAKE_FAILED,
         ),
         noted(
             "kafka_controller_controllerstats_uncleanleaderelections_total",
             "Leaders that this node, as the controller, elected though they were not in sync.",
-            "unclean leader election: acknowledged records may be lost",
+            UNCLEAN_ELECTION,
             flat="kafka_controller_controllerstats_uncleanleaderelectionspersec",
         ),
         noted(
             "kafka_server_replicamanager_failedisrupdates_total",
             "Changes of in-sync replicas that the controller refused.",
-            "isr change refused",
+            ISR_CHANGE_REFUSED,
             flat="kafka_server_replicamanager_failedisrupdatespersec",
         ),
         noted(
             "odradek_recoveries_total",
             "Starts after a crash, and damaged replicas that were copied again.",
-            "recovering after an unclean stop",
-            "a damaged replica is copied again",
+            RECOVERING,
+            REPLICA_COPIED_AGAIN,
         ),
     ),
 )

@@ -13,6 +13,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import METADATA_LOG_CUT
 from odradek.core.errors import Broken, ErrorCode, Refused
 from odradek.core.raft import messages as m
 from odradek.core.raft.ports import LogCut, RaftLog, SnapshotId, Token
@@ -181,7 +182,7 @@ def truncate(raft: Raft, epoch: int, end: Offset, now: Now, out: Out) -> bool:
         return False
     raft.history.cut(raft.log.end)
     out.tell(LogCut(raft.log.end))
-    out.note("metadata log cut", to=raft.log.end, epoch=epoch)
+    out.note(METADATA_LOG_CUT, to=raft.log.end, epoch=epoch)
     return True
 
 

@@ -18,6 +18,7 @@ from random import Random
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import QUORUM_ROLE
 from odradek.core.errors import Broken, ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.raft import following, leading, reconfig, voting
@@ -446,7 +447,7 @@ class Raft:
             endpoints and not previous_leader.endpoints
         ):
             out.tell(LeaderKnown(election.leader, election.epoch, endpoints))
-        out.note("quorum role", role=role.name, epoch=election.epoch, leader=election.leader)
+        out.note(QUORUM_ROLE, role=role.name, epoch=election.epoch, leader=election.leader)
 
     def back_itself(self, poll: Poll) -> None:
         """Count this replica's vote for itself.  A replica that is being removed has no vote."""

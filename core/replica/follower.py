@@ -12,6 +12,7 @@ from typing import Any, Protocol
 
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import FileReader, Out
+from odradek.core.base.notes import REPLICA_COPIED_AGAIN, REPLICA_CUT, REPLICA_FETCH_REFUSED, REPLICA_MISSED_TOMBSTONES
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log, Probe
@@ -271,7 +272,7 @@ class Follower:
             out.tell(ReplicaDamaged(self.partition))
             self._rest(now)
             return
-        out.note("replica missed expired tombstones, it is copied again", topic=self.name, log=self.log.name)
+        out.note(REPLICA_MISSED_TOMBSTONES, topic=self.name, log=self.log.name)
         self._begin_at(start, now, out)
 
     def undone(self, now: Now, out: Out) -> None:
@@ -295,7 +296,7 @@ class Follower:
                     self._rest(now)
                 return
             self.log.truncate(self.log.end, now, out)  # The leader knows no epoch without records, or a newer tier.
-        out.note("replica's fetch refused", topic=self.name, partition=self.partition.partition, code=code.name)
+        out.note(REPLICA_FETCH_REFUSED, topic=self.name, partition=self.partition.partition, code=code.name)
         if code is ErrorCode.FENCED_LEADER_EPOCH:
             self.fenced = True
         else:
@@ -350,7 +351,7 @@ class Follower:
         self._errors = 0
         self.rests_until = 0
         number = self.partition.partition
-        out.note("a damaged replica is copied again", level="warning", topic=self.name, partition=number)
+        out.note(REPLICA_COPIED_AGAIN, level="warning", topic=self.name, partition=number)
         self._begin_at(self._leader_start, now, out)
 
     # Cutting -----------------------------------------------------------------------------------------------------
@@ -397,7 +398,7 @@ class Follower:
 
         self.cut_to = None
         level = "warning" if to < self.high else "info"
-        out.note("log of a replica cut", level=level, log=log.name, end=log.end, to=to, high=self.high)
+        out.note(REPLICA_CUT, level=level, log=log.name, end=log.end, to=to, high=self.high)
         log.truncate(to, now, out)
         self.high = self.leader_high = max(log.start, min(self.high, log.end))
 

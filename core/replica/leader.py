@@ -13,6 +13,7 @@ from typing import NamedTuple, Protocol
 
 from odradek.core.base.facts import HighMoved, IsrWanted
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import ISR_CHANGE_REFUSED, ISR_CHANGE_REQUESTED
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import SYNC
 from odradek.core.log.log import Log
@@ -455,7 +456,7 @@ class Leader:
     def _want(self, isr: tuple[NodeId, ...], followers: Followers, now: Now, out: Out) -> None:
         wanted = IsrWanted(self.partition, self.epoch, self.partition_epoch, followers.ask(isr, now.mono))
         out.tell(wanted)
-        out.note("isr change requested", topic=self.name, partition=self.partition.partition, isr=self.isr, wanted=isr)
+        out.note(ISR_CHANGE_REQUESTED, topic=self.name, partition=self.partition.partition, isr=self.isr, wanted=isr)
 
     def isr_settled(self, wanted: IsrWanted, isr: tuple[NodeId, ...], partition_epoch: int, now: Now, out: Out) -> None:
         """The controller committed the requested ISR, or found it in place: this is now the ISR, in this partition
@@ -472,7 +473,7 @@ class Leader:
         again."""
         if not self._awaits(wanted):
             return
-        out.note("isr change refused", topic=self.name, partition=self.partition.partition, code=code.name)
+        out.note(ISR_CHANGE_REFUSED, topic=self.name, partition=self.partition.partition, code=code.name)
         if code in UNDONE:
             self._assigned(now, out)
         elif code not in OUTDATED:

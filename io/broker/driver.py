@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
 
+from odradek.core.base.notes import JOINING_QUORUM, READY
 from odradek.core.connections.throttling import MEASURE
 from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning, Taken
 from odradek.core.events import AllDone, Event, Offered, Received, SpaceMeasured, Started, Stopping, Woke
@@ -52,12 +53,6 @@ LARGE_APPEND_BYTES = 256 << 10
 
 SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
-
-JOINING = "joining the quorum"
-"""The text of the `Note` after which other nodes of the quorum may connect."""
-
-READY = "ready"
-"""The text of the `Note` after which clients may connect."""
 
 
 class Node(Protocol):
@@ -393,7 +388,7 @@ class Hub:
 
     def _note(self, note: Note) -> None:
         try:
-            if note.text == JOINING:
+            if note.text == JOINING_QUORUM:
                 self.net.listeners.join()
             elif note.text == MEASURE:
                 self.request_time = RequestTime() if note.fields["wanted"] else None

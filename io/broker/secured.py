@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import attrs
 import trio
 
+from odradek.core.base.notes import LOGGED_IN
 from odradek.core.config.authentication import (
     EXPECTED,
     KEYS_URL,
@@ -26,7 +27,6 @@ from odradek.core.config.authentication import (
 )
 from odradek.core.config.secured import accepting, dialled, mechanisms, own_logins, unverified
 from odradek.core.configs import BrokerConfig, ConfigError
-from odradek.core.connections.session import LOGGED_IN
 from odradek.core.events import CertificateLoaded, Provided
 from odradek.core.limits import Limits
 from odradek.core.security.sasl.bearer import KEY_WANTED

@@ -12,12 +12,10 @@ from typing import Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.base.notes import JOURNAL_DAMAGED, TORN_FRAME, TORN_TAIL
 from odradek.sim.world.host import AMONG_NODES, Host
 
-TORN_FRAME: Final = "torn frame at the end of the commit journal dropped"
-TORN_TAIL: Final = "torn tail dropped"
 TORN: Final = frozenset({TORN_FRAME, TORN_TAIL})
-DAMAGED: Final = "the commit journal is damaged: frames are missing"
 
 
 class Amnesia:
@@ -56,7 +54,7 @@ class Amnesia:
         for name, durable, had_files in self.stood.get(host.name, ()):
             log = host.node.store.logs.get(name)
             shorter = durable > 0 if log is None else log.end < durable and not log.quarantined
-            self.happened |= shorter and (bool(notes & TORN) or (DAMAGED in notes and not had_files))
+            self.happened |= shorter and (bool(notes & TORN) or (JOURNAL_DAMAGED in notes and not had_files))
 
 
 class LastFrame:

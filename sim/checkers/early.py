@@ -19,6 +19,15 @@ from typing import Any, Final, NamedTuple, cast
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.base.notes import (
+    BROKER_FENCED,
+    ISR_CHANGE_REQUESTED,
+    LOG_COMPACTED,
+    NODE_GONE,
+    SEGMENTS_DELETED,
+    TRANSACTION_TIMED_OUT,
+    TRANSACTIONAL_ID_EXPIRED,
+)
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.log.segment import Segment
 from odradek.core.maintenance.compaction.job import CleaningResult
@@ -80,12 +89,12 @@ class Early:
         self.since: dict[tuple[object, ...], Moment] = {}
         """When a transaction, or a state of a transactional id, was first seen on any node."""
         self.judges: dict[str, Callable[[Host, Node, Process, Any], None]] = {
-            "segments deleted": self._deleted,
-            "transaction timed out": self._aborted,
-            "transactional id expired": self._forgotten,
-            "a node no longer runs": self._disconnected,
-            "broker fenced, it sent no heartbeat in time": self._fenced,
-            "isr change requested": self._shrunk,
+            SEGMENTS_DELETED: self._deleted,
+            TRANSACTION_TIMED_OUT: self._aborted,
+            TRANSACTIONAL_ID_EXPIRED: self._forgotten,
+            NODE_GONE: self._disconnected,
+            BROKER_FENCED: self._fenced,
+            ISR_CHANGE_REQUESTED: self._shrunk,
         }
 
     def began(self, host: Host) -> None:
@@ -102,7 +111,7 @@ class Early:
             return
         if marks.noted == marks.whole:
             for note in effects:
-                if type(note) is ef.Note and note.text == "log compacted":
+                if type(note) is ef.Note and note.text == LOG_COMPACTED:
                     assert type(event) is ev.Done
                     _swap(seen.segments.get(note.fields["log"], []), note.fields["log"], event.value)
                 elif type(note) is ef.Note and note.text in self.judges:

@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.base.notes import ISR_CHANGE_REFUSED, ISR_CHANGE_REQUESTED, REPLICA_FETCH_REFUSED
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.fullness import FULL, RESERVE
 from odradek.core.log.log import Log
@@ -123,9 +124,9 @@ class Late:
 def _check_notes(host: Host, node: Node, leaders: Leaders, effects: list[ef.Effect], judged: bool) -> None:
     notes = [effect for effect in effects if type(effect) is ef.Note]
     for note in notes:
-        if note.text == "replica's fetch refused":
+        if note.text == REPLICA_FETCH_REFUSED:
             _check_backoff(host, node, note.fields)
-        elif note.text in ("isr change requested", "isr change refused"):
+        elif note.text in (ISR_CHANGE_REQUESTED, ISR_CHANGE_REFUSED):
             leaders.isr_noted(note.fields, host.mono)
     if judged and any(note.text == FULL for note in notes):
         leaders.disk_filled(node, host.mono)

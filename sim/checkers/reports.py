@@ -7,12 +7,12 @@ merely counted only if the last minute had the same warning, or `WARNINGS_MAX` o
 from collections import Counter, deque
 from typing import Any, Final
 
+from odradek.core.base.notes import LOGIN_FAILED
 from odradek.core.effects import Note
 from odradek.core.security.authorizer import DENIED
 from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation
 
-LOGIN_FAILED: Final = "login failed"
 REPORTED: Final = (LOGIN_FAILED, DENIED)
 MINUTE: Final = 60_000 * MS
 WARNINGS_MAX: Final = 50

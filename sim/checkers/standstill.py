@@ -9,6 +9,7 @@ It only reads. A single step can break these rules of progress, so they are chec
 """
 
 from odradek.core import effects as ef
+from odradek.core.base.notes import REPLICA_CUT
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image
 from odradek.core.replica.follower import Follower
@@ -45,7 +46,7 @@ class Standstill:
         if metadata.applied > self.applied:
             self.applied, self.image = metadata.applied, metadata.image
         for effect in effects:
-            if type(effect) is ef.Note and effect.text == "log of a replica cut":
+            if type(effect) is ef.Note and effect.text == REPLICA_CUT:
                 self._cut(name, node, effect.fields["log"], effect.fields["end"])
         for replica in changed:
             if isinstance(replica, Follower):

@@ -10,6 +10,7 @@ since others may lose records in a power cut.
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.base.notes import REPLICA_COPIED_AGAIN
 from odradek.core.log.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.node import Node
@@ -53,7 +54,7 @@ class Superset:
         for name in moved:
             self._check(name)
         for effect in effects:
-            if type(effect) is ef.Note and effect.text == "a damaged replica is copied again":
+            if type(effect) is ef.Note and effect.text == REPLICA_COPIED_AGAIN:
                 self._check_emptied(node, str(effect.fields["topic"]), int(str(effect.fields["partition"])))
 
     def _check_emptied(self, node: Node, name: str, index: int) -> None:

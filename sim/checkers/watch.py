@@ -7,12 +7,18 @@ from collections.abc import Callable
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.base.notes import (
+    FRAME_REFUSED,
+    GROUP_REMOVED,
+    JOURNAL_DAMAGED,
+    REPLICA_MISSED_TOMBSTONES,
+    REPLICA_REMOVED,
+)
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.tokens import Appended
 from odradek.core.node import Node
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import MS
-from odradek.sim.checkers.amnesia import DAMAGED
 from odradek.sim.checkers.invariants import Marks, check_step
 from odradek.sim.checkers.rebalances import Rebalances
 from odradek.sim.checkers.recovery import Recovery, check_derived
@@ -111,19 +117,19 @@ class Watch:
             raise Violation("LoopsProgress", f"{host.name} took {BURST_STEPS} steps in {passed // MS} ms")
 
     def _noted(self, host: Host, note: ef.Note) -> None:
-        if note.text == "replica removed":
+        if note.text == REPLICA_REMOVED:
             self.recoveries[host.name].left(note.fields["log"])
-        elif note.text == "replica missed expired tombstones, it is copied again":
+        elif note.text == REPLICA_MISSED_TOMBSTONES:
             self.marks[host.name].logs.pop(note.fields["log"], None)
-        elif note.text == "journal frame refused, the disk is full":
+        elif note.text == FRAME_REFUSED:
             self.marks[host.name].paced = 0  # It tries again after `certificate_ms`, which may be 1.
-        elif note.text == DAMAGED and not self.beyond:
+        elif note.text == JOURNAL_DAMAGED and not self.beyond:
             raise Violation(
                 "DamageIsReal", f"{host.name} takes {note.fields['file']} for damaged, but only crashes struck"
             )
         elif note.text in REPORTED:
             self.reports[host.name].noted(note, host.mono)
-        elif note.text == "group removed":
+        elif note.text == GROUP_REMOVED:
             for tell in self.on_group_removed:
                 tell(note.fields["group"])
 

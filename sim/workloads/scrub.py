@@ -14,6 +14,7 @@ import attrs
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.base.notes import LOG_QUARANTINED
 from odradek.core.maintenance.scrub import FINISHED
 from odradek.core.types import Instant
 from odradek.sim.plans.plan import FaultPlan, Life, Plan
@@ -74,7 +75,7 @@ class ScrubbedLogs:
                 if host.name in self.finished:
                     self._judge(host, self.finished[host.name])
                 self.finished[host.name] = self.world.now
-            elif effect.text == "log quarantined" and not self.beyond and "is damaged" in effect.fields["why"]:
+            elif effect.text == LOG_QUARANTINED and not self.beyond and "is damaged" in effect.fields["why"]:
                 raise Violation("ScrubSparesIntactLogs", f"{host.name}: {effect.fields['why']}")
 
     def _judge(self, host: Host, before: Instant) -> None:

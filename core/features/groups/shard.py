@@ -20,6 +20,7 @@ from itertools import filterfalse, islice
 from random import Random
 from typing import Any, cast
 
+from odradek.core.base.notes import GROUP_REMOVED
 from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Budget, Record, ShardAppend, ShardOut, Ticket
 from odradek.core.errors import ErrorCode, Refused
@@ -491,7 +492,7 @@ class Shard:
                 continue
             self.table.drop_if_void(t, group_id)
             if group_id not in self.groups:
-                t.out.note("group removed", group=group_id)
+                t.out.note(GROUP_REMOVED, group=group_id)
 
     # Loading and giving up ---------------------------------------------------------------------------------------
     def replayed(self, header: Header, records: list[LogRecord]) -> None:

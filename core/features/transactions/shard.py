@@ -13,6 +13,7 @@ from collections import Counter
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.facts import Returned
+from odradek.core.base.notes import TRANSACTION_TIMED_OUT, TRANSACTIONAL_ID_EXPIRED
 from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Budget, Record, Reply, ShardAppend, ShardOut, Ticket
 from odradek.core.errors import ErrorCode, Refused
@@ -312,7 +313,7 @@ class TxnShard:
         elif entry.state in PREPARED:
             self._write(txn_id, entry._replace(updated=now.wall), now, out)  # The log refused it in `_open`.
         else:
-            out.note("transaction timed out", level="warning", id=txn_id[:300], timeout_ms=entry.timeout_ms)
+            out.note(TRANSACTION_TIMED_OUT, level="warning", id=txn_id[:300], timeout_ms=entry.timeout_ms)
             self._write(txn_id, rules.fenced(entry, entry.epoch, now.wall), now, out)
 
     def _arm(self, txn_id: str, entry: TxnEntry | None, now: Now) -> None:
@@ -352,7 +353,7 @@ class TxnShard:
             else:
                 expired.append(txn_id)
         if expired:
-            out.note("transactional id expired", id=expired[0][:300], count=len(expired))
+            out.note(TRANSACTIONAL_ID_EXPIRED, id=expired[0][:300], count=len(expired))
             self.forget(expired, now, out)
 
         if sweep.left:

@@ -13,6 +13,7 @@ from itertools import takewhile
 from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import LOG_COMPACTED
 from odradek.core.base.work import Sweep
 from odradek.core.effects import Clean, Remove, StopCleaning
 from odradek.core.log import swap
@@ -243,7 +244,7 @@ class Cleaner:
         # Recovery can use the new description of the log only when all its bytes are durable.
         self._broker.store.committer.flush(log, out)
         sizes = {"before": before, "after": after, "removed": result.removed}
-        out.note("log compacted", log=log.name, upto=result.clean_end, **sizes, ms=self.last_ms)
+        out.note(LOG_COMPACTED, log=log.name, upto=result.clean_end, **sizes, ms=self.last_ms)
         if result.unreadable:
             out.note("unreadable batches not compacted", level="warning", log=log.name, count=result.unreadable)
 

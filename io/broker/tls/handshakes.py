@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from odradek.core.base.notes import HANDSHAKE_FAILED
 from odradek.core.limits import Limits
 from odradek.core.security.repeats import Repeats
 from odradek.core.types import MS, ConnId, Instant
@@ -29,7 +30,6 @@ HANDSHAKE_RECORD = 0x16
 FAIR_MS = 1000
 """A handshake has at least this long before it can be ended in favour of a newer one."""
 
-HANDSHAKE_FAILED = "TLS handshake failed"
 CLOSED = "the other side closed the connection: it may not speak TLS, or refuse this side's certificate"
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from random import Random
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import LOG_QUARANTINED
 from odradek.core.limits import Limits
 from odradek.core.log.config import LogConfig
 from odradek.core.log.log import Log
@@ -111,5 +112,5 @@ def _perform(store: Store, disk: Overlay, out: Out) -> Iterator[Row]:
         fields = {name: value for name, value in note.fields.items() if name != "level"}
         if note.fields.get("level") == "error":
             yield {"kind": "file", **fields, "damage": note.text}
-        elif note.text != "log quarantined":
+        elif note.text != LOG_QUARANTINED:
             yield {"kind": "note", "text": f"at the next start: {note.text}", **fields}

@@ -12,17 +12,14 @@ Invariant: the specification allows each action, and together the actions lead t
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from operator import eq, le
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from odradek.core import effects as ef
+from odradek.core.base.notes import METADATA_LOG_CUT, QUORUM_ROLE
 from odradek.sim.checkers.refinement.past import Past
 from odradek.sim.checkers.refinement.voter import NO_ONE, Part
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.specs.tla.values import Fn, Value, apply, placed
-
-ROLE: Final = "quorum role"
-CUT: Final = "metadata log cut"
-"""Notes of `core/raft`."""
 
 Fits = Callable[[Part], bool]
 Speaker = tuple[int, Part]
@@ -105,8 +102,10 @@ class Ballots:
     def tell(self, step: int, now: Part, effects: Sequence[ef.Effect], heard: Heard | None, died: bool) -> None:
         """Explain the voter's state after a step.  `died`: its process is new.  Raises Violation."""
         self.step, self.seen, self.heard, self.meanwhile = step, self.place(now), heard, None
-        notes = [effect for effect in effects if type(effect) is ef.Note and effect.text in (ROLE, CUT)]
-        roles = [note for note in notes if note.text == ROLE]
+        notes = [
+            effect for effect in effects if type(effect) is ef.Note and effect.text in (QUORUM_ROLE, METADATA_LOG_CUT)
+        ]
+        roles = [note for note in notes if note.text == QUORUM_ROLE]
         self._keeps(died)
         # New records belong to the last role as leader or follower: later roles come after them.
         begun = max(

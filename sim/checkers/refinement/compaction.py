@@ -20,6 +20,7 @@ from typing import Final, NamedTuple
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.base.notes import LOG_COMPACTED
 from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended, Copied
 from odradek.core.records.batch import Header, scan
@@ -33,7 +34,6 @@ from odradek.specs.tla.values import Fn, Value
 
 PLAIN: Final = -1
 ABORT_KEY: Final = bytes(4)
-SWAPS: Final = "log compacted"
 ON_FILES: Final = frozenset([ef.Append, ef.Remove, ef.Clean])
 """The effects that are labels."""
 
@@ -255,7 +255,9 @@ class Compacting:
             walk = walks[name] = ReplicaWalk(f"{host.name} {name}", self.world, log, held, end)
         walk.moved(appended, high)
         if isinstance(event, (ev.Done, ev.Failed)) and type(event.then) is Copied and event.then.name == name:
-            if isinstance(event, ev.Done) and any(type(one) is ef.Note and one.text == SWAPS for one in effects):
+            if isinstance(event, ev.Done) and any(
+                type(one) is ef.Note and one.text == LOG_COMPACTED for one in effects
+            ):
                 walk.swapped(host.disk, event.value.outputs[-1][0].next)
             else:
                 walk.abandoned()

@@ -1,7 +1,7 @@
 """Figures of the journal, of memory, and of notes."""
 
 from odradek.core import events as ev
-from odradek.core.connections.session import LOGGED_IN
+from odradek.core.base.notes import HANDSHAKE_FAILED, LOGGED_IN
 from odradek.core.metrics.own import NOTED, TABLES
 from odradek.core.wire.topics import (
     CreatableReplicaAssignment,
@@ -9,7 +9,6 @@ from odradek.core.wire.topics import (
     CreatableTopicConfig,
     CreateTopicsRequest,
 )
-from odradek.io.broker.tls.handshakes import HANDSHAKE_FAILED
 from odradek.sim.report.marks import marks
 from tests.support.lab import Lab
 from tests.support.readings import readings

@@ -5,8 +5,9 @@ from types import SimpleNamespace as Fake
 import pytest
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import JOURNAL_DAMAGED, TORN_FRAME, TORN_TAIL
 from odradek.core.kernel.lifecycle import Stage
-from odradek.sim.checkers.amnesia import DAMAGED, TORN, TORN_FRAME, TORN_TAIL, Amnesia, LastFrame
+from odradek.sim.checkers.amnesia import TORN, Amnesia, LastFrame
 
 
 @pytest.mark.parametrize(
@@ -15,8 +16,8 @@ from odradek.sim.checkers.amnesia import DAMAGED, TORN, TORN_FRAME, TORN_TAIL, A
         ({}, True),
         ({"scars": {}}, False),
         ({"note": "recovering after an unclean stop"}, False),
-        ({"note": DAMAGED}, False),
-        ({"note": DAMAGED, "segments": []}, True),
+        ({"note": JOURNAL_DAMAGED}, False),
+        ({"note": JOURNAL_DAMAGED, "segments": []}, True),
         ({"end": 7}, False),
         ({"quarantined": "damaged"}, False),
     ],

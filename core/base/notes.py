@@ -1,0 +1,53 @@
+"""This module has the texts of the notes that programs react to: the driver, the metrics, and the simulator's checkers.
+
+The machine that writes such a note and the program that waits for it use the same constant.  A note that only people
+read has its text where it is written.  The events of groups are in `features/groups/events.py`.
+
+Invariant: a text never changes, because operators search logs for it, and stored plans of the simulator name it.
+"""
+
+from typing import Final
+
+# The driver acts on these.
+JOINING_QUORUM: Final = "joining the quorum"
+"""Other nodes of the quorum may connect from now on."""
+READY: Final = "ready"
+"""Clients may connect from now on."""
+
+# Logins
+LOGGED_IN: Final = "logged in"
+LOGGED_IN_AGAIN: Final = "logged in again"
+LOGIN_FAILED: Final = "login failed"
+HANDSHAKE_FAILED: Final = "TLS handshake failed"
+"""The driver writes this note."""
+
+# Logs
+RECOVERING: Final = "recovering after an unclean stop"
+TORN_FRAME: Final = "torn frame at the end of the commit journal dropped"
+TORN_TAIL: Final = "torn tail dropped"
+JOURNAL_DAMAGED: Final = "the commit journal is damaged: frames are missing"
+FRAME_REFUSED: Final = "journal frame refused, the disk is full"
+LOG_QUARANTINED: Final = "log quarantined"
+LOG_COMPACTED: Final = "log compacted"
+SEGMENTS_DELETED: Final = "segments deleted"
+
+# Replicas
+ISR_CHANGE_REQUESTED: Final = "isr change requested"
+ISR_CHANGE_REFUSED: Final = "isr change refused"
+REPLICA_FETCH_REFUSED: Final = "replica's fetch refused"
+REPLICA_CUT: Final = "log of a replica cut"
+REPLICA_COPIED_AGAIN: Final = "a damaged replica is copied again"
+REPLICA_MISSED_TOMBSTONES: Final = "replica missed expired tombstones, it is copied again"
+REPLICA_REMOVED: Final = "replica removed"
+
+# The quorum and the controller
+QUORUM_ROLE: Final = "quorum role"
+METADATA_LOG_CUT: Final = "metadata log cut"
+NODE_GONE: Final = "a node no longer runs"
+BROKER_FENCED: Final = "broker fenced, it sent no heartbeat in time"
+UNCLEAN_ELECTION: Final = "unclean leader election: acknowledged records may be lost"
+
+# Coordinators
+GROUP_REMOVED: Final = "group removed"
+TRANSACTION_TIMED_OUT: Final = "transaction timed out"
+TRANSACTIONAL_ID_EXPIRED: Final = "transactional id expired"
