@@ -50,10 +50,10 @@ class Room:
 
     __slots__ = ("_families", "_groups", "_warned", "bytes_max", "histories", "rebalances", "used")
 
-    def __init__(self, bytes_max: int, histories_bytes_max: int = 0) -> None:
+    def __init__(self, bytes_max: int, histories_bytes_max: int | None = None) -> None:
         self.bytes_max = bytes_max
         self.used = 0
-        self.histories = GroupHistories(histories_bytes_max)
+        self.histories = GroupHistories(bytes_max if histories_bytes_max is None else histories_bytes_max)
         """The event histories of groups.  They have a bound of their own, and are not part of `used`."""
         self.rebalances: Counter[str] = Counter()
         """The number of rebalances since the node started, by type of group."""

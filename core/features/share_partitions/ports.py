@@ -1,7 +1,7 @@
 """This protocol is the view of the node for the machines of share partitions (see `core/services.py`)."""
 
 from collections.abc import Callable
-from typing import Protocol
+from typing import Any, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.ports import ClusterServices
@@ -24,6 +24,9 @@ class SharePartitionServices(CoordinatorServices, ClusterServices, FeatureServic
 
     def serve_own(self, call: Call, now: Now, out: Out) -> None:
         """Serve a request that this node sends to itself."""
+
+    def hand_back(self, asker: Any, body: Any, out: Out) -> None:
+        """Pass a result to a machine that waits for it, in this step or in a later turn."""
 
     def soon(self, action: Callable[[Now, Out], None], out: Out) -> None:
         """Call `action` later in this step, or in a later turn if the step has many facts already."""
