@@ -344,7 +344,37 @@ def imports_of_other_worlds(source: Source) -> Iterator[str]:
                 yield f"{source.at(node)}: imports {name}"
 
 
-CORE_RULES = (banned_imports, banned_calls, sets_iterated, rule_missing, imports_of_other_worlds)
+NAME_REFERENCE = re.compile(r"`((?:[a-z_]+\.)+)([A-Z]\w*)[\w.]*`")
+FILE_REFERENCE = re.compile(r"`((?:[a-z_]+/)*[a-z_]+\.py)`")
+
+
+@cache
+def modules_by_ending() -> dict[str, list[Path]]:
+    """The Python files of the repository, by each ending of their paths: `a/b.py` and `b.py`."""
+    found: dict[str, list[Path]] = {}
+    for path in (path for folder in (*FLOORS, "specs", "tests") for path in (ROOT / folder).rglob("*.py")):
+        parts = path.relative_to(ROOT).parts
+        for first in range(len(parts)):
+            found.setdefault("/".join(parts[first:]), []).append(path)
+    return found
+
+
+def dangling_references(source: Source) -> Iterator[str]:
+    """Comments that name a file, or a class or constant with its module, which does not exist."""
+    modules = modules_by_ending()
+    for file in FILE_REFERENCE.findall(source.text):
+        if file not in modules:
+            yield f"{source.at(source.tree)}: there is no {file}"
+    for module, name in NAME_REFERENCE.findall(source.text):
+        if name == "NAME" or module.partition(".")[0] in sys.stdlib_module_names:
+            continue  # The pattern of a setting, such as `group.NAME`, or a class of Python.
+        paths = modules.get(module.replace(".", "/").removesuffix("/") + ".py", [])
+        definition = re.compile(rf"(?m)^(class |(\w+, )*){name}\b")
+        if not any(definition.search(path.read_text("utf-8")) for path in paths):
+            yield f"{source.at(source.tree)}: there is no {module}{name}"
+
+
+CORE_RULES = (dangling_references, banned_imports, banned_calls, sets_iterated, rule_missing, imports_of_other_worlds)
 HOUSE_RULES = (long_functions, long_file, bare_excepts, unfinished, empty_names)
 
 
@@ -470,6 +500,7 @@ BAD = {
         "a = {1}\nfor x in a | b: pass",
     ],
     rule_missing: ["x = 1"],
+    dangling_references: ["# `tiering.downloads.Download`", "# `nowhere.Log`", "# `core/nowhere.py`"],
     imports_of_other_worlds: ["from odradek.io import disk", "import odradek.sim.world", "from odradek import io"],
     long_functions: ["def f():\n" + "    x = 1\n" * 71],
     long_file: ["x = 1\n" * 701],
@@ -479,6 +510,7 @@ BAD = {
     imports_from_the_root: ["import core.types", "from core import types", "from io.disk import Disk"],
 }
 GOOD = {
+    dangling_references: ["# `log.log.Log.append`", "# `core/node.py`", "# `retention.ms`"],
     banned_imports: [
         "from random import Random",
         "from uuid import UUID",

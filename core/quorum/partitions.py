@@ -65,7 +65,7 @@ class Changes:
         return terms
 
     def label(self, topic: TopicImage, number: int, action: str, *witnesses: Any) -> None:
-        """Record why a partition is about to change (see `view.Label`)."""
+        """Record why a partition is about to change (see `view.DecisionAction`)."""
         self._view.label(TopicPartition(topic.topic_id, number), action, *witnesses)
 
     def partition(self, topic: TopicImage, number: int) -> PartitionImage:

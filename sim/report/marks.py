@@ -1,12 +1,13 @@
 """This module finds the coverage marks in the source of the core: every `Note` that the core can emit.
 
-A note needs a constant text to be a mark, and all notes of the core have one.
+A note is a mark if its text is a literal, or a constant of `core/base/notes.py`.
 """
 
 import ast
 from pathlib import Path
 
 from odradek import core
+from odradek.core.base import notes
 
 
 def marks() -> dict[str, str]:
@@ -35,6 +36,8 @@ def constants(node: ast.expr) -> list[str]:
     """The constant texts that an expression can have."""
     if isinstance(node, ast.Constant) and isinstance(node.value, str):
         return [node.value]
+    if isinstance(node, ast.Name) and node.id.isupper() and hasattr(notes, node.id):
+        return [getattr(notes, node.id)]
     if isinstance(node, ast.IfExp):
         return constants(node.body) + constants(node.orelse)
     return []
