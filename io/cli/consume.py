@@ -9,17 +9,19 @@ from collections.abc import Mapping, Sequence
 from time import time
 from typing import NamedTuple
 
+from odradek.core.records.read import Record
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.cli.formats import HELP, BadFormat, Field, Printer, parse, printed, printer
+from odradek.io.base.text import shown
+from odradek.io.cli.decoder_options import DECODERS_HELP, decoder_options
+from odradek.io.cli.formats import HELP, BadFormat, Field, Printer, ValueLines, parse, printed, printer
 from odradek.io.cli.progress import Progress
 from odradek.io.cli.registry_options import REGISTRY, naming_registry
-from odradek.io.cli.terminal import Parser, client, counted, put, reaching, run
+from odradek.io.cli.terminal import Parser, client, counted, put, reaching, run, warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.fetcher import Chunk, Fetcher
 from odradek.io.tools.jsonlines import record_line
 from odradek.io.tools.moments import AT, END, FORMS, START, TIME, TIME_FORMS, BadMoment, Moment, moment, resolved
-from odradek.io.web.extras import require
 
 OUTPUT_FORMS = ("json", "text")
 ISOLATION = ("read_uncommitted", "read_committed")
@@ -34,6 +36,7 @@ EXAMPLES = (
     "  odradek consume events logs -g readers       # as a member of a consumer group\n"
     "  odradek consume jobs --share workers -n 1    # take one record from a queue\n"
     "  odradek consume orders -e --decode           # Avro, Protobuf and JSON Schema as JSON\n"
+    "  odradek consume counts -e --key-decoder time-window --value-decoder long -f '%k %v\\n'\n"
     "\n"
     "output: the value and a newline (-f '%v\\n'); -o json is one JSON object per line, which `odradek produce\n"
     "  --json` writes back exactly: keys, values, headers, times, nulls, partitions.\n"
@@ -45,6 +48,7 @@ EXAMPLES = (
     "  share.auto.offset.reset (end); -e stops when no record is available.\n"
     "--decode, which --registry implies, prints keys and values that name a schema as JSON.  One that does not fit\n"
     "  is printed unchanged and reported with its offset; the exit code is then 1.\n"
+    f"{DECODERS_HELP}\n"
     "\n"
     f"fields of -f:\n{HELP}"
 )
@@ -89,13 +93,26 @@ class Output:
         for partition, records, next_offset in chunks:
             taken = records[: self.left]
             self.left -= len(taken)
-            out = printed(self._show, partition, taken)
+            out = self._printed(partition, taken)
             put(out)
             self._progress.add(len(taken), len(out))
             if len(taken) == len(records):
                 self.done[partition] = next_offset
             elif taken:
                 self.done[partition] = taken[-1].offset + 1
+
+    def _printed(self, partition: TopicPartition, records: Sequence[Record]) -> bytes:
+        """The text of the records. If one of them ends the command, those before it are printed first."""
+        if isinstance(self._show, ValueLines):
+            return printed(self._show, partition, records)
+        lines: list[bytes] = []
+        try:
+            for record in records:
+                lines.append(self._show(partition, record))
+        except Failed:
+            put(b"".join(lines))
+            raise
+        return b"".join(lines)
 
     def end(self) -> None:
         self._progress.end()
@@ -111,8 +128,7 @@ def consume(argv: list[str]) -> int:
     chosen = _parser().parse_args(argv)
     order = _order(chosen)
     decoder = None
-    if chosen.decode or chosen.registry_named:
-        require("registry", "odradek consume --decode")
+    if chosen.decode or chosen.registry_named or chosen.key_decoder or chosen.value_decoder:
         from odradek.io.cli.record_schemas import RecordDecoder  # noqa: PLC0415 - start-up time
 
         show = None if order.show is record_line else order.show
@@ -134,8 +150,9 @@ def consume(argv: list[str]) -> int:
                 read_as_member(connected, chosen.group, order, output)
         finally:
             output.end()
+            warn(map(shown, decoder.losses.sentences() if decoder else ()))
     if decoder is not None and decoder.failures:
-        raise Failed(f"keys or values that were printed without decoding: {decoder.failures}")
+        raise Failed(f"keys or values that were printed without decoding: {decoder.failures} (see --help for decoders)")
     return 0
 
 
@@ -268,6 +285,7 @@ def _parser() -> Parser:
     add("--null", default="", metavar="TEXT", help="print this for a key or value that is null ('')")
     add("--isolation", choices=ISOLATION, help="whether open and aborted transactions are read")
     add("--decode", action="store_true", help="print keys and values by their schemas, see below")
+    decoder_options(parser, "raw; with --decode, auto")
     naming_registry(parser, REGISTRY)
     reaching(parser, settings=("isolation.level",), streams=True)
     return parser

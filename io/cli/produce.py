@@ -1,7 +1,7 @@
 """The command `odradek produce` reads lines, other formats or JSON, and writes records.
 
 Invariant: records that were read before an error are written before the error is reported.  Values have exactly the
-bytes that were read, unless a byte-order mark marks the input as text, or an option selects a schema.
+bytes that were read, unless a byte-order mark marks the input as text, or an option selects an encoder.
 """
 
 import argparse
@@ -21,6 +21,8 @@ from odradek.core.records.read import Record, RecordHeader
 from odradek.io.base.encodings import Utf8
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.system_support import UNIX
+from odradek.io.base.text import shown
+from odradek.io.cli.decoder_options import FORMATS_HELP, format_name
 from odradek.io.cli.formats import HELP, BadFormat, literal, printer
 from odradek.io.cli.progress import Progress
 from odradek.io.cli.reading import BadInput, LineFormat, Source, json_records, lines
@@ -31,7 +33,7 @@ from odradek.io.client.admin.topics import grow_topic
 from odradek.io.client.columns import columns_of
 from odradek.io.client.producer import Delivery, Producer
 from odradek.io.tools.jsonlines import BadLine, Wanted, record_line, record_of
-from odradek.io.web.extras import require
+from odradek.io.tools.values.names import ENCODERS
 
 ACKS = {"all": -1, "-1": -1, "0": 0, "1": 1}
 CODECS = {**{name: number for number, name in enumerate(CODEC_NAMES)}, "none": 0}
@@ -56,6 +58,8 @@ EXAMPLES = (
     "  out.  A key or value may be an object.\n"
     "schemas: with --encode, a value is JSON that is written with the latest version of the subject TOPIC-value, and\n"
     "  a key with that of TOPIC-key if it exists.  --registry and the options for schemas imply --encode.\n"
+    "  Blank lines are skipped, unless the schema takes an empty string.\n"
+    f"encoders, which read what `odradek consume` prints with the decoder of that name:\n{FORMATS_HELP}\n"
     "partition: -p, or the input's, or Kafka's hash of the key, or any.  A topic that the broker creates for\n"
     "  this command gets the partitions of the input's topic.\n"
     "\n"
@@ -109,6 +113,7 @@ def produce(argv: list[str]) -> int:
         finally:
             producer.flush()
             progress.end()
+            warn(map(shown, completion.warnings()))
     if producer.repeated:
         warn([f"{producer.repeated} records were sent again without idempotence, and may be in the topic twice."])
     return 0
@@ -157,19 +162,25 @@ class _Completion:
         self._key = None if chosen.key is None else os.fsencode(chosen.key)
         self._tombstone: bool = chosen.tombstone
         self._unit = "line" if chosen.format is None else "record"
+        self._json_records = 0
+        """The number of JSON objects that were read so far."""
         self._encoder = None
         named = (chosen.key_schema, chosen.value_schema, chosen.key_message, chosen.value_message)
-        if chosen.encode or chosen.registry_named or any(option is not None for option in named):
-            require("registry", "odradek produce --encode")
+        encoders = (chosen.key_encoder, chosen.value_encoder)
+        if chosen.encode or chosen.registry_named or any(option is not None for option in (*named, *encoders)):
             from odradek.io.cli.record_schemas import RecordEncoder  # noqa: PLC0415 - start-up time
 
             self._encoder = RecordEncoder(chosen)
             if self._topic is not None:
-                self._encoder.schemas(self._topic)
+                self._encoder.parts(self._topic)
 
     @property
     def is_idle(self) -> bool:
         return self._key is None and not self._tombstone and self._encoder is None
+
+    def warnings(self) -> list[str]:
+        """The sentences that count what the encoders have rounded."""
+        return [] if self._encoder is None else self._encoder.losses.sentences()
 
     def applied_to(self, read: Read) -> Read:
         if self.is_idle:
@@ -181,8 +192,10 @@ class _Completion:
     def _numbered(self, read: Read, source: Source) -> Iterator[Wanted]:
         for number, wanted in enumerate(read(source), 1):
             try:
-                yield self._completed(wanted)
+                yield self._completed(wanted, f"{self._unit} {number}")
             except BadLine as error:
+                if self._unit == "line" and wanted.key is None and not (wanted.value or b"").strip():
+                    continue  # Editors leave blank lines, and this one is no value of the schema.
                 raise BadInput(f"{self._unit} {number}: {error}") from None
 
     def _from_json(self, fields: Any) -> Wanted:
@@ -190,18 +203,19 @@ class _Completion:
         bytes."""
         wanted = record_of(fields)
         if self._encoder is not None and (topic := self._topic or wanted.topic):
-            originals = fields.keys() & {f"{part}_original" for part in self._encoder.schemas(topic)}
+            originals = fields.keys() & {f"{part}_original" for part in self._encoder.parts(topic)}
             if originals:
                 wanted = record_of({name: value for name, value in fields.items() if name not in originals})
-        return self._completed(wanted)
+        self._json_records += 1
+        return self._completed(wanted, f"record {self._json_records}")
 
-    def _completed(self, wanted: Wanted) -> Wanted:
+    def _completed(self, wanted: Wanted, where: str) -> Wanted:
         wanted = wanted._replace(
             key=wanted.key if self._key is None else self._key,
             value=None if self._tombstone and not wanted.value else wanted.value,
         )
         topic = self._topic or wanted.topic
-        return wanted if self._encoder is None or not topic else self._encoder.encoded(topic, wanted)
+        return wanted if self._encoder is None or not topic else self._encoder.encoded(topic, wanted, where)
 
 
 def _write_lines(source: Source, producer: Producer, chosen: argparse.Namespace) -> None:
@@ -365,10 +379,18 @@ def _parser() -> Parser:
         help="which replicas must have a record before it counts as written (all)",
     )
     add("--no-idempotence", action="store_true", help="write without a producer id: retries may duplicate records")
+    _encoding_options(parser)
+    reaching(parser, streams=True)
+    return parser
+
+
+def _encoding_options(parser: Parser) -> None:
+    add = parser.add_argument
     add("--encode", action="store_true", help="write JSON with the schemas of the registry, see below")
     for part in ("value", "key"):
         add(f"--{part}-schema", metavar="SUBJECT|ID|none", help=f"the schema of {part}s (TOPIC-{part})")
-        add(f"--{part}-message", metavar="NAME", help=f"the Protobuf type of {part}s (the first of the schema)")
+        add(f"--{part}-message", metavar="NAME", help=f"the Protobuf type of {part}s (the first that has its fields)")
+        text = f"how {part}s are written, see below (raw; with --encode, schema)"
+        add(f"--{part}-encoder", type=format_name(ENCODERS), metavar="NAME", help=text)
+    add("--strict", action="store_true", help="fail instead of rounding a number to a float or a double")
     naming_registry(parser, REGISTRY)
-    reaching(parser, streams=True)
-    return parser

@@ -14,23 +14,29 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from odradek.io.base.encodings import text_of
-from odradek.io.base.errors import Usage
+from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
-from odradek.io.cli.listings import output_option
+from odradek.io.cli.decoder_options import DECODERS_HELP, STRICT_HELP, format_name
 from odradek.io.cli.registry_options import naming_registry, registry_client
+from odradek.io.cli.sql_csv import CsvRows, copied_formulas
 from odradek.io.cli.tables import table
 from odradek.io.cli.terminal import Parser, client, counted, put, reaching, run, warn
 from odradek.io.web.extras import require
 
 if TYPE_CHECKING:
+    from odradek.io.tools.sql.documents import RecordDecoder
     from odradek.io.tools.sql.engine import Session
-    from odradek.io.tools.sql.shapes import RecordDecoder
+    from odradek.io.tools.values.decoders import Decoders
 
-EXAMPLES = """examples:
+EXAMPLES = f"""examples:
   odradek sql "select customer, sum(total) from orders where _timestamp > now() - interval 1 hour group by 1"
   odradek sql "select o.id, u.name from orders o join latest('users') u on o.customer = u._key" -o json
   odradek sql "copy (from orders) to 'orders.parquet'"
-  odradek sql"""
+  odradek sql "select _key, _value from counts" --key-decoder long --value-decoder counts=long
+  odradek sql "select sum(_value) from decoded('counts', value := 'long')"
+  odradek sql
+
+{DECODERS_HELP}"""
 
 
 def main(argv: list[str]) -> int:
@@ -44,18 +50,28 @@ def sql(argv: list[str]) -> int:
     parser.add_argument("text", nargs="?", metavar="STATEMENTS", help="DuckDB's SQL (standard input, or a prompt)")
     text = "from how many records of a topic the columns of JSON are taken (1000)"
     parser.add_argument("--sample", metavar="N", type=counted(1, 2**62), default=1000, help=text)
-    decoding_options(parser)
-    output_option(parser, "one object per row")
+    naming_registry(parser)
+    for part in ("key", "value"):
+        text = f"how {part}s are read, in one topic or in all; may be repeated (auto)"
+        parser.add_argument(
+            f"--{part}-decoder", type=_topic_decoder, action="append", default=[], metavar="[TOPIC=]NAME", help=text
+        )
+    parser.add_argument("--strict", action="store_true", help=STRICT_HELP)
+    text = "json: one object per row; csv: for a spreadsheet (text)"
+    parser.add_argument("-o", "--output", choices=("text", "json", "csv"), default="text", help=text)
+    parser.add_argument("--json", dest="output", action="store_const", const="json", help="the same as -o json")
     reaching(parser, streams=True)
     chosen = parser.parse_args(argv)
     load("odradek sql", "odradek.io.tools.sql.engine")
     from odradek.io.tools.sql.engine import Session  # noqa: PLC0415
 
-    decoder = chosen_decoder(chosen)
+    decoder, decoders = chosen_decoder(chosen), _decoders(chosen)
     with client(chosen) as connected, TemporaryDirectory(prefix="odradek-sql-") as spill:
         settings: dict[str, str | int | bool] = {"temp_directory": spill}
         with closing(
-            Session(connected, decoder, strict=chosen.strict, sample=chosen.sample, settings=settings)
+            Session(
+                connected, decoder, strict=chosen.strict, sample=chosen.sample, settings=settings, decoders=decoders
+            )
         ) as session:
             if chosen.text is None and sys.stdin.isatty():
                 from odradek.io.cli.sql_prompt import converse  # noqa: PLC0415
@@ -80,10 +96,17 @@ def load(command: str, module: str) -> None:
         gc.enable()
 
 
-def decoding_options(parser: Parser) -> None:
-    """Add the options that `sql` and `export` share."""
-    naming_registry(parser)
-    parser.add_argument("--strict", action="store_true", help="fail at the first record that does not decode")
+def _topic_decoder(text: str) -> tuple[str, str]:
+    """A type for argparse: the topic, which is empty for all, and the name of a decoder."""
+    topic, _, name = text.rpartition("=")
+    return topic, format_name()(name)
+
+
+def _decoders(chosen: argparse.Namespace) -> "dict[str, Decoders]":
+    from odradek.io.tools.values.decoders import Decoders  # noqa: PLC0415 - start-up time
+
+    keys, values = {"": "auto", **dict(chosen.key_decoder)}, {"": "auto", **dict(chosen.value_decoder)}
+    return {topic: Decoders(keys.get(topic, keys[""]), values.get(topic, values[""])) for topic in keys | values}
 
 
 def chosen_decoder(chosen: argparse.Namespace) -> "RecordDecoder | None":
@@ -107,15 +130,21 @@ def _standard_input() -> str:
 def _show(session: "Session", text: str, output: str) -> None:
     """A table is aligned page by page, so that a long result streams."""
     for statement in session.statements(text):
+        csv = CsvRows()
         for number, (columns, cells) in enumerate(session.run(statement, as_json=output == "json")):
             if output == "json":
                 names = [json.dumps(name, ensure_ascii=False) for name in _distinct(columns)]
                 rows = (zip(names, row, strict=True) for row in cells)
                 put("".join("{" + ",".join(f"{name}:{cell or 'null'}" for name, cell in row) + "}\n" for row in rows))
+            elif output == "csv":
+                text = csv.text(cells if number else [columns, *cells])
+                if session.strict and csv.guarded:
+                    raise Failed(csv.warnings()[0])
+                put(text)
             else:
                 lines = table([shown(name) for name in columns], cells)
                 put(lines.partition("\n")[2] if number else lines)
-        warn(shown(warning) for warning in session.warnings())
+        warn(map(shown, [*session.warnings(), *csv.warnings(), *copied_formulas(statement.query)]))
 
 
 def _distinct(columns: list[str]) -> list[str]:

@@ -196,7 +196,12 @@ def _compact(value: Any) -> str:
 
 
 def _write(fields: dict[str, object]) -> str:
-    return _encode(fields).translate(SPELT_OUT)
+    try:
+        return _encode(fields).translate(SPELT_OUT)
+    except TypeError:  # A decoded value has a number that a float would round.
+        from odradek.io.tools.values.model import json_text  # noqa: PLC0415 - start-up time
+
+        return json_text(fields).translate(SPELT_OUT)
 
 
 def _put(fields: dict[str, object], name: str, blob: bytes | None) -> None:

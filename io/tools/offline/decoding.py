@@ -52,6 +52,15 @@ def record_rows(batch: StoredBatch, topic: str | None) -> Iterator[Row]:
         yield {"kind": "record", "offset": record.offset, "timestamp": record.timestamp, **content}
 
 
+def internal_content(topic: str, key: bytes | None, value: bytes | None) -> Row | None:
+    """The "type", "key" and "value" of a record of a coordinator's topic, or None if its kind or version is unknown."""
+    try:
+        content = _DECODERS[topic](Record(0, 0, key, value))
+    except (Refused, WireError, ValueError):
+        return None
+    return content if "type" in content else None
+
+
 def metadata_content(body: object) -> Row:
     """A record of the metadata log, or of its quorum."""
     fields = _fields(body, secret=True)

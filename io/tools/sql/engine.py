@@ -1,15 +1,20 @@
 """This module runs SQL statements in which topics are tables. Each topic that a statement names becomes a DuckDB view
 on a stream of its records.
 
+The columns of a view come from a sample. A scan may then meet a record that they do not hold: the view is *stale*.
+While the statement has had no effect, it runs again with wider columns. Once rows were returned, such records are
+counted.
+
 Invariant: all scans of a statement end at the offsets that its topics had when it began.
 """
 
 import json
 import re
 import threading
-from collections.abc import Callable, Iterator
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any, NamedTuple, TypeVar
 
 import duckdb
@@ -18,11 +23,16 @@ from arro3.core import RecordBatch, RecordBatchReader
 from odradek.io.base.errors import Failed
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.sql.cells import cell, valid_json
 from odradek.io.tools.sql.database import QueryError, connect, interruptible
-from odradek.io.tools.sql.narrowing import Window, wanted
-from odradek.io.tools.sql.scan import Spans, chunks, narrowed, spans_of
-from odradek.io.tools.sql.shapes import RecordDecoder, identifier
-from odradek.io.tools.sql.table import SCHEMA, Mask, Problems, TopicTable
+from odradek.io.tools.sql.documents import RecordDecoder
+from odradek.io.tools.sql.narrowing import FUNCTIONS, Call, Window, wanted
+from odradek.io.tools.sql.scan import Spans, chunks, narrowed, open_transaction_warning, spans_of
+from odradek.io.tools.sql.shapes import MIXED_SCALARS, identifier, mixed_fields
+from odradek.io.tools.sql.table import SCHEMA, Mask, Problems, TopicTable, changed_fields
+from odradek.io.tools.values.decoders import Decoders
+from odradek.io.tools.values.model import parse_json
+from odradek.io.tools.values.names import checked_name
 
 __all__ = ["Answer", "QueryError", "Rows", "Session", "bounded_query"]
 
@@ -30,9 +40,14 @@ T = TypeVar("T")
 
 SAMPLE_RECORDS = 1000
 SAMPLE_PARTITIONS = 8
+SEARCH_RECORDS = 1_000_000
+"""How many records are searched for a column that the sample did not have, before it is taken for a typing error."""
+RUNS_MAX = 4
 PAGE_ROWS = 1000
 ANSWER_CHARACTERS_MAX = 16 * 1024 * 1024
 SELECT = duckdb.StatementType.SELECT
+SEVERAL_FILES = re.compile(r"partition_by|per_thread_output|file_size_bytes|row_groups_per_file|/dev/", re.IGNORECASE)
+"""A COPY with one of these leaves a part of its output behind when it fails, so it cannot simply run again."""
 LATEST = """(select unnest(newest) from (
     select arg_max(newest, (newest.t, newest.p)) as newest
     from (select arg_max(raw, o) as newest from {} as raw where k is not null group by k, p)
@@ -49,7 +64,8 @@ class Rows(NamedTuple):
 
 
 class Answer(NamedTuple):
-    """The result of `bounded_query`.  The cells are JSON values; a number with a fraction is a float."""
+    """The result of `bounded_query`.  The cells are JSON values; a fraction is a float, or a `Decimal`
+    if a float would round it."""
 
     columns: list[str]
     rows: list[list[Any]]
@@ -57,26 +73,57 @@ class Answer(NamedTuple):
     warnings: list[str]
 
 
+class _Stale(Exception):
+    """A scan has met a record that the columns of its view do not hold."""
+
+
 class TopicStream:
     """What DuckDB scans.  Each scan reads the spans anew; `problems` are those of the last one."""
 
-    def __init__(self, session: "Session", table: TopicTable, spans: Spans) -> None:
+    def __init__(self, session: "Session", table: TopicTable, spans: Spans, columns: set[str] | None) -> None:
         self.table = table
+        self.spans = spans
+        self.columns = columns
+        """The columns that the statement may use, in lower case, or None for all."""
         self.fields = table.fields
-        self.problems = Problems()
+        """The table's `fields` when the view was created."""
+        self.watched = table.watched
+        """The table's `watched` when the view was created."""
+        self.problems = Problems(columns=columns)
+        self.ends_when_stale = False
+        self.counts_when_stale = False
         self._session = session
-        self._spans = spans
+
+    def changed_fields(self) -> list[str]:
+        """The fields that the statement may use, and whose columns in the view are missing or too narrow."""
+        return list(filter(self.problems.uses, changed_fields(self.fields, self.table.fields)))
+
+    def is_stale(self) -> bool:
+        return bool(self.changed_fields()) or self.watched != self.table.watched
+
+    def warnings(self) -> list[str]:
+        warnings = self.problems.sentences()
+        if (changed := self.changed_fields()) and not warnings:
+            names = ", ".join(changed[:10])
+            warnings.append(
+                f"the sample of {self.table.topic} did not show the types of {names}: use a larger --sample"
+            )
+        for name, shape in self.fields.items():
+            for path, kind in mixed_fields({name: shape}) if name.lower() in (self.columns or ()) else ():
+                effect = "text: cast it to compare numbers" if kind == MIXED_SCALARS else "JSON: ->> '$' gives its text"
+                warnings.append(f"field {path} of {self.table.topic} has values of different types, so it is {effect}")
+        return warnings
 
     def __arrow_c_schema__(self) -> object:
         return SCHEMA.__arrow_c_schema__()
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        self.problems = Problems(self._session.strict)
+        self.problems = Problems(self._session.strict, self.columns)
         return RecordBatchReader.from_batches(SCHEMA, self._batches(self.problems)).__arrow_c_stream__()
 
     def _batches(self, problems: Problems) -> Iterator[RecordBatch]:
         session = self._session
-        source = chunks(session.client, self._spans, session.notes.append)
+        source = chunks(session.client, self.spans, session.not_read)
         try:
             coming = session.reader.submit(next, source, None)
             while (chunk := coming.result()) is not None:
@@ -85,6 +132,10 @@ class TopicStream:
                 with session.lock:  # DuckDB scans in several threads.
                     batch = self.table.batch(*chunk, problems)
                     session.records_read += batch.num_rows
+                    if self.ends_when_stale and self.is_stale():
+                        raise _Stale
+                    if self.counts_when_stale and self.changed_fields():
+                        self.table.count_misfits(chunk[0], batch, self.fields, problems)
                 yield batch
         except (Exception, KeyboardInterrupt, SystemExit) as error:  # DuckDB keeps only its text.
             session.failure = error
@@ -92,8 +143,9 @@ class TopicStream:
 
 
 class Session:
-    """A DuckDB database in which topics can be queried. With `strict`, a record that does not decode ends the
-    statement. `settings` are passed to DuckDB.
+    """A DuckDB database in which topics can be queried. With `strict`, anything that is rounded, replaced by NULL or
+    not read ends the statement. `decoders` has the choice for each topic, and under "" that for all others. `settings`
+    are passed to DuckDB.
 
     Three stages overlap: `reader` fetches and reads the next records, a thread of DuckDB checks or decodes the previous
     ones under `lock`, and its other threads compute. While a scan may run, only `reader` uses the client.
@@ -108,6 +160,8 @@ class Session:
         strict: bool = False,
         sample: int = SAMPLE_RECORDS,
         settings: dict[str, str | int | bool] | None = None,
+        decoders: Mapping[str, Decoders] | None = None,
+        search: int = SEARCH_RECORDS,
     ) -> None:
         self.client = client
         self.strict = strict
@@ -124,8 +178,15 @@ class Session:
         self._mask = mask
         self._sample = sample
         self._streams: dict[str, TopicStream] = {}
-        self._columns: set[str] | None = None
-        self.database.execute("""create macro latest(topic) as table from query_table('"latest:' || topic || '"')""")
+        self._decoders = decoders or {}
+        self._search = search
+        self._search_was_cut = False
+        self._has_used_transactions = False
+        for function in FUNCTIONS:
+            view = f"""'"{function}:' || topic || '/' || key || '/' || value || '"'"""
+            self.database.execute(
+                f"create macro {function}(topic, key := '', value := '') as table from query_table({view})"
+            )
 
     def close(self) -> None:
         self.database.interrupt()
@@ -137,6 +198,12 @@ class Session:
     def check(self) -> None:
         if self.failure is not None:
             raise self.failure
+
+    def not_read(self, warning: str) -> None:
+        """Report records that the statement cannot read."""
+        if self.strict:
+            raise QueryError(warning)
+        self.notes.append(warning)
 
     def stop(self, why: str) -> None:
         """End the running statement with a `QueryError`; any thread may call it."""
@@ -155,7 +222,9 @@ class Session:
 
     def run(self, statement: duckdb.Statement, as_json: bool = False) -> Iterator[Rows]:
         """The pages of the result: at least one for a query.  Raises `QueryError` and `ClientError`."""
-        self.failure, self.notes = None, []
+        self.failure = None
+        self.notes = []
+        self._search_was_cut = False
         if statement.type == duckdb.StatementType.LOAD:
             raise QueryError(
                 "extensions of DuckDB are not installed or loaded: export the topic, and use DuckDB itself"
@@ -167,7 +236,8 @@ class Session:
             if isinstance(self.failure, Failed):
                 raise QueryError(str(self.failure)) from None
             self.check()
-            raise QueryError(_explained(error, self.topics)) from None
+            hint = f"\nOnly the first {self._search:,} records were searched for columns: use a larger --sample."
+            raise QueryError(_explained(error, statement.query, self.topics) + hint * self._search_was_cut) from None
         except Failed as error:
             raise QueryError(str(error)) from None
         except RecursionError:
@@ -175,15 +245,8 @@ class Session:
 
     def warnings(self) -> list[str]:
         """The warnings about the last statement."""
-        messages = list(self.notes)
-        for stream in self._streams.values():
-            messages += stream.problems.sentences()
-            if new := [name for name, shape in stream.table.fields.items() if stream.fields.get(name) != shape]:
-                messages.append(
-                    f"the sample of {stream.table.topic} did not show the types of {', '.join(new[:10])}: "
-                    "values may be missing or rounded; use a larger sample"
-                )
-        return list(dict.fromkeys(messages))
+        of_streams = [warning for stream in self._streams.values() for warning in stream.warnings()]
+        return list(dict.fromkeys([*self.notes, *of_streams]))
 
     def _run(self, statement: duckdb.Statement, as_json: bool) -> Iterator[Rows]:
         text = _without_end(statement.query)
@@ -191,23 +254,123 @@ class Session:
             yield Rows(["name"], [(json.dumps(name) if as_json else name,) for name in self.topics()])
             return
         self._bind(text)
-        if statement.type != SELECT:
+        if statement.type == SELECT:
+            page = self._first_rows(text, as_json)
+            while True:
+                yield Rows(page.columns, [tuple(map(valid_json, row)) for row in page.cells]) if as_json else page
+                if not (page := page._replace(cells=self._awaited(self.database.fetchmany, PAGE_ROWS))).cells:
+                    return
+        self._has_used_transactions |= statement.type == duckdb.StatementType.TRANSACTION
+        self._execute(text)
+        if statement.type == duckdb.StatementType.EXPLAIN:
+            lines = [line for row in self.database.fetchall() for line in row[-1].splitlines()]
+            yield Rows(["plan"], [(json.dumps(line) if as_json else line,) for line in lines])
+
+    def _first_rows(self, text: str, as_json: bool) -> Rows:
+        """Run a query until its first page comes from columns that held all records that were read for it."""
+        self._find_columns(lambda: self.database.sql(text))
+        has_seen_all = False
+        for run in range(1, RUNS_MAX + 1):
+            try:
+                page = self._first_page(text, as_json)
+            except duckdb.Error:
+                if self.failure is not None or run == RUNS_MAX or not self._is_stale():
+                    raise
+            else:
+                must_see_all = self.strict and len(page.cells) == PAGE_ROWS and not has_seen_all and self._may_learn()
+                with self.lock:
+                    if run == RUNS_MAX or not (must_see_all or self._is_stale()):
+                        for stream in self._streams.values():
+                            stream.counts_when_stale = True
+                        break
+                if must_see_all:
+                    self._learn_from_all()
+                    has_seen_all = True
+            self._renew_views()
+        if self.strict and run == RUNS_MAX and self._is_stale():
+            raise QueryError("the sample did not show the types of all fields: use a larger --sample")
+        return page
+
+    def _execute(self, text: str) -> None:
+        """Run a statement that has an effect. If its columns turn out to be too narrow, it fails before it has that
+        effect, and runs again."""
+        if not self._streams:
             self._awaited(self.database.execute, text)
-            if statement.type == duckdb.StatementType.EXPLAIN:
-                lines = [line for row in self.database.fetchall() for line in row[-1].splitlines()]
-                yield Rows(["plan"], [(json.dumps(line) if as_json else line,) for line in lines])
             return
-        page = self._first_page(text, as_json)
-        if stale := {
-            name: scanned for name, scanned in self._streams.items() if scanned.fields != scanned.table.fields
-        }:
-            self.database.execute("select 1")  # Ends the scans.
-            for name, stream in stale.items():  # The sample was too small, and no row was returned yet.
-                self._create_view(name, stream)
-            page = self._first_page(text, as_json)
-        yield page
-        while cells := self._awaited(self.database.fetchmany, PAGE_ROWS):
-            yield Rows(page.columns, cells)
+        self._find_columns(
+            lambda: self.database.execute(text if text.lstrip()[:7].lower() == "explain" else f"explain {text}")
+        )
+        if not self._has_used_transactions and not SEVERAL_FILES.search(text):  # A failure would end the transaction.
+            for stream in self._streams.values():
+                stream.ends_when_stale = True
+            try:
+                self._awaited(self.database.execute, text)
+                return
+            except duckdb.Error:
+                if not isinstance(self.failure, _Stale):
+                    raise
+            self.failure = None
+        self._learn_from_all()
+        self._renew_views()
+        for stream in self._streams.values():
+            stream.ends_when_stale = False
+            stream.counts_when_stale = True
+        self._awaited(self.database.execute, text)
+
+    def _is_stale(self) -> bool:
+        return any(stream.is_stale() for stream in self._streams.values())
+
+    def _may_learn(self) -> bool:
+        """Whether further records can change the columns."""
+        return any(stream.table.may_learn for stream in self._streams.values())
+
+    def _renew_views(self) -> None:
+        self.database.execute("select 1")  # Ends the scans.
+        for name, stream in self._streams.items():
+            self._create_view(name, stream)
+
+    def _learn(self, table: TopicTable, spans: Spans) -> Iterator[int]:
+        """Show records to a table without running the statement, and yield their number after each batch."""
+        self._wait_for_reader()
+        for partition, records in chunks(self.client, spans, lambda warning: None):
+            self.check()
+            with self.lock:
+                table.batch(partition, records, Problems(columns=()))
+            yield records.size
+
+    def _learn_until_settled(self, table: TopicTable, *parts: Spans) -> None:
+        watched = None
+        while watched != table.watched:
+            watched = table.watched
+            for spans in parts:
+                sum(self._learn(table, spans))
+
+    def _learn_from_all(self) -> None:
+        self.database.execute("select 1")  # Ends the scans.
+        for stream in self._streams.values():
+            self._learn_until_settled(stream.table, stream.spans)
+
+    def _find_columns(self, bind: Callable[[], object]) -> None:
+        """If the statement does not fit the columns of the sample, search further records for the missing ones."""
+        if not self._may_learn() or _binds(bind):
+            return
+        for name, stream in self._streams.items():
+            searched = 0
+            with suppress(ClientError):  # The statement may not need the partition that has failed.
+                others = {at: span for at, span in spans_of(self.client, stream.table.topic)[0].items() if span}
+                for spans in (
+                    (stream.spans, {} if others == stream.spans else others) if stream.table.is_inferred else ()
+                ):
+                    for count in self._learn(stream.table, spans):
+                        searched += count
+                        if stream.fields is not stream.table.fields:
+                            self._create_view(name, stream)
+                            if _binds(bind):
+                                self._search_was_cut = False
+                                return
+                        if searched >= self._search:
+                            self._search_was_cut = True
+                            break
 
     def _wait_for_reader(self) -> None:
         """A scan that was left, as by a `limit`, may still have a fetch under way."""
@@ -216,7 +379,7 @@ class Session:
     def _first_page(self, text: str, as_json: bool) -> Rows:
         self.check()
         relation = self.database.sql(text)
-        cells = [_cell(f"#{number}", str(kind), as_json) for number, kind in enumerate(relation.types, 1)]
+        cells = [cell(f"#{number}", kind, as_json) for number, kind in enumerate(relation.types, 1)]
         names = relation.columns
         self._awaited(self.database.execute, f"select {', '.join(cells)} from (\n{text}\n)")
         return Rows(names, self._awaited(self.database.fetchmany, PAGE_ROWS))
@@ -237,15 +400,19 @@ class Session:
             self.database.execute(f"drop view if exists temp.{identifier(name)}")
             self.database.unregister(f"records:{name}")
         self._streams = {}
-        tables, latest, self._columns = wanted(self.database, text)
-        if not tables and not latest:
+        tables, calls, columns = wanted(self.database, text)
+        if not tables and not calls:
             return
         self._wait_for_reader()
         self.client.forget()
-        topics, spans = self.topics(), {}
+        topics = self.topics()
         own = [row[0].lower() for row in self.database.execute("select table_name from duckdb_tables()").fetchall()]
-        views = [(name, name, window) for name, window in tables.items() if name.lower() not in own]
-        for view, name, window in views + [(f"latest:{name}", name, Window()) for name in dict.fromkeys(latest)]:
+        views = [(name, Call("", name), window) for name, window in tables.items() if name.lower() not in own]
+        views += [(f"{call.function}:{call.topic}/{call.key}/{call.value}", call, Window()) for call in calls]
+        uses = Counter(call.topic.lower() for _, call, _ in views)
+        bounds: dict[str, tuple[Spans, Spans]] = {}
+        for view, call, window in views:
+            name = call.topic
             alike = [name] if name in topics else [topic for topic in topics if topic.lower() == name.lower()]
             if len(alike) != 1:
                 continue
@@ -253,33 +420,62 @@ class Session:
                 if known[0].table.topic != alike[0]:
                     raise QueryError(f"SQL ignores case: one statement cannot read {name} and {known[0].table.topic}")
                 continue
-            if alike[0] not in spans:
-                spans[alike[0]] = spans_of(self.client, alike[0])
-            part = narrowed(self.client, spans[alike[0]], window)
-            table = self._sampled(alike[0], part if any(part.values()) else spans[alike[0]], spans[alike[0]])
-            self._streams[view] = stream = TopicStream(self, table, part)
+            if alike[0] not in bounds:
+                bounds[alike[0]] = spans_of(self.client, alike[0], window if uses[name.lower()] == 1 else None)
+            whole, hidden = bounds[alike[0]]
+            if hidden := {
+                at: span for at, span in narrowed(self.client, hidden, window.without_time()).items() if span
+            }:
+                self.not_read(open_transaction_warning(hidden))
+            part = narrowed(self.client, whole, window)
+            table = TopicTable(
+                alike[0], self._scratch.result(), self._decoder, self._mask, self._chosen(call, alike[0])
+            )
+            self._sample_into(table, part if any(part.values()) else whole, whole)
+            used = columns | {"_key"} if columns is not None and call.function == "latest" else columns
+            self._streams[view] = stream = TopicStream(self, table, part, used)
             self.database.register(f"records:{view}", stream)
             self._create_view(view, stream)
 
-    def _sampled(self, topic: str, part: Spans, whole: Spans) -> TopicTable:
-        """A table that has seen the first records of `part` and the last of the topic, in some partitions."""
-        table = TopicTable(topic, self._scratch.result(), self._decoder, self._mask)
+    def _chosen(self, call: Call, topic: str) -> Decoders:
+        """The decoders that a call names, or else those of the session."""
+        default = self._decoders.get(topic) or self._decoders.get("") or Decoders()
+        try:
+            chosen = Decoders(checked_name(call.key or default.key), checked_name(call.value or default.value))
+        except ValueError as error:
+            raise QueryError(f"{call.function}('{topic}'): the decoder {error}") from None
+        if self._mask is not None and chosen != Decoders():
+            raise QueryError("fields are masked here, so no decoder can be chosen")
+        return chosen
+
+    def _sample_into(self, table: TopicTable, part: Spans, whole: Spans) -> None:
+        """Show a table the first records of `part` and the last of `whole`, in some partitions."""
+        samples = []
         for spans, last in ((part, False), (whole, True)):
             filled = [(at, span) for at, span in spans.items() if span][: max(SAMPLE_PARTITIONS, self._sample // 125)]
             count = max(1, self._sample // (2 * len(filled) or 1))
-            sample = {at: span[-count:] if last else span[:count] for at, span in filled}
-            for chunk in chunks(self.client, sample, self.notes.append):
-                self.check()
-                table.batch(*chunk, Problems())
-        self.fields_seen[topic] = list(table.fields)
-        return table
+            samples.append({at: span[-count:] if last else span[:count] for at, span in filled})
+        self._learn_until_settled(table, *samples)
+        self.fields_seen[table.topic] = list(table.fields)
 
     def _create_view(self, name: str, stream: TopicStream) -> None:
         source = identifier(f"records:{name}")
         with self.lock:
             stream.fields = stream.table.fields
-            query = stream.table.select(LATEST.format(source) if name.startswith("latest:") else source, self._columns)
+            stream.watched = stream.table.watched
+            query = stream.table.select(LATEST.format(source) if name.startswith("latest:") else source, stream.columns)
         self.database.execute(f"create or replace temp view {identifier(name)} as {query}")
+
+
+def _binds(bind: Callable[[], object]) -> bool:
+    """False if the statement names a column that does not exist, or uses one as another type."""
+    try:
+        bind()
+    except duckdb.InterruptException:
+        raise
+    except duckdb.Error as error:  # The statement itself reports any other error.
+        return not isinstance(error, duckdb.BinderException)
+    return True
 
 
 def bounded_query(
@@ -295,7 +491,7 @@ def bounded_query(
     then.  `memory_bytes` bounds DuckDB's tables.  Raises `QueryError` and `ClientError`."""
     settings: dict[str, str | int | bool] = {"memory_limit": f"{memory_bytes}B", "threads": 1}
     late = f"the query took more than {seconds:g} s: narrow it by _timestamp, _partition or _offset"
-    with closing(Session(client, decode, mask=mask, settings=settings)) as session:
+    with closing(Session(client, decode, mask=mask, settings=settings, search=SEARCH_RECORDS // 10)) as session:
         session.database.execute("set enable_external_access = false; set lock_configuration = true")
         statements = session.statements(text)
         if [statement.type for statement in statements] != [SELECT]:
@@ -328,10 +524,10 @@ def _first_rows(pages: Iterator[Rows], rows_max: int) -> tuple[list[str], list[l
     budget = ANSWER_CHARACTERS_MAX
     for columns, page in pages:
         for cells in page:
-            budget -= sum(len(cell or "") for cell in cells)
+            budget -= sum(len(text or "") for text in cells)
             if len(rows) == rows_max or budget < 0:
                 return columns, rows, True
-            rows.append([json.loads(cell or "null", parse_constant=str) for cell in cells])
+            rows.append([parse_json(text or "null") for text in cells])
     return columns, rows, False
 
 
@@ -341,18 +537,13 @@ def _without_end(text: str) -> str:
     return data[: ends[0]].decode() if ends else text
 
 
-def _cell(column: str, kind: str, as_json: bool) -> str:
-    """As text, a decimal keeps all its digits."""
-    if not as_json or (kind.startswith("DECIMAL") and kind.endswith(")")):
-        return f"{column}::varchar"
-    if kind in ("DOUBLE", "FLOAT"):
-        return f"(case when isfinite({column}) then to_json({column}) else to_json({column}::varchar) end)::varchar"
-    return f"to_json({f'base64({column})' if kind == 'BLOB' else column})::varchar"
-
-
-def _explained(error: duckdb.Error, topics: Callable[[], list[str]]) -> str:
-    if missing := re.match(r"Catalog Error: Table with name \"?(?:latest:)?(.*?)\"? does not exist", str(error)):
-        if missing[1] in topics():
-            return f"this statement cannot read the topic {missing[1]}: copy it first, with `create table … as from …`"
-        return f'there is no topic {missing[1]}: `show tables` lists them; quote a name with . or -, as in "my-topic"'
+def _explained(error: duckdb.Error, statement: str, topics: Callable[[], list[str]]) -> str:
+    pattern = r"Catalog Error: Table with name \"?(?:latest:|decoded:)?(.*?)(?:/.*/.*?)?\"? does not exist"
+    if missing := re.match(pattern, str(error)):
+        name = missing[1]
+        if name not in topics():
+            return f'there is no topic {name}: `show tables` lists them; quote a name with . or -, as in "my-topic"'
+        if "." in name and not re.search(f"[\"']{re.escape(name)}[\"']", statement):
+            return f'the name of the topic {name} needs quotes: from "{name}"'
+        return f"this statement cannot read the topic {name}: copy it first, with `create table … as from …`"
     return str(error)

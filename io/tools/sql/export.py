@@ -2,12 +2,16 @@
 
 Invariant: a file has its name only when it is whole and on disk, and the name has its offsets. So the directory alone
 says where to continue, and each record is in one file, also after a kill.
+
+The directory must answer a query as the topic does. When a field changes its type so that the earlier files cannot be
+read together with the new ones, or the newest schema gives old records a default, those files are written again from
+their column `_value`, under the same names and with the same rows (`layouts.py`).
 """
 
 import json
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 from time import monotonic, sleep
@@ -16,19 +20,29 @@ from typing import NamedTuple
 import duckdb
 from arro3.core import RecordBatch, Table
 
+from odradek.core.records.read import Record
 from odradek.io.base.errors import Failed
 from odradek.io.base.system_support import UNIX
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.columns import RecordColumns
 from odradek.io.tools.sql.database import connect, interruptible
-from odradek.io.tools.sql.scan import Spans, chunks, spans_of
-from odradek.io.tools.sql.shapes import RecordDecoder, literal
+from odradek.io.tools.sql.documents import Documents, Origin, RecordDecoder, Typed
+from odradek.io.tools.sql.layouts import METADATA_KEY, Layout, conflicts, file_pattern, layouts
+from odradek.io.tools.sql.pieces import Piece, pieces
+from odradek.io.tools.sql.scan import Spans, open_transaction_warning, spans_of
+from odradek.io.tools.sql.shapes import META, UNKNOWN, Shape, column_names, literal, merged, merged_all
 from odradek.io.tools.sql.table import Problems, TopicTable
+from odradek.io.tools.values.decoders import Decoders
+from odradek.io.tools.values.losses import NOT_EXACT
+from odradek.io.tools.values.model import Undecodable
 
 FILE = re.compile(r"(\d+)-(\d{20})-(\d{20})\.parquet")
 SOURCE, UNFINISHED = "_topic.json", "_unfinished.tmp"
 """Spark and Hive skip names that begin with `_`."""
 
 FILE_BYTES = 64 * 1024 * 1024
+NO_TYPE = '"NULL"'
+"""The type of a field that has only been null. It is read as the type that the field has in other files."""
 
 
 class Written(NamedTuple):
@@ -41,7 +55,8 @@ class Written(NamedTuple):
 
 class Export:
     """The export of one topic into the directory `home`. A file ends when its records take `file_bytes` of memory. With
-    `strict`, a record that does not decode raises `QueryError`."""
+    `strict`, a record that is not exported exactly raises `Failed`. `warn` gets the warnings that concern no new
+    file."""
 
     def __init__(
         self,
@@ -52,6 +67,8 @@ class Export:
         *,
         strict: bool = False,
         file_bytes: int = FILE_BYTES,
+        decoders: Decoders = Decoders(),  # noqa: B008 - it is immutable
+        warn: Callable[[str], None] = lambda warning: None,
     ) -> None:
         self._client = client
         self._topic = topic
@@ -59,23 +76,79 @@ class Export:
         self._decoder = decoder
         self._strict = strict
         self._file_bytes = file_bytes
+        self._decoders = decoders
+        self._warn = warn
         self._notes: list[str] = []
+        """The warnings for the next file."""
+        self._layouts: dict[str, Layout] = {}
+        """The different layouts that the files have, by their text."""
 
     def run(self, interval_s: float | None = None) -> Iterator[Written]:
         """Write what is there; with `interval_s`, again and again.  Raises `Failed`, `ClientError` and `OSError`."""
         self._client.topics([self._topic])
         self._home.mkdir(parents=True, exist_ok=True)
         with interruptible(), _locked(self._home), closing(connect()) as database:
-            table = TopicTable(self._topic, database, self._decoder)
+            self._client.forget()
+            self._check_source()
+            table = TopicTable(self._topic, database, self._decoder, None, self._decoders, self._known_fields(database))
             positions = self._positions()
+            hidden_before: Spans = {}
             while True:
                 began = monotonic()
-                for partition, span in self._spans(positions).items():
-                    yield from self._partition(database, table, partition, span)
+                spans, hidden = self._spans(positions)
+                for partition, span in spans.items():
+                    for piece in pieces(
+                        self._client,
+                        table,
+                        partition,
+                        span,
+                        bytes_max=self._file_bytes,
+                        strict=self._strict,
+                        warn=self._skipped,
+                    ):
+                        yield self._write(database, table, piece)
                     positions[partition.partition] = span.stop
+                self._reconcile(database, table)
+                while self._notes:
+                    self._warn(self._notes.pop(0))
                 if interval_s is None:
-                    return
+                    return self._report(hidden, is_last=True)
+                # With transactions, one is open most of the time. Only one that outlasts the interval is reported.
+                self._report({at: span for at, span in hidden.items() if span.start in hidden_before.get(at, ())[:1]})
+                hidden_before = hidden
                 sleep(max(0.0, began + interval_s - monotonic()))
+                table.look_up_schemas()
+
+    def _report(self, hidden: Spans, is_last: bool = False) -> None:
+        """Report the records behind open transactions. A later round or run exports them."""
+        if hidden and is_last and self._strict:
+            raise Failed(open_transaction_warning(hidden))
+        if hidden:
+            self._warn(open_transaction_warning(hidden))
+
+    def _skipped(self, warning: str) -> None:
+        """Report records that were deleted before they were exported."""
+        if self._strict:
+            raise Failed(f"{warning}: run once without --strict to go on")
+        self._notes.append(warning)
+
+    def _files(self, database: duckdb.DuckDBPyConnection) -> Iterator[tuple[Path, Layout]]:
+        try:
+            yield from layouts(database, sorted(path for path in self._home.iterdir() if FILE.fullmatch(path.name)))
+        except duckdb.Error as error:
+            raise Failed(f"a file of {self._home} cannot be read: {error}") from None
+
+    def _known_fields(self, database: duckdb.DuckDBPyConnection) -> dict[str, Shape]:
+        """Read the layouts of the files, and return their fields. A file of release 0.3.0 only gives their names."""
+        self._layouts = {layout.text(): layout for _, layout in self._files(database)}
+        fields: Shape = {}
+        for layout in sorted(self._layouts.values(), key=lambda layout: (not layout.is_recorded, -len(layout.fields))):
+            if layout.decoders != self._decoders:
+                options = f"--key-decoder {layout.decoders.key} --value-decoder {layout.decoders.value}"
+                raise Failed(f"{self._home} was exported with {options}: use these, or a new directory")
+            fields = merged(fields, layout.fields if layout.is_recorded else dict.fromkeys(layout.fields, UNKNOWN))
+        assert isinstance(fields, dict)
+        return fields
 
     def _positions(self) -> dict[int, int]:
         positions: dict[int, int] = {}
@@ -84,9 +157,10 @@ class Export:
                 positions[int(named[1])] = max(positions.get(int(named[1]), 0), int(named[3]) + 1)
         return positions
 
-    def _spans(self, positions: dict[int, int]) -> Spans:
+    def _spans(self, positions: dict[int, int]) -> tuple[Spans, Spans]:
+        """The offsets that are to be exported, and those that are behind open transactions."""
         self._client.forget()
-        spans = spans_of(self._client, self._topic)
+        spans, hidden = spans_of(self._client, self._topic)
         self._check_source()
         for partition, span in spans.items():
             at = positions.get(partition.partition, span.start)
@@ -95,11 +169,9 @@ class Export:
                     f"{self._home} has {partition} up to offset {at}, but it ends at {span.stop}: use a new directory"
                 )
             if at < span.start:
-                self._notes.append(
-                    f"offsets {at} to {span.start - 1} of {partition} were deleted before they were exported"
-                )
+                self._skipped(f"offsets {at} to {span.start - 1} of {partition} were deleted before they were exported")
             spans[partition] = range(max(at, span.start), span.stop)
-        return spans
+        return spans, hidden
 
     def _check_source(self) -> None:
         """Offsets mean nothing for another topic, or for one that was created again."""
@@ -111,44 +183,75 @@ class Export:
         elif (self._home / SOURCE).read_bytes().strip() != text.strip():
             raise Failed(f"{self._home} has the export of another topic, or of a deleted one: use a new directory")
 
-    def _partition(
-        self, database: duckdb.DuckDBPyConnection, table: TopicTable, partition: TopicPartition, span: range
-    ) -> Iterator[Written]:
-        batches: list[RecordBatch] = []
-        first, size, problems = span.start, 0, Problems(self._strict)
-        for _, records in chunks(self._client, {partition: span}, self._notes.append):
-            if size >= self._file_bytes:  # The last file must not be empty: its name has the end of the span.
-                offsets = range(first, int(records.offsets[0]))
-                yield self._write(database, table, partition, offsets, batches, problems)
-                batches, first, size, problems = [], offsets.stop, 0, Problems(self._strict)
-            batches.append(table.batch(partition, records, problems))
-            size += batches[-1].nbytes
-        if batches:
-            yield self._write(database, table, partition, range(first, span.stop), batches, problems)
-
-    def _write(
-        self,
-        database: duckdb.DuckDBPyConnection,
-        table: TopicTable,
-        partition: TopicPartition,
-        offsets: range,
-        batches: list[RecordBatch],
-        problems: Problems,
-    ) -> Written:
+    def _write(self, database: duckdb.DuckDBPyConnection, table: TopicTable, piece: Piece) -> Written:
         self._check_source()
-        name = f"{partition.partition}-{offsets.start:020}-{offsets.stop - 1:020}.parquet"
+        name = f"{piece.partition.partition}-{piece.offsets.start:020}-{piece.offsets.stop - 1:020}.parquet"
+        layout = Layout(table.fields, self._decoders, _resolution(table) or "")
+        self._copy(database, piece.batches, table.select("pending", unknown=NO_TYPE), name, layout)
+        warnings = [*self._notes, *piece.problems.sentences()]
+        self._notes.clear()
+        return Written(self._home / name, piece.records, warnings)
+
+    def _copy(
+        self, database: duckdb.DuckDBPyConnection, batches: list[RecordBatch], query: str, name: str, layout: Layout
+    ) -> None:
+        """Write the result of a query on the table `pending`, which has the batches, into a file."""
         target = literal(str(self._home.absolute() / UNFINISHED))
+        metadata = f"kv_metadata {{{literal(METADATA_KEY)}: encode({literal(layout.text())})}}"
         database.register("pending", Table.from_batches(batches))
         try:
-            options = "format parquet, compression zstd, use_tmp_file false"
-            database.execute(f"copy ({table.select('pending')}) to {target} ({options})")
+            database.execute(
+                f"copy ({query}) to {target} (format parquet, compression zstd, use_tmp_file false, {metadata})"
+            )
         except duckdb.Error as error:
             raise Failed(f"{self._home / name} cannot be written: {error}") from None
         database.unregister("pending")
         self._publish(name)
-        warnings = [*self._notes, *problems.sentences()]
-        self._notes.clear()
-        return Written(self._home / name, sum(batch.num_rows for batch in batches), warnings)
+        self._layouts[layout.text()] = layout
+
+    def _reconcile(self, database: duckdb.DuckDBPyConnection, table: TopicTable) -> None:
+        """Write each file again that would make the directory answer a query differently from the topic."""
+        released = [layout.fields for layout in self._layouts.values() if not layout.is_recorded]
+        together = merged_all([table.fields, *released])
+        assert isinstance(together, dict)
+        if not any(_reasons(layout, table, together) for layout in self._layouts.values()):
+            return
+        known = None
+        while known is not table.fields:  # An old value may need a wider type, which outdates further files.
+            known = table.fields
+            for path, layout in self._files(database):
+                if not layout.is_recorded or _reasons(layout, table, table.fields):
+                    _read_again(database, table, path, layout, Problems())
+        reasons: dict[str, None] = {}
+        rewritten = 0
+        self._layouts = {}
+        for path, layout in self._files(database):
+            if outdated := _reasons(layout, table, table.fields):
+                self._rewrite(database, table, path, layout)
+                reasons |= dict.fromkeys(outdated)
+                rewritten += 1
+            else:
+                self._layouts[layout.text()] = layout
+        if rewritten:
+            files = "1 earlier file was" if rewritten == 1 else f"{rewritten} earlier files were"
+            self._notes.append(f"{files} written again with the same records: {'; '.join(list(reasons)[:10])}")
+
+    def _rewrite(self, database: duckdb.DuckDBPyConnection, table: TopicTable, path: Path, layout: Layout) -> None:
+        problems = Problems()
+        batch = _read_again(database, table, path, layout, problems)
+        for warning in problems.sentences(NOT_EXACT):  # Those that do not decode were reported with the first writing.
+            if self._strict:
+                raise Failed(f"{path}: {warning}")
+            self._notes.append(warning)
+        fresh = (
+            f"select * exclude ({', '.join(META[:-2])}, _timestamp) from ({table.select('pending', unknown=NO_TYPE)})"
+        )
+        kept = f"select {', '.join(META)} from read_parquet({literal(file_pattern(path))}, hive_partitioning = false)"
+        query = f"select fresh.* exclude (_offset), kept.* from ({fresh}) fresh join ({kept}) kept using (_offset)"
+        resolution = _resolution(table)
+        resolution = layout.resolution if resolution is None else resolution
+        new = Layout(table.fields, self._decoders, resolution, names_branches=layout.names_branches)
+        self._copy(database, [batch], f"{query} order by kept._offset", path.name, new)
 
     def _publish(self, name: str) -> None:
         """A later file must not reach the disk before this one: a gap would never be filled."""
@@ -158,6 +261,43 @@ class Export:
         if UNIX:
             with _opened(self._home) as directory:
                 os.fsync(directory)
+
+
+def _resolution(table: TopicTable) -> str | None:
+    schemas = table.reader.value_schemas
+    return None if schemas is None else schemas.resolution(table.topic)
+
+
+def _reasons(layout: Layout, table: TopicTable, fields: dict[str, Shape]) -> list[str]:
+    """Why a file with this layout cannot be read together with one that has `fields`; empty if it can."""
+    reasons = [f"the type of {name} has changed" for name in conflicts(layout.fields, fields)]
+    old_names, names = column_names(layout.fields), column_names(fields)
+    reasons += [
+        f"the column of {field} is {names[field]}"
+        for field, name in old_names.items()
+        if names.get(field, name) != name
+    ]
+    if _resolution(table) not in (None, layout.resolution):
+        reasons.append("the newest schema has other defaults or aliases")
+    return reasons
+
+
+def _read_again(
+    database: duckdb.DuckDBPyConnection, table: TopicTable, path: Path, layout: Layout, problems: Problems
+) -> RecordBatch:
+    """The batch for the offsets and values of a file. The table learns from them as from new records."""
+    query = "select _offset, encode(_value::varchar) from read_parquet($1, hive_partitioning = false) order by 1"
+    rows = database.execute(query, [file_pattern(path)]).fetchall()
+    documents = Documents(RecordColumns([Record(offset, 0, None, value) for offset, value in rows]), {}, [], [])
+    schemas = table.reader.value_schemas
+    for index, (_, value) in enumerate(rows):
+        try:
+            typed = schemas.typed_again(table.topic, value, layout.names_branches) if schemas and value else Typed(None)
+        except Undecodable as error:
+            raise Failed(f"{path} cannot be written again: {error}") from None
+        documents.origins.append(Origin.INFERRED if typed.shape is None else Origin.SCHEMA)
+        documents.add(index, typed)
+    return table.batch_of(TopicPartition(table.topic, int(path.name.partition("-")[0])), documents, problems)
 
 
 @contextmanager

@@ -1,8 +1,8 @@
 """This module checks with one regular expression, without a parse, that JSON documents are well formed and have no new
 field or type.
 
-Invariant: DuckDB reads an accepted document as an object whose shape the fields hold already. A rejection proves
-nothing.
+Invariant: DuckDB reads an accepted document as an object whose shape the fields hold already, and rounds none of its
+numbers. A rejection proves nothing.
 """
 
 import json
@@ -12,7 +12,19 @@ import re2  # type: ignore[import-untyped]
 from arro3.core import Array
 
 from odradek.io.tools.sql.blobs import content
-from odradek.io.tools.sql.shapes import JSON, TEXT, ListOf, Shape
+from odradek.io.tools.sql.shapes import (
+    EXACT,
+    JSON,
+    LONG,
+    LONG_INTEGER,
+    MIXED_KINDS,
+    MIXED_SCALARS,
+    ROUNDED,
+    SHORT_INTEGER,
+    TEXT,
+    ListOf,
+    Shape,
+)
 
 PATTERN_CHARACTERS_MAX = 250_000
 INSTRUCTIONS_MAX, MEMORY_BYTES_MAX = 60_000, 96 << 20
@@ -32,10 +44,22 @@ CHARACTERS = (
     rf"(?:\xf0[\x90-\xbf]|[\xf1-\xf3]{TAIL}|\xf4[\x80-\x8f]){TAIL}{TAIL}",
 )
 STRING = f'"(?:{"|".join(CHARACTERS)})*"'
-INTEGER = "0|[1-9][0-9]{0,18}|-[1-9][0-9]{0,17}"
-"""A longer one can be a DOUBLE."""
-NUMBER = r"-?(?:0|[1-9][0-9]{0,19})(?:\.[0-9]+)?(?:[eE][-+]?[0-9][0-9]?)?"
-SCALARS = {TEXT: STRING, "BIGINT": INTEGER, "DOUBLE": NUMBER, "BOOLEAN": "true|false"}
+INTEGER = "-?(?:0|[1-9][0-9]{0,14})"
+INT64_MAX = str(2**63 - 1)
+BELOW_INT64_MAX = "|".join(
+    f"{INT64_MAX[:at]}[0-{int(digit) - 1}][0-9]{{{18 - at}}}" for at, digit in enumerate(INT64_MAX) if at and int(digit)
+)
+INT64 = f"-?(?:0|[1-9][0-9]{{0,17}}|[1-8][0-9]{{18}}|{BELOW_INT64_MAX})"
+EXPONENT = "(?:[eE][-+]?[0-9][0-9]?)?"
+FRACTIONS = "|".join(
+    rf"[1-9][0-9]{{{whole - 1}}}\.[0-9]{{1,{(17 if whole <= 10 else 15) - whole}}}" for whole in range(1, 15)
+)
+DOUBLE = rf"(?:{INTEGER}|-?0\.0{{0,20}}[0-9]{{1,17}}|-?(?:{FRACTIONS})){EXPONENT}"
+"""The numbers for which `inference.is_double` is true without any arithmetic."""
+NUMBER = r"-?(?:(?:0|[1-9][0-9]*)|(?:0|[1-9][0-9]{0,6})\.[0-9]{1,10})"
+"""Common numbers that keep their value as text or JSON. This pattern is short, because `_any` repeats it."""
+SCALARS = {TEXT: STRING, SHORT_INTEGER: INTEGER, LONG: INTEGER, LONG_INTEGER: INT64, "BOOLEAN": "true|false"}
+SCALARS |= {"DOUBLE": DOUBLE, ROUNDED: DOUBLE, MIXED_SCALARS: f"{STRING}|{NUMBER}|{DOUBLE}|true|false"}
 
 
 class KnownDocuments:
@@ -81,8 +105,11 @@ def _value(shape: Shape) -> str:
         return rf"(?:null|\{{{_members(shape)}\}})"
     if isinstance(shape, ListOf):
         return rf"(?:null|\[{_separated(_value(shape.item))}\])"
-    if shape == JSON:
+    if shape in (JSON, MIXED_KINDS):
         return _any(ANY_DEPTH)
+    if isinstance(shape, str) and (sizes := EXACT.fullmatch(shape)):
+        fraction = rf"(?:\.[0-9]{{1,{sizes[2]}}})?" if int(sizes[2]) else ""
+        return f"(?:null|-?(?:0|[1-9][0-9]{{0,{int(sizes[1]) - 1}}}){fraction})"
     return f"(?:null|{SCALARS[shape]})" if isinstance(shape, str) and shape in SCALARS else "null"
 
 

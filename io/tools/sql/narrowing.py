@@ -8,12 +8,15 @@ import json
 import math
 from collections import Counter
 from collections.abc import Iterator
+from copy import copy
 from typing import Any, NamedTuple
 
 import duckdb
 
 Node = dict[str, Any]
 
+FUNCTIONS = ("latest", "decoded")
+"""The table functions that take the name of a topic, and the names of decoders for its keys and values."""
 SIDES = {"EQUAL": "=", "GREATERTHAN": ">", "GREATERTHANOREQUALTO": ">", "LESSTHAN": "<", "LESSTHANOREQUALTO": "<"}
 MIRRORED = {"=": "=", "<": ">", ">": "<"}
 VOLATILE = ("random", "nextval", "currval", "uuid", "uuidv4", "uuidv7", "gen_random_uuid")
@@ -29,9 +32,24 @@ class Window:
         self.high = dict.fromkeys(NUMBERS, 2**63 - 2)
         self.partitions: list[int] | None = None
 
+    def without_time(self) -> "Window":
+        """The same partitions and offsets, at any time."""
+        window = copy(self)
+        window.low = self.low | {"_timestamp": 0}
+        return window
+
     def has(self, partition: int) -> bool:
         listed = self.partitions is None or partition in self.partitions
         return listed and self.low["_partition"] <= partition <= self.high["_partition"]
+
+
+class Call(NamedTuple):
+    """A call of `latest` or `decoded`. A decoder that the call does not name is empty."""
+
+    function: str
+    topic: str
+    key: str = ""
+    value: str = ""
 
 
 class Wanted(NamedTuple):
@@ -39,23 +57,16 @@ class Wanted(NamedTuple):
 
     tables: dict[str, Window]
     """The window of each table, by its name."""
-    latest: list[str]
-    """The arguments of the calls of `latest`."""
+    calls: list[Call]
     columns: set[str] | None
-    """The column names that are used, in lower case, or None for all. It is a guess, on which only the speed may
-    depend."""
+    """The names of all columns that it may use, in lower case, or None if it may use a column without naming it."""
 
 
 def wanted(database: duckdb.DuckDBPyConnection, statement: str) -> Wanted:
     """Find what a statement reads. The constants of its conditions are evaluated in `database`."""
     nodes = list(_nodes(_tree(database, statement)))
     names = [node["table_name"] for node in nodes if node.get("type") == "BASE_TABLE"]
-    latest = [
-        str(argument["expression"].get("literal", {}).get("text", ""))
-        for node in nodes
-        if node.get("function_name") == "latest"
-        for argument in node["arguments"]
-    ]
+    calls = [_call(node) for node in nodes if node.get("function_name") in FUNCTIONS and node["arguments"]]
     ctes = [cte["key"] for node in nodes if "cte_map" in node for cte in node["cte_map"]["map"]]
     uses = Counter(name.lower() for name in (*names, *ctes))
     tables = {name: Window() for name in names}
@@ -66,9 +77,30 @@ def wanted(database: duckdb.DuckDBPyConnection, statement: str) -> Wanted:
                     prefixes = [[(table["alias"] or table["table_name"]).lower()]]
                     prefixes += [[]] if table is node["from_table"] else []
                     _narrow(database, tables[table["table_name"]], node["where_clause"], prefixes)
-    columns = {name.lower() for node in nodes for name in node.get("column_names", ())}
-    listed = [expression for node in nodes for expression in node.get("select_list", ())]
-    return Wanted(tables, latest, None if any(expression["class"] == "STAR" for expression in listed) else columns)
+    return Wanted(tables, list(dict.fromkeys(calls)), _columns(nodes))
+
+
+def _call(node: Node) -> Call:
+    texts = [
+        (arg["name"].lower(), str(arg["expression"].get("literal", {}).get("text", ""))) for arg in node["arguments"]
+    ]
+    arguments = dict(zip(Call._fields[1:], [text for name, text in texts if not name], strict=False)) | dict(texts)
+    return Call(node["function_name"], *[arguments.get(name, "") for name in Call._fields[1:]])
+
+
+def _columns(nodes: list[Node]) -> set[str] | None:
+    references = [[name.lower() for name in node["column_names"]] for node in nodes if node.get("column_names")]
+    sources = [node for node in nodes if "sample" in node and "alias" in node]
+    whole_rows = {str(node.get(key, "")).lower() for node in sources for key in ("alias", "table_name")} | {*FUNCTIONS}
+    if any(len(names) == 1 and names[0] in whole_rows for names in references):
+        return None
+    for node in nodes:
+        if node.get("class") in ("STAR", "POSITIONAL_REFERENCE") or node.get("column_name_alias"):
+            return None
+        if node.get("ref_type") == "NATURAL" or node.get("type") == "PIVOT":
+            return None
+    joined = {name.lower() for node in nodes for name in node.get("using_columns", ())}
+    return joined.union(*references)
 
 
 def _tree(database: duckdb.DuckDBPyConnection, statement: str) -> Any:

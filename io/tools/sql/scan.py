@@ -13,18 +13,34 @@ from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.tools.sql.arrays import RecordArrays, read_batches
 from odradek.io.tools.sql.narrowing import Window
+from odradek.io.tools.values.losses import EXAMPLES_MAX, location
 
 Spans = dict[TopicPartition, range]
 
 STALL_S = 60.0
 
 
-def spans_of(client: Client, topic: str) -> Spans:
-    """The offsets of each partition, from its start to its oldest open transaction, or to its end."""
-    partitions = [TopicPartition(topic, metadata.number) for metadata in client.topics([topic])[topic].partitions]
+def spans_of(client: Client, topic: str, window: Window | None = None) -> tuple[Spans, Spans]:
+    """The offsets of each partition from its start to its oldest open transaction, or to its end; and the offsets that
+    are behind an open transaction. Partitions outside of the window are not asked for, so they may be unavailable."""
+    numbers = [metadata.number for metadata in client.topics([topic])[topic].partitions]
+    partitions = [TopicPartition(topic, number) for number in numbers if window is None or window.has(number)]
     starts = offsets_at(client, dict.fromkeys(partitions, EARLIEST))
+    # In this order, a stable offset below the high watermark proves that a transaction is open.
+    high_watermarks = offsets_at(client, dict.fromkeys(partitions, LATEST))
     ends = offsets_at(client, dict.fromkeys(partitions, LATEST), committed=True)
-    return {partition: range(starts[partition], ends[partition]) for partition in partitions}
+    readable = {partition: range(starts[partition], ends[partition]) for partition in partitions}
+    return readable, {at: range(ends[at], high_watermarks[at]) for at in partitions if ends[at] < high_watermarks[at]}
+
+
+def open_transaction_warning(hidden: Spans) -> str:
+    """The sentence about the offsets that are behind open transactions. There must be some."""
+    starts = [location(at.topic, at.partition, span.start) for at, span in hidden.items()]
+    count = sum(map(len, hidden.values()))
+    return (
+        f"{count} offset{'s were' if count > 1 else ' was'} not read, from an open transaction on "
+        f"({', '.join(starts[:EXAMPLES_MAX])}{', …' * (len(starts) > EXAMPLES_MAX)}): `odradek txn list` shows it"
+    )
 
 
 def narrowed(client: Client, spans: Spans, window: Window) -> Spans:

@@ -1,19 +1,47 @@
 """This module describes the types of the fields of JSON documents, and writes the SQL that reads documents into
 columns.
 
+A *shape* is the name of an SQL type, or one of the names in `SQL_TYPES`, which also say what is known about the values.
+The shape of a column only ever widens: `merged` gives the narrowest shape that holds the values of two others.
+
 Invariant: a name or a text from a topic enters SQL only through `identifier` or `literal`.
 """
 
 import json
 import re
-from collections.abc import Container, Iterable, Sequence
-from typing import Any, NamedTuple, Protocol, TypeAlias
-
-from odradek.core.records.read import RecordHeader
-from odradek.io.client.columns import RecordColumns
+from collections.abc import Container, Iterable, Iterator
+from typing import Any, NamedTuple, TypeAlias
 
 UNKNOWN, JSON, BLOB, TEXT = "NULL", "JSON", "BLOB", "VARCHAR"
-NUMBERS = ("INTEGER", "BIGINT", "FLOAT", "DOUBLE")
+SHORT_INTEGER = "BIGINT"
+"""Integers of at most 15 digits, which a double holds too."""
+LONG = "LONG"
+"""The 64-bit integers of a schema. Their size is not watched."""
+LONG_INTEGER = "LONG_INTEGER"
+"""64-bit integers of which one was seen to have more than 15 digits."""
+DOUBLE_OR_LONG = "DOUBLE_OR_LONG"
+"""Doubles, and the integers of a `LONG`, of which none has had more than 15 digits so far."""
+EXACT = re.compile(r"EXACT\((\d+),(\d+)\)")
+"""Numbers that need a decimal type, with the most digits that were seen before and after the point."""
+ROUNDED = "ROUNDED"
+"""Numbers that no decimal type holds together. They are doubles, and each that is rounded is counted."""
+MIXED_SCALARS = "MIXED_SCALARS"
+"""Text, numbers or booleans in one field. The column has their text."""
+MIXED_KINDS = "MIXED_KINDS"
+"""Objects or arrays in one field with values of another kind. The column has their JSON."""
+SQL_TYPES = {LONG: "BIGINT", LONG_INTEGER: "BIGINT", DOUBLE_OR_LONG: "DOUBLE", ROUNDED: "DOUBLE"}
+SQL_TYPES |= {MIXED_SCALARS: TEXT, MIXED_KINDS: JSON, UNKNOWN: TEXT}
+
+INTEGERS = ("INTEGER", SHORT_INTEGER, LONG, LONG_INTEGER)
+"""From the narrowest to the widest."""
+NUMBERS = (*INTEGERS, "UBIGINT", "FLOAT", "DOUBLE", DOUBLE_OR_LONG, ROUNDED)
+INTEGER_DIGITS = {LONG: 19, LONG_INTEGER: 19, "UBIGINT": 20}
+NANOSECONDS = {"TIMESTAMPTZ": "TIMESTAMPTZ_NS", "TIMESTAMP": "TIMESTAMP_NS", "TIME": "TIME_NS"}
+"""For each type of time in microseconds, the type that also holds nanoseconds."""
+TIMES = ("DATE", *NANOSECONDS, *NANOSECONDS.values())
+PRECISION_MAX = 38
+BRANCH = "_type"
+"""The field that names the branch of an Avro union of records, if the other fields do not tell it."""
 META = ("_key", "_value", "_headers", "_partition", "_offset", "_timestamp")
 FIELDS_MAX = 500
 DEPTH_MAX = 12
@@ -32,27 +60,6 @@ Shape: TypeAlias = "str | dict[str, Shape] | ListOf | MapOf"
 """The name of an SQL type, or the fields of a struct.  In a document, a BLOB is base64."""
 
 
-class Typed(NamedTuple):
-    """A key or a value as JSON, with the shape that its schema gives; the shape is None if it must be inferred from the
-    document."""
-
-    document: bytes
-    shape: "Shape | None"
-
-
-class RecordDecoder(Protocol):
-    """What the engine needs of a schema registry."""
-
-    def decode(self, data: bytes, headers: Sequence[RecordHeader], key: bool) -> Typed | None:
-        """None if the data names no schema.  Raises ValueError for a bad record, `Failed` in an outage."""
-
-    def decode_quickly(self, records: RecordColumns) -> "tuple[list[bytes | None], list[Shape]]":
-        """The document of each value, or None where `decode` is needed; and the shapes of the documents."""
-
-    def shapes(self, topic: str) -> "list[Shape]":
-        """The shapes of the schemas that are registered for the values of a topic."""
-
-
 def identifier(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
 
@@ -62,95 +69,166 @@ def literal(text: str) -> str:
 
 
 def of_structure(structure: Any, depth: int = 0) -> Shape:
-    """The shape for a result of DuckDB's `json_structure`."""
+    """The shape for a result of DuckDB's `json_structure`, on documents whose numbers are short."""
     if depth > DEPTH_MAX:
         return JSON
     if isinstance(structure, dict):
         return {name: of_structure(member, depth + 1) for name, member in structure.items()}
     if isinstance(structure, list):
         return ListOf(of_structure(structure[0], depth + 1))
-    return "BIGINT" if structure in ("UBIGINT", "HUGEINT") else str(structure)  # HUGEINT: numbers of both signs.
+    return SHORT_INTEGER if structure in ("UBIGINT", "HUGEINT") else str(structure)  # HUGEINT: numbers of both signs.
 
 
-def merged(one: Shape, other: Shape, depth: int = 0) -> Shape:
-    """A shape that holds the values of both.  At the top, a struct keeps its first `FIELDS_MAX` fields."""
-    if UNKNOWN in (one, other):
-        return other if one == UNKNOWN else one
-    if isinstance(one, dict) and isinstance(other, dict):
-        names = list(one | other)
+def merged(first: Shape, second: Shape, depth: int = 0, in_union: bool = False) -> Shape:
+    """A shape that holds the values of both.  At the top, a struct keeps its first `FIELDS_MAX` fields. `in_union` says
+    that a schema declares the two as branches of a union, which is JSON if they have no common type."""
+    if UNKNOWN in (first, second):
+        return second if first == UNKNOWN else first
+    if isinstance(first, dict) and isinstance(second, dict):
+        names = list(first | second)
         if depth and len(names) > FIELDS_MAX:
             return JSON
-        return {n: merged(one.get(n, UNKNOWN), other.get(n, UNKNOWN), depth + 1) for n in names[:FIELDS_MAX]}
-    if isinstance(one, ListOf) and isinstance(other, ListOf):
-        return ListOf(merged(one.item, other.item, depth + 1))
-    if isinstance(one, MapOf) and isinstance(other, MapOf):
-        return MapOf(merged(one.value, other.value, depth + 1))
-    if not isinstance(one, str) or not isinstance(other, str):
+        pairs = {name: (first.get(name, UNKNOWN), second.get(name, UNKNOWN)) for name in names[:FIELDS_MAX]}
+        return {name: merged(*pair, depth + 1, in_union) for name, pair in pairs.items()}
+    if isinstance(first, ListOf) and isinstance(second, ListOf):
+        return ListOf(merged(first.item, second.item, depth + 1, in_union))
+    if isinstance(first, MapOf) and isinstance(second, MapOf):
+        return MapOf(merged(first.value, second.value, depth + 1, in_union))
+    if JSON in (first, second):
         return JSON
-    if one == other:
-        return one
-    if one in NUMBERS and other in NUMBERS:
-        return "BIGINT" if {one, other} == {"INTEGER", "BIGINT"} else "DOUBLE"
-    if (first := DECIMAL.fullmatch(one)) and (second := DECIMAL.fullmatch(other)):
-        scale = max(int(first[2]), int(second[2]))
-        return decimal(scale + max(int(match[1]) - int(match[2]) for match in (first, second)), scale)
-    return JSON
+    if not isinstance(first, str) or not isinstance(second, str) or MIXED_KINDS in (first, second):
+        return JSON if in_union else MIXED_KINDS
+    return _common_scalar(first, second) or (JSON if in_union else _as_text(first, second))
+
+
+def merged_all(shapes: Iterable[Shape], depth: int = 0, in_union: bool = False) -> Shape:
+    """A shape that holds the values of all."""
+    common: Shape = UNKNOWN
+    for shape in shapes:
+        common = merged(common, shape, depth, in_union)
+    return common
+
+
+def _common_scalar(first: str, second: str) -> str | None:
+    if first == second or NANOSECONDS.get(second) == first:
+        return first
+    if NANOSECONDS.get(first) == second:
+        return second
+    if is_numeric(first) and is_numeric(second):
+        return _common_number({first, second})
+    if (left := DECIMAL.fullmatch(first)) and (right := DECIMAL.fullmatch(second)):
+        scale = max(int(left[2]), int(right[2]))
+        return decimal(scale + max(int(match[1]) - int(match[2]) for match in (left, right)), scale)
+    return None
+
+
+def _common_number(shapes: set[str]) -> str:
+    if ROUNDED in shapes:
+        return ROUNDED
+    if shapes <= set(INTEGERS):
+        return max(shapes, key=INTEGERS.index)
+    exacts = [match for match in map(EXACT.fullmatch, shapes) if match]
+    if exacts or shapes & {LONG_INTEGER, "UBIGINT"}:
+        digits = [int(match[1]) for match in exacts] + [INTEGER_DIGITS.get(shape, 1) for shape in shapes]
+        return exact(max(digits), max((int(match[2]) for match in exacts), default=0))
+    return DOUBLE_OR_LONG if shapes & {LONG, DOUBLE_OR_LONG} else "DOUBLE"
+
+
+def _as_text(first: str, second: str) -> str:
+    """The common shape of two scalars that have no common type. In a document, times and decimals are text anyway."""
+    are_text = all(shape in (TEXT, BLOB, *TIMES) or DECIMAL.fullmatch(shape) for shape in (first, second))
+    return TEXT if are_text else MIXED_SCALARS
+
+
+def is_numeric(shape: str) -> bool:
+    """Whether the values of a shape are numbers that may share a column with other numbers."""
+    return shape in NUMBERS or shape.startswith("EXACT")
 
 
 def decimal(precision: int, scale: int) -> str:
-    """Text, if SQL has no decimal type that is so wide."""
-    return f"DECIMAL({precision},{scale})" if 0 <= scale <= precision <= 38 and precision else TEXT
+    """The shape of a decimal that a schema declares. It is text if SQL has no decimal type that is so wide."""
+    return f"DECIMAL({precision},{scale})" if 0 <= scale <= precision <= PRECISION_MAX and precision else TEXT
 
 
-def columns(
-    fields: "dict[str, Shape]", document: str, likely: Container[str] | None = None
-) -> tuple[dict[str, str], dict[str, str]]:
-    """The expressions that parse `document` into structs, and those of the columns, which use the structs; both by
-    name.  A column is NULL if the document is not JSON.  The fields in `likely` (in lower case) have a struct of their
-    own, so a query that uses no others converts no others.
+def exact(digits: int, scale: int) -> str:
+    """The shape of numbers with this many digits before and after the point."""
+    return f"EXACT({digits},{scale})" if digits + scale <= PRECISION_MAX else ROUNDED
 
-    SQL ignores case, so a field whose name is taken gets a number: `ID_1` after `id`."""
-    taken, expressions = set(META), {}
-    parsed: dict[str, dict[str, str]] = {}
-    for field, shape in fields.items():
-        if "\0" in field:
-            continue
+
+def sql_type(shape: Shape, unknown: str = TEXT, blob: str = BLOB) -> str:
+    """The SQL type of a column. `unknown` is the type for a field that has only been null."""
+    if isinstance(shape, ListOf):
+        return f"{sql_type(shape.item, unknown, blob)}[]"
+    if isinstance(shape, MapOf):
+        return f"MAP(VARCHAR, {sql_type(shape.value, unknown, blob)})"
+    if isinstance(shape, dict):
+        fields = ", ".join(f"{identifier(name)} {sql_type(member, unknown, blob)}" for name, member in shape.items())
+        return f"STRUCT({fields})" if is_struct(shape) else JSON
+    if match := EXACT.fullmatch(shape):
+        return f"DECIMAL({PRECISION_MAX},{match[2]})"
+    return {UNKNOWN: unknown, BLOB: blob}.get(shape) or SQL_TYPES.get(shape, shape)
+
+
+def mixed_fields(shape: Shape, path: str = "") -> Iterator[tuple[str, str]]:
+    """The path and the shape of each field that has values of different kinds."""
+    if isinstance(shape, dict):
+        for name, member in shape.items():
+            yield from mixed_fields(member, f"{path}.{name}" if path else name)
+    elif isinstance(shape, ListOf | MapOf):
+        yield from mixed_fields(shape[0], path)
+    elif shape in (MIXED_SCALARS, MIXED_KINDS):
+        yield path, shape
+
+
+def column_names(fields: Iterable[str]) -> dict[str, str]:
+    """The name of the column of each field. SQL ignores case, so a field whose name is taken gets a number: `ID_1`
+    after `id`. A field with a NUL in its name has no column."""
+    taken, names = set(META), {}
+    for field in fields:
         name, number = field, 0
         while not name or name.lower() in taken:
             number += 1
             name = f"{field}_{number}"
-        taken.add(name.lower())
+        if "\0" not in field:
+            taken.add(name.lower())
+            names[field] = name
+    return names
+
+
+def columns(
+    fields: "dict[str, Shape]", document: str, likely: Container[str] | None = None, unknown: str = TEXT
+) -> tuple[dict[str, str], dict[str, str]]:
+    """The expressions that parse `document` into structs, and those of the columns, which use the structs; both by
+    name.  A column is NULL if the document is not JSON.  The fields in `likely` (in lower case) have a struct of their
+    own, so a query that uses no others converts no others."""
+    expressions = {}
+    parsed: dict[str, dict[str, str]] = {}
+    for field, name in column_names(fields).items():
+        shape = fields[field]
         if name == field:
             struct = "fields" if likely is None or name.lower() in likely else "other_fields"
-            parsed.setdefault(struct, {})[field] = _stored(shape)
+            parsed.setdefault(struct, {})[field] = sql_type(shape, unknown, blob=TEXT)
             read = f"struct_extract({struct}, {literal(field)})"
         else:
-            pointer = literal("/" + field.replace("~", "~0").replace("/", "~1"))
-            read = _parsed(f"json_extract({document}, {pointer})", _stored(shape))
+            read = parsed_as(field_json(document, field), sql_type(shape, unknown, blob=TEXT))
         expressions[name] = _converted(read, shape, 0)
-    return {struct: _parsed(document, types) for struct, types in parsed.items()}, expressions
+    return {struct: parsed_as(document, types) for struct, types in parsed.items()}, expressions
 
 
-def _parsed(document: str, types: str | dict[str, str]) -> str:
+def field_json(document: str, field: str) -> str:
+    """The expression for the JSON of one field of a document."""
+    return f"json_extract({document}, {literal('/' + field.replace('~', '~0').replace('/', '~1'))})"
+
+
+def parsed_as(document: str, types: str | dict[str, str]) -> str:
+    """The expression that converts JSON into an SQL type, or into a struct of such types."""
     return f"try(json_transform({document}, {literal(json.dumps(types))}))"
 
 
-def _is_struct(names: Iterable[str]) -> bool:
+def is_struct(names: Iterable[str]) -> bool:
     """Whether SQL allows these names in one struct."""
     lower = [name.lower() for name in names]
     return 0 < len(lower) == len(set(lower)) <= FIELDS_MAX and all(name and "\0" not in name for name in lower)
-
-
-def _stored(shape: Shape) -> str:
-    """The type into which a document is parsed."""
-    if isinstance(shape, ListOf):
-        return f"{_stored(shape.item)}[]"
-    if isinstance(shape, MapOf):
-        return f"MAP(VARCHAR, {_stored(shape.value)})"
-    if isinstance(shape, dict):
-        fields = ", ".join(f"{identifier(name)} {_stored(member)}" for name, member in shape.items())
-        return f"STRUCT({fields})" if _is_struct(shape) else JSON
-    return TEXT if shape in (BLOB, UNKNOWN) else shape
 
 
 def _converted(value: str, shape: Shape, depth: int) -> str:
@@ -162,7 +240,7 @@ def _converted(value: str, shape: Shape, depth: int) -> str:
         if isinstance(shape, ListOf):
             return f"list_transform({value}, lambda {item}: {inner})"
         return f"map(map_keys({value}), list_transform(map_values({value}), lambda {item}: {inner}))"
-    if isinstance(shape, dict) and _is_struct(shape):
+    if isinstance(shape, dict) and is_struct(shape):
         plain = {name: f"struct_extract({value}, {literal(name)})" for name in shape}
         fields = {name: _converted(plain[name], member, depth) for name, member in shape.items()}
         packed = ", ".join(f"{identifier(name)} := {expression}" for name, expression in fields.items())

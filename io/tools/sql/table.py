@@ -1,193 +1,311 @@
-"""This module decodes and masks the records of one topic, turns them into Arrow batches, and learns the topic's columns
-from them.
+"""This module turns the records of one topic into Arrow batches, and learns the topic's columns from them.
 
-Invariant: every record becomes a row. A value that does not decode has NULL in its fields, and is counted.
+Most batches have nothing new, which one regular expression proves (`known.py`). DuckDB finds the shapes in the others.
+Python looks at single documents only where that is not exact enough (`inference.py`).
+
+Invariant: every record becomes a row. After `batch`, `fields` holds each of its values exactly, or the value is
+counted.
 """
 
 import json
-from collections.abc import Callable, Container, Sequence
-from copy import copy
+from codecs import BOM_UTF8
+from collections.abc import Container
+from typing import Any
 
 import duckdb
 import numpy as np
+import re2  # type: ignore[import-untyped]
 from arro3.core import Array, DataType, Field, RecordBatch, Schema, Table
 
-from odradek.core.records.read import Record
 from odradek.io.client import TopicPartition
 from odradek.io.client.columns import RecordColumns
+from odradek.io.tools.sql import inference
 from odradek.io.tools.sql.arrays import Headers, RecordArrays
 from odradek.io.tools.sql.blobs import BYTES, Blobs, nulls
-from odradek.io.tools.sql.database import QueryError
+from odradek.io.tools.sql.documents import (
+    TYPED_DECODERS,
+    DocumentReader,
+    Documents,
+    Mask,
+    Origin,
+    Problems,
+    RecordDecoder,
+    locations,
+)
 from odradek.io.tools.sql.known import KnownDocuments
-from odradek.io.tools.sql.shapes import RecordDecoder, Shape, columns, identifier, merged, of_structure
+from odradek.io.tools.sql.shapes import (
+    FIELDS_MAX,
+    TEXT,
+    UNKNOWN,
+    Shape,
+    columns,
+    field_json,
+    identifier,
+    merged,
+    of_structure,
+    parsed_as,
+    sql_type,
+)
+from odradek.io.tools.values.decoders import Decoders
+from odradek.io.tools.values.model import Loss
+from odradek.io.tools.values.names import window_parts
+from odradek.io.tools.values.windows import MEMBERS, SUFFIXES
 
-Mask = Callable[[str, Record], Record]
+__all__ = ["SCHEMA", "Mask", "Problems", "TopicTable"]
 
-NUMBER, FLAG = DataType.int64(), DataType.bool()
-RAW = {"p": NUMBER, "o": NUMBER, "t": NUMBER, "k": BYTES, "v": BYTES, "h": DataType.large_string(), "typed": FLAG}
+NUMBER = DataType.int64()
+RAW = {"p": NUMBER, "o": NUMBER, "t": NUMBER, "k": BYTES, "v": BYTES, "h": DataType.large_string(), "d": BYTES}
+"""The columns of a batch: partition, offset, timestamp, key, value, headers as JSON, and the document of the fields if
+that is not the value."""
 SCHEMA = Schema([Field(name, kind) for name, kind in RAW.items()])
-PLACES_SHOWN, REASONS_MAX = 5, 20
+DOCUMENT = "decode(coalesce(d, v))"
 FRAME_BYTE_MAX = 1
 """A key or a value names its schema in a header, or begins with 0 or 1."""
 NO_REGISTRY = "the value begins with the id of a schema, and no registry is named"
 NO_OBJECT = "the value is not a JSON object"
 
 STRUCTURES = """
-select try(json_structure(decode(v))), v[1:1] = '\\x00'::blob, count(*), min(o, 5)
-from batch where v is not null and not typed group by all order by min(o)"""
-EMPTY_OBJECT = '"JSON"'
+select try(json_structure(decode(v))), v[1:1] = '\\x00'::blob, try(regexp_matches(decode(v), $1)), list(n order by n)
+from documents group by all order by min(n)"""
+UNCLEAR = '"JSON"'
+"""In a structure, this stands for an empty object, or for values of different types."""
 STRUCTURE_OF_ALL = "select json_structure($1), json_array_length($1)"
 META_COLUMNS = """
-coalesce(try(decode(k)), k::varchar) as _key, coalesce(try(decode(v)), v::varchar) as _value,
 coalesce(h, '{}')::json::map(varchar, varchar) as _headers, p::integer as _partition, o as _offset,
 case when t >= 0 then try(make_timestamptz(t * 1000)) end as _timestamp"""
 
 
-class Problems:
-    """The records that could not be read, by reason.  `strict`: the first one raises `QueryError`."""
-
-    def __init__(self, strict: bool = False) -> None:
-        self._strict = strict
-        self._found: dict[str, tuple[int, list[str]]] = {}
-
-    def add(self, reason: str, place: TopicPartition, offsets: Sequence[int], count: int = 1) -> None:
-        places = [f"{place.topic}:{place.partition}@{offset}" for offset in offsets]
-        if self._strict:
-            raise QueryError(f"the record {places[0]} does not decode: {reason}")
-        if reason not in self._found and len(self._found) >= REASONS_MAX:
-            reason = "other reasons"
-        before, shown = self._found.get(reason, (0, []))
-        self._found[reason] = before + count, (shown + places)[:PLACES_SHOWN]
-
-    def sentences(self) -> list[str]:
-        return [
-            f"{count} record{'s' * (count > 1)} did not decode ({', '.join(at)}{', …' * (count > len(at))}): {reason}"
-            for reason, (count, at) in self._found.items()
-        ]
-
-
 class TopicTable:
-    """One topic as a table. `scratch` is a database that runs no other query."""
+    """One topic as a table. `scratch` is a database that runs no other query. `fields` are columns that exist already,
+    as in the files of an export: they come first, and so keep their names."""
 
     def __init__(
-        self, topic: str, scratch: duckdb.DuckDBPyConnection, decoder: RecordDecoder | None, mask: Mask | None = None
+        self,
+        topic: str,
+        scratch: duckdb.DuckDBPyConnection,
+        decoder: RecordDecoder | None,
+        mask: Mask | None = None,
+        decoders: Decoders = Decoders(),  # noqa: B008 - it is immutable
+        fields: dict[str, Shape] | None = None,
     ) -> None:
         self.topic = topic
+        self.reader = DocumentReader(topic, decoder, decoders, mask)
         self.fields: dict[str, Shape] = {}
-        """The shape of each field of the values. It grows with the records that `batch` sees."""
+        """The shape of each field of the values. It grows with the records that `batch` sees, and is then replaced."""
+        self.watched: Shape = UNKNOWN
+        """The part of `fields` whose types have followed from the size of single values. When it changes, the records
+        before must be seen again: they were checked against other types."""
+        self.is_inferred = False
+        """Whether a value without a complete schema was seen, so that further records may have further fields."""
+        self._checked: Shape = UNKNOWN
+        """The part of `fields` in which a value can be too large or too fine for its type."""
         self._scratch = scratch
-        self._decoder = decoder
-        self._mask = mask
+        self._has_registry = decoder is not None
         self._known: KnownDocuments | None = None
-        for shape in decoder.shapes(topic) if decoder else ():
+        self._learn(fields or {})
+        self.look_up_schemas()
+
+    @property
+    def may_learn(self) -> bool:
+        """Whether further records of the schemas that were seen can change the columns."""
+        return self.is_inferred or self._checked != UNKNOWN
+
+    def look_up_schemas(self) -> None:
+        """Learn the columns of the schemas that are registered for the topic now."""
+        for shape in self.reader.value_schemas.shapes(self.topic) if self.reader.value_schemas else ():
             self._learn(shape)
 
-    def select(self, source: str, likely: Container[str] | None = None) -> str:
-        """The query for all columns, on a table of batches.  It is fastest for those in `likely`."""
-        structs, expressions = columns(self.fields, "decode(v)", likely)
+    def select(self, source: str, likely: Container[str] | None = None, unknown: str = TEXT) -> str:
+        """The query for all columns, on a table of batches. It is fastest for those in `likely`. `unknown` is the type
+        of a field that has only been null."""
+        structs, expressions = columns(self.fields, DOCUMENT, likely, unknown)
         parsed = "".join(f", {value} as {name}" for name, value in structs.items())
         named = "".join(f"{value} as {identifier(name)}, " for name, value in expressions.items())
-        return f"select {named}{META_COLUMNS} from (select *{parsed} from {source})"
+        key, value = _whole("k", self.reader.decoders.key), _whole("v", self.reader.decoders.value)
+        return f"select {named}{key} as _key, {value} as _value, {META_COLUMNS} from (select *{parsed} from {source})"
 
     def batch(self, place: TopicPartition, records: RecordArrays, problems: Problems) -> RecordBatch:
         """The Arrow batch for records of one partition; there must be at least one."""
-        typed = np.zeros(records.size, np.bool_)
-        decoder = self._decoder if self._decoder is not None and _may_have_schema(records) else None
-        if decoder is not None or self._mask is not None:
-            plain = records.as_columns()
-            if decoder is not None:
-                plain, typed[:] = self._decoded(decoder, place, plain, problems)
-            if self._mask is not None:
-                plain = RecordColumns([self._mask(self.topic, record) for record in plain])
-            records = RecordArrays.of(plain)
-        numbers = np.full(records.size, place.partition, np.int64), records.offsets, records.timestamps
-        values, flags = records.values.as_arrow(), Array(typed.view(np.uint8)).cast(FLAG)
-        others = [records.keys.as_arrow(), values, _header_texts(records.headers), flags]
-        batch = RecordBatch.from_arrays([*map(Array, numbers), *others], schema=SCHEMA)
-        if not typed.all() and (typed.any() or not (self._is_known(values) or self._learned_at_once(records.values))):
-            self._inspect(place, batch, problems)
-        return batch
+        if self.reader.is_needed(lambda: _may_have_schema(records)):
+            return self.batch_of(place, self.reader.read(place, records.as_columns(), problems), problems)
+        values = records.values.as_arrow()
+        documents = Documents(RecordColumns(), {}, [], [])
+        if not self._is_known(values):
+            documents = documents._replace(records=records.as_columns())
+            self._infer(place, documents, list(range(records.size)), problems)
+        self.is_inferred |= bool(records.values.present.any())
+        return _batch(place, records, values, documents.columns, problems)
 
-    def _decoded(
-        self, decoder: RecordDecoder, partition: TopicPartition, records: RecordColumns, problems: Problems
-    ) -> tuple[RecordColumns, list[bool]]:
-        """The records with JSON for what has a schema, and which values need no inspection."""
-        result, last = copy(records), None
-        result.values, shapes = decoder.decode_quickly(records)
-        typed = [value is not None for value in result.values]
-        for shape in shapes:
+    def batch_of(self, partition: TopicPartition, documents: Documents, problems: Problems) -> RecordBatch:
+        """The Arrow batch for records that are decoded already."""
+        for shape in documents.shapes:
             self._learn(shape)
-        for number in [number for number, done in enumerate(typed) if not done]:
-            value = records.values[number]
-            try:
-                if value is not None and (decoded := decoder.decode(value, records.headers[number], False)):
-                    value, typed[number] = decoded.document, decoded.shape is not None
-                    if decoded.shape is not None and decoded.shape is not last:
-                        self._learn(last := decoded.shape)
-            except ValueError as error:
-                reason = "its schema does not read it" if self._mask else str(error)
-                problems.add(reason, partition, [records.offsets[number]])
-                value, typed[number] = b"" if self._mask else value, True  # A mask cannot find fields in raw bytes.
-            result.values[number] = value
-        if any(records.keys):
-            pairs = zip(records.keys, records.headers, strict=True)
-            result.keys = [key and self._key(decoder, key, headers) for key, headers in pairs]
-        return result, typed
+        records = RecordArrays.of(documents.records)
+        values = records.values.as_arrow()
+        origins = documents.origins
+        if Origin.SCHEMA in origins or self.watched != UNKNOWN:
+            for index, origin in enumerate(origins):
+                shape = {Origin.SCHEMA: self._checked, Origin.SCHEMA_AND_ORDINARY: self.watched}.get(origin, UNKNOWN)
+                if shape != UNKNOWN:
+                    self._examine(partition, documents, index, problems, infer=False)
+        self.is_inferred |= Origin.INFERRED in origins
+        if Origin.INFERRED in origins and (documents.shapes or not self._is_known(values)):
+            indexes = [index for index, origin in enumerate(origins) if origin is Origin.INFERRED]
+            self._infer(partition, documents, indexes, problems)
+        return _batch(partition, records, values, documents.columns, problems)
 
-    def _key(self, decoder: RecordDecoder, key: bytes, headers: Sequence[tuple[bytes, bytes | None]]) -> bytes:
-        try:
-            decoded = decoder.decode(key, headers, True)
-        except ValueError:  # A binary number can look like the id of a schema.
-            return b"" if self._mask else key
-        if decoded is None:
-            return key
-        is_text = decoded.document.startswith(b'"')
-        return str(json.loads(decoded.document)).encode(errors="replace") if is_text else decoded.document
+    def count_misfits(
+        self, partition: TopicPartition, batch: RecordBatch, fields: dict[str, Shape], problems: Problems
+    ) -> None:
+        """Count the values that the columns `fields`, an earlier state of `self.fields`, round or leave out."""
+        self._scratch.register("batch", Table.from_batches([batch]))
+        for field in changed_fields(fields, self.fields):
+            if problems.uses(field):
+                content, kind = f"try({field_json(DOCUMENT, field)})", sql_type(self.fields[field], blob=TEXT)
+                shown = parsed_as(content, sql_type(fields[field], blob=TEXT)) if field in fields else "null"
+                differs = f"{parsed_as(f'to_json({shown})', kind)} is distinct from {parsed_as(content, kind)}"
+                offsets = [row[0] for row in self._scratch.execute(f"select o from batch where {differs}").fetchall()]
+                if offsets:
+                    reason = (
+                        f"field {field} is missing or rounded: the sample did not show it so; use a larger --sample"
+                    )
+                    problems.add_inexact(reason, locations(partition, offsets), len(offsets))
 
     def _is_known(self, values: Array) -> bool:
         """Whether the values are surely JSON objects from which there is nothing to learn."""
-        if self.fields and (self._known is None or self._known.fields != self.fields):
+        if self.fields and (self._known is None or self._known.fields is not self.fields):
             self._known = KnownDocuments(self.fields)
         return self._known is not None and self._known.accepts(values)
 
-    def _learned_at_once(self, values: Blobs) -> bool:
-        """Learn the fields of values that are all JSON objects, at half the cost of `_inspect`."""
-        present = [value for value in values.as_list() if value is not None]
-        if not present or min(present) < b"{" or max(present) >= b"|":
-            return not present
+    def _infer(self, partition: TopicPartition, documents: Documents, indexes: list[int], problems: Problems) -> None:
+        """Learn the fields of the values at `indexes`, and count those that are not JSON objects."""
+        values = {index: value for index in indexes if (value := documents.records.values[index]) is not None}
+        if not values or self._learned_at_once(list(values.values())):
+            return
+        for index, value in values.items():
+            if value.startswith(BOM_UTF8):
+                values[index] = documents.columns[index] = value.removeprefix(BOM_UTF8)
+        arrays = [Array(np.array(list(values), np.int64)), Blobs.of(list(values.values())).as_arrow()]
+        self._scratch.register("documents", Table.from_arrays(arrays, names=["n", "v"]))
+        rejected: list[tuple[bool, list[int]]] = []
+        for structure, framed, has_long_number, group in self._scratch.execute(
+            STRUCTURES, [inference.LONG_NUMBER]
+        ).fetchall():
+            if structure is not None and structure.startswith("{"):
+                self._infer_group(partition, documents, group, structure, has_long_number, problems)
+            elif others := [index for index in group if values[index].translate(None, b" \t\r\n") != b"{}"]:
+                rejected.append((framed, others))
+        for framed, group in rejected:
+            offsets = [documents.records.offsets[index] for index in group]
+            if framed and not self._has_registry and self.reader.decoders.value == Decoders().value:
+                problems.undecoded(NO_REGISTRY, partition, offsets)
+            elif self.fields:
+                problems.undecoded(NO_OBJECT, partition, offsets)
+
+    def _infer_group(
+        self,
+        partition: TopicPartition,
+        documents: Documents,
+        group: list[int],
+        structure: str,
+        has_long_number: bool,
+        problems: Problems,
+    ) -> None:
+        """Learn from documents that have the same structure."""
+        offsets = [documents.records.offsets[index] for index in group]
         try:
-            text = (b"[%b]" % b",".join(present)).decode()
-            ((structure, count),) = self._scratch.execute(STRUCTURE_OF_ALL, [text]).fetchall()
-            (fields,) = json.loads(structure)
+            members = json.loads(structure)
+            is_clear = not has_long_number and UNCLEAR not in structure
+            if is_clear:
+                self._learn(of_structure(members))
+            if not is_clear or self.watched != UNKNOWN:
+                for index in group:
+                    if not self._examine(partition, documents, index, problems, infer=not is_clear):
+                        self._learn(of_structure(members))  # DuckDB also reads some text that is not quite JSON.
+        except RecursionError:
+            problems.undecoded("the value is nested too deeply", partition, offsets)
+            return
+        if any(problems.uses(name) for name in self._without_column(members)):
+            reason = f"a field has no column: a table has at most {FIELDS_MAX}, and no NUL in a name; _value has it"
+            problems.add_inexact(reason, locations(partition, offsets), len(offsets))
+
+    def _without_column(self, members: dict[str, Any]) -> list[str]:
+        return [name for name in members if name not in self.fields or "\0" in name]
+
+    def _learned_at_once(self, values: list[bytes]) -> bool:
+        """Learn the fields of values that are all ordinary JSON objects, at half the cost of grouping them."""
+        joined = b"[%b]" % b",".join(values)
+        if min(values) < b"{" or max(values) >= b"|" or re2.search(inference.LONG_NUMBER.encode(), joined):
+            return False
+        try:
+            ((structure, count),) = self._scratch.execute(STRUCTURE_OF_ALL, [joined.decode()]).fetchall()
+            (members,) = json.loads(structure)
         except (duckdb.InvalidInputException, ValueError, RecursionError):
             return False
-        if not isinstance(fields, dict) or count != len(present):
+        if not isinstance(members, dict) or count != len(values) or UNCLEAR in structure:
             return False
-        self._learn(of_structure(fields))
+        self._learn(of_structure(members))
+        return self.watched == UNKNOWN and not self._without_column(members)
+
+    def _examine(
+        self, partition: TopicPartition, documents: Documents, index: int, problems: Problems, infer: bool
+    ) -> bool:
+        """Widen the types until they hold one value, and count what they cannot hold. With `infer`, the value may also
+        have new fields and kinds. Return False if it is not JSON."""
+        repeated: list[Loss] = []
+        try:
+            value = inference.parse(documents.columns.get(index) or documents.records.values[index] or b"", repeated)
+        except ValueError:
+            return False
+        if infer:
+            self._learn(inference.shape_of(value))
+        losses: list[Loss] = []
+        while self._learn(inference.needed(self._checked, value, (), losses)):
+            losses.clear()
+        if losses or repeated:
+            problems.lost([*repeated, *losses], partition, documents.records.offsets[index])
         return True
 
-    def _inspect(self, partition: TopicPartition, batch: RecordBatch, problems: Problems) -> None:
-        self._scratch.register("batch", Table.from_batches([batch]))
-        others = []
-        for structure, framed, count, offsets in self._scratch.execute(STRUCTURES).fetchall():
-            if structure is not None and structure.startswith("{"):
-                try:
-                    self._learn(of_structure(json.loads(structure)))
-                except RecursionError:
-                    problems.add("the value is nested too deeply", partition, offsets, count)
-            elif structure != EMPTY_OBJECT:
-                others.append((framed, count, offsets))
-        for framed, count, offsets in others:
-            if framed and self._decoder is None:
-                problems.add(NO_REGISTRY, partition, offsets, count)
-            elif self.fields:
-                problems.add(NO_OBJECT, partition, offsets, count)
+    def _learn(self, shape: Shape) -> bool:
+        """Merge a shape into `fields`, and return whether that has changed them."""
+        if not isinstance(shape, dict) or shape == self.fields:
+            return False
+        fields = merged(self.fields, shape)
+        assert isinstance(fields, dict)
+        if fields == self.fields:
+            return False
+        self.fields = fields
+        self.watched = inference.pruned(fields, watched_only=True)
+        self._checked = inference.pruned(fields, watched_only=False)
+        return True
 
-    def _learn(self, shape: Shape) -> None:
-        if isinstance(shape, dict):
-            fields = merged(self.fields, shape)
-            assert isinstance(fields, dict)
-            self.fields = fields
+
+def changed_fields(before: dict[str, Shape], after: dict[str, Shape]) -> list[str]:
+    """The fields whose column is new in `after`, or has another SQL type."""
+    if before is after:
+        return []
+    return [name for name, shape in after.items() if name not in before or sql_type(before[name]) != sql_type(shape)]
+
+
+def _whole(column: str, decoder: str) -> str:
+    """The expression for `_key` or `_value`."""
+    if decoder in TYPED_DECODERS:
+        return f"try(decode({column})::{TYPED_DECODERS[decoder]})"
+    if window := window_parts(decoder):
+        times = {name: "INTEGER" if name == "sequence" else "TIMESTAMPTZ" for name in MEMBERS}
+        members = {name: kind for name, kind in times.items() if name in SUFFIXES[window[0]][1]}
+        return parsed_as(f"decode({column})", {"key": TYPED_DECODERS.get(window[1], TEXT), **members})
+    return f"coalesce(try(decode({column})), {column}::varchar)"
+
+
+def _batch(
+    partition: TopicPartition, records: RecordArrays, values: Array, documents: dict[int, bytes], problems: Problems
+) -> RecordBatch:
+    numbers = np.full(records.size, partition.partition, np.int64), records.offsets, records.timestamps
+    others = Blobs.of(list(map(documents.get, range(records.size)))).as_arrow() if documents else None
+    arrays = [records.keys.as_arrow(), values, _header_texts(partition, records, problems)]
+    arrays.append(nulls(records.size, BYTES) if others is None else others)
+    return RecordBatch.from_arrays([*map(Array, numbers), *arrays], schema=SCHEMA)
 
 
 def _may_have_schema(records: RecordArrays) -> bool:
@@ -195,10 +313,16 @@ def _may_have_schema(records: RecordArrays) -> bool:
     return any(records.headers) or any((some <= FRAME_BYTE_MAX).any() for some in firsts)
 
 
-def _header_texts(headers: list[Headers]) -> Array:
+def _header_texts(partition: TopicPartition, records: RecordArrays, problems: Problems) -> Array:
+    headers = records.headers
     if not any(headers):
         return nulls(len(headers), RAW["h"])
     texts = {some: _as_object(some) if some else None for some in dict.fromkeys(headers)}
+    repeating = {some for some in texts if len(dict(some)) < len(some)} if problems.uses("_headers") else set()
+    if repeating:
+        offsets = [offset for offset, some in zip(records.offsets.tolist(), headers, strict=True) if some in repeating]
+        reason = "a header's name is repeated, and _headers has only its last value"
+        problems.add_inexact(reason, locations(partition, offsets), len(offsets))
     return Array(list(map(texts.__getitem__, headers)), RAW["h"])
 
 

@@ -1,7 +1,7 @@
 """This module classifies the bytes of a key, value or header as text, JSON or binary data, and masks the fields that a
 visitor must not see.
 
-Data that names a schema is decoded by a function that the caller passes in.
+Keys and values are decoded by a function that the caller passes in.
 
 Invariant: pages, filters and downloads get a record only through `Lens`, so none of them sees a masked value.
 """
@@ -20,6 +20,7 @@ from odradek.io.web.console.jsontext import INVALID, MASK
 VIEWS = {"auto": "Detect", "text": "Text", "hex": "Hex"}
 BINARY = re.compile(r"[\x00-\x08\x0e-\x1a]")
 ROW_BYTES = 16
+NUMBER_SIZES = {4: "int", 8: "long"}
 
 RECORD_BYTES_MAX = 32 * 1024 * 1024
 HEADERS_MAX = 20_000
@@ -36,18 +37,21 @@ SchemaId = int | str | None
 
 
 class Decoded(NamedTuple):
-    """The result of decoding data that names a schema."""
+    """The result of decoding a key or a value."""
 
     text: str | None = None
-    """The data as JSON, or None if it cannot be decoded."""
+    """The data as JSON or text, or None if it cannot be decoded."""
     kind: str = ""
     schema_id: SchemaId = None
     note: str = ""
-    """The reason why the data cannot be decoded."""
+    """The reason why the data cannot be decoded, or what the text does not show."""
+    shows_bytes: bool = False
+    """Whether the text has undecoded bytes, in which a mask cannot find fields."""
 
 
-Decode = Callable[[bytes, tuple[RecordHeader, ...], bool], Decoded | None]
-"""Takes data, the headers of its record, and whether it is the key.  None: the data names no schema."""
+Decode = Callable[[bytes, tuple[RecordHeader, ...], bool, bytes | None], Decoded | None]
+"""Takes data, the headers of its record, whether it is the key, and the record's other part: its value or its key.
+None: the data stays as it is."""
 
 
 class Content:
@@ -65,6 +69,7 @@ class Content:
         self.note = note
         self.original: bytes | None = None
         """The bytes in the log, if `data` is their decoded form and no mask forbids showing them."""
+        self.is_decoded = False
         self._kind = kind
 
     @cached_property
@@ -86,7 +91,13 @@ class Content:
     @property
     def is_substitute(self) -> bool:
         """Whether `data` only stands for the bytes in the log, and must not be produced in their place."""
-        return self.schema_id is not None or self._kind in ("withheld", TOO_LARGE)
+        return self.is_decoded or self._kind in ("withheld", TOO_LARGE)
+
+    @property
+    def as_number(self) -> str:
+        """For binary data with the size of Java's int or long: what it would be as such a number. Otherwise empty."""
+        name = NUMBER_SIZES.get(len(self.data or b"")) if self._kind == "binary" else None
+        return f"as {name}: {int.from_bytes(self.data or b'', signed=True)}" if name else ""
 
     @property
     def structured(self) -> bool:
@@ -94,7 +105,7 @@ class Content:
 
     @property
     def kind(self) -> str:
-        """null, empty, text, JSON, binary, withheld, too large, or the type of its schema."""
+        """null, empty, text, JSON, binary, withheld, too large, the type of its schema, or its decoder."""
         return self._kind or ("JSON" if self.structured else "text")
 
     def contains(self, folded: str) -> bool:
@@ -148,17 +159,24 @@ class Lens:
             omitted = Content(None, "", 0, TOO_LARGE, note=note)
             return Message(partition, record.offset, record.timestamp, omitted, omitted, (), complete=False)
         headers = tuple([self._header(name, value) for name, value in record.headers[:HEADERS_MAX]])
-        key, value = self.content(record.key, record.headers, key=True), self.content(record.value, record.headers)
+        key = self.content(record.key, record.headers, True, record.value)
+        value = self.content(record.value, record.headers, False, record.key)
         return Message(
             partition, record.offset, record.timestamp, key, value, headers, len(record.headers) <= HEADERS_MAX
         )
 
-    def content(self, data: bytes | None, headers: tuple[RecordHeader, ...] = (), key: bool = False) -> Content:
-        decoded = self._decode(data, headers, key) if data and self._decode else None
-        if data and decoded and decoded.text is not None:
+    def content(
+        self, data: bytes | None, headers: tuple[RecordHeader, ...] = (), key: bool = False, other: bytes | None = None
+    ) -> Content:
+        """A key or a value. `other` is the record's other part, which some decoders need."""
+        decoded = self._decode(data, headers, key, other) if data and self._decode else None
+        if data and decoded and decoded.text is not None and not (self._secret and decoded.shows_bytes):
             content = _derived(decoded.text, len(data), decoded.kind, decoded.schema_id)
             content.original = None if self._secret else data  # It may have fields that the schema does not decode.
-            return self._masked(content)
+            content = self._masked(content)
+            content.is_decoded = True
+            content.note = content.note or decoded.note
+            return content
         content = self._plain(data)
         if decoded:
             content.note = decoded.note

@@ -12,15 +12,13 @@ from datetime import UTC
 
 from odradek.core.records.read import Record
 from odradek.io.client import TopicPartition
+from odradek.io.tools.formulas import is_formula
 from odradek.io.tools.jsonlines import record_line
 from odradek.io.web.console.contents import Content, Message
 from odradek.io.web.console.wording import moment
 
 CSV_HEAD = "\ufefftopic,partition,offset,time_utc,key,key_type,value,value_type,headers\r\n".encode()
 """Without the byte order mark, Excel does not read UTF-8."""
-
-FORMULA = ("=", "+", "-", "@", "＝", "＋", "－", "＠")
-"""The characters with which a formula begins in a spreadsheet."""
 
 
 def json_lines(topic: str, messages: Iterable[Message]) -> bytes:
@@ -68,4 +66,4 @@ def _text(content: Content) -> str | None:
 
 
 def _cell(text: str) -> str:
-    return f"'{text}" if text.startswith(("\t", "\r", "\n")) or text.lstrip().startswith(FORMULA) else text
+    return f"'{text}" if is_formula(text) else text

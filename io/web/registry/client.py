@@ -98,11 +98,29 @@ class RegistryClient:
                 break
         return sorted(versions.values())
 
-    def source(self, schema_id: int | str, *, serialized: bool = False) -> Source:
+    def source(self, schema_id: int | str, *, serialized: bool = False, subject: str = "") -> Source:
         """Return the schema with an id or a guid. With `serialized`, a Protobuf schema is returned as a descriptor."""
-        query = "?format=serialized" * serialized
+        return self.located(schema_id, serialized=serialized, subject=subject)[1]
+
+    def located(self, schema_id: int | str, *, serialized: bool = False, subject: str = "") -> tuple[str, Source]:
+        """Like `source`, but also return `subject` with the prefix of its context, if the registry tells that.
+
+        Each context counts its ids from 1. As in Confluent's deserializers, `subject` selects the context."""
+        parameters = ["format=serialized"] * serialized + [f"subject={_step(subject)}"] * bool(subject)
         kind = "ids" if isinstance(schema_id, int) else "guids"
-        return source_of(self.ask(dict, "GET", f"/schemas/{kind}/{_step(schema_id)}{query}"))
+        target = f"/schemas/{kind}/{_step(schema_id)}?{'&'.join(parameters)}".rstrip("?")
+        try:
+            document = self.ask(dict, "GET", target)
+        except RegistryError as error:
+            if error.status not in (403, 404) or not subject or subject.startswith(":."):
+                raise
+            return self.located(schema_id, serialized=serialized)  # Some registries know no other use of an id.
+        return member(document, "subject", str) or subject, source_of(document)
+
+    def subjects_of(self, schema_id: int, subject: str = "") -> list[str]:
+        """The subjects that have a schema, also deleted ones. `subject` selects the context."""
+        target = f"/schemas/ids/{schema_id}/subjects?deleted=true" + f"&subject={_step(subject)}" * bool(subject)
+        return [str(name) for name in self.ask(list, "GET", target)]
 
     def level(self, subject: str | None) -> str:
         """The level of compatibility that holds for a subject, or for the registry."""

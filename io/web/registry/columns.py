@@ -1,123 +1,187 @@
 """This module decodes records for the SQL engine with the schemas of a registry.
 
-It returns each record as JSON, together with its shape: the SQL types of its fields, derived from the Avro, Protobuf or
-JSON schema.
+For each value it also gives its shape, which has the SQL types of its fields, and the document of its columns. These
+come from `avro_columns.py` and `proto_columns.py`. The fields of a JSON Schema are also inferred from the records,
+because a JSON Schema may allow more than it declares.
 
-Invariant: a shape describes the JSON that `Decoder` returns. A type that is recursive or very wide gets the SQL type
-JSON.
+Invariant: all values of a topic are resolved against the same newest schema, until `shapes` looks it up again.
 """
 
 import json
-from collections.abc import Sequence
 from contextlib import suppress
-from functools import lru_cache, reduce
-from typing import Any
+from functools import lru_cache
+from hashlib import sha256
+from typing import Any, NamedTuple
 
-from odradek.core.records.read import RecordHeader
-from odradek.io.base.errors import Failed
 from odradek.io.client.columns import RecordColumns
-from odradek.io.tools.sql.shapes import (
-    BLOB,
-    DEPTH_MAX,
-    JSON,
-    TEXT,
-    UNKNOWN,
-    ListOf,
-    MapOf,
-    Shape,
-    Typed,
-    decimal,
-    merged,
-)
-from odradek.io.web.registry.decoding import SCHEMAS_MAX, Decoder, RegistryDown, Undecodable
+from odradek.io.tools.sql.documents import Typed
+from odradek.io.tools.sql.shapes import BRANCH, DEPTH_MAX, SHORT_INTEGER, TEXT, UNKNOWN, ListOf, Shape
+from odradek.io.tools.values.model import Decoded, Part, RegistryDown, Undecodable, Unencodable, json_text, parse_json
+from odradek.io.web.registry.avro_columns import AvroColumns, Projection
+from odradek.io.web.registry.budget import Budget, OverBudget
+from odradek.io.web.registry.decoding import LONG_BYTES, SCHEMAS_MAX, Decoder, Reader
+from odradek.io.web.registry.encoding import Encoder
 from odradek.io.web.registry.errors import RegistryError
 from odradek.io.web.registry.formats.avro_schema import AvroSchema
 from odradek.io.web.registry.formats.avro_text import TextReader, text_reader
-from odradek.io.web.registry.formats.avro_types import AvroType
 from odradek.io.web.registry.formats.proto_schema import ProtoSchema
-from odradek.io.web.registry.formats.proto_values import Wire
+from odradek.io.web.registry.formats.proto_writing import FIRST, MessageTypes, Positions
+from odradek.io.web.registry.proto_columns import ProtoColumns
 
-TYPES_MAX = 5000
 VERSIONS_MAX = 100
-AVRO = {"null": UNKNOWN, "boolean": "BOOLEAN", "int": "INTEGER", "long": "BIGINT", "float": "FLOAT"}
-AVRO |= {"double": "DOUBLE", "bytes": BLOB, "fixed": BLOB, "string": TEXT, "enum": TEXT}
-AVRO_TIMES = {"date": "DATE", "time-millis": "TIME", "time-micros": "TIME"}
-AVRO_TIMES |= {f"timestamp-{unit}": "TIMESTAMPTZ" for unit in ("millis", "micros")}
-AVRO_TIMES |= {f"local-timestamp-{unit}": "TIMESTAMP" for unit in ("millis", "micros")}
-PROTO = {1: "INTEGER", 2: "BIGINT", 3: "BIGINT", 4: "UBIGINT", 5: "DOUBLE", 6: "FLOAT", 7: "BOOLEAN", 8: TEXT, 9: TEXT}
-"""The SQL type of a Protobuf field, by its `cpp_type`."""
-JSON_SCHEMA = {"string": TEXT, "integer": "BIGINT", "number": "DOUBLE", "boolean": "BOOLEAN"}
+JSON_SCHEMA = {"string": TEXT, "integer": SHORT_INTEGER, "number": "DOUBLE", "boolean": "BOOLEAN"}
 
-_as_json = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
+
+class _Columns(NamedTuple):
+    """The columns of the records of one schema in one topic."""
+
+    projection: Projection
+    additions: tuple[str, ...] = ()
+    """What the records get from the newest schema: see `AvroColumns`."""
 
 
 class SchemaColumns:
-    """The implementation of the SQL engine's `RecordDecoder` for the schemas of a registry."""
+    """The implementation of the SQL engine's `RecordDecoder` for the schemas of a registry. Its methods are documented
+    there. One thread at a time may use it."""
 
     def __init__(self, decoder: Decoder) -> None:
         self._decoder = decoder
         self._client = decoder.client
-        self._shape = lru_cache(SCHEMAS_MAX)(self._shape_of)
+        self._versions: dict[str, list[int]] = {}
+        """For each topic, the ids of the versions of its values' subject, newest first."""
+        self._aliased: set[str] = set()
+        """The topics in which a field of an old schema has another name in the newest."""
+        self._columns = lru_cache(SCHEMAS_MAX)(self._columns_of)
         self._text_reader = lru_cache(SCHEMAS_MAX)(self._text_reader_of)
+        self._encoder = lru_cache(SCHEMAS_MAX)(lambda topic: Encoder(decoder, f"{topic}-value"))
+        self._message_names = lru_cache(SCHEMAS_MAX)(self._message_names_of)
 
-    def decode(self, data: bytes, headers: Sequence[RecordHeader], key: bool) -> Typed | None:
-        if not headers and data[:1] > b"\1":  # Text, as most keys are.
-            return None
-        try:
-            decoded = self._decoder.decode(data, headers, key)
-            if decoded is None:
-                return None
-            document = _as_json(decoded.value).encode(errors="replace")
-            if key or decoded.kind == "JSON":  # A JSON Schema may allow more than it declares.
-                return Typed(document, None)
-            path = _message_path(data, headers) if decoded.kind == "PROTOBUF" else (0,)
-            return Typed(document, self._shape(decoded.id, path))
-        except RegistryDown as error:  # An export would keep sound records without their fields.
-            raise Failed(str(error)) from None
-        except Undecodable as error:
-            raise ValueError(str(error)) from None
+    def decode(self, part: Part, is_certain: bool) -> Decoded | None:
+        return self._decoder.detect(part, is_certain)
 
-    def decode_quickly(self, records: RecordColumns) -> tuple[list[bytes | None], list[Shape]]:
-        """Decode the values that are Avro with a schema id as their prefix. Return a JSON document for each record, or
-        None if this fast path does not apply to it, and the shapes of the schemas."""
-        readers: dict[bytes, TextReader | None] = {}
-        shapes: list[Shape] = []
+    def typed(self, topic: str, decoded: Decoded) -> Typed:
+        if decoded.kind == "JSON":
+            return Typed(None)
+        assert decoded.id is not None
+        shape, convert = self._resolved(topic, decoded.id, decoded.message).projection
+        return Typed(shape, convert and _document(convert(decoded.value)))
+
+    def decode_quickly(
+        self, topic: str, records: RecordColumns
+    ) -> tuple[list[bytes | None], dict[int, bytes], list[Shape]]:
+        """The ordinary values are those that are Avro with a schema id as their prefix."""
+        readers: dict[bytes, tuple[TextReader, Projection] | None] = {}
         documents: list[bytes | None] = []
+        columns: dict[int, bytes] = {}
         for value, headers in zip(records.values, records.headers, strict=True):
-            if not value or value[0] or (headers and b"__value_schema_id" in dict(headers)):
-                documents.append(None)
-                continue
-            prefix = value[:5]
-            if prefix not in readers:
-                readers[prefix] = None
-                with suppress(Undecodable):  # `decode` reports it.
-                    schema_id = int.from_bytes(prefix[1:], signed=True)
-                    if len(prefix) == 5 and schema_id > 0 and (reader := self._text_reader(schema_id)):
-                        shapes.append(self._shape(schema_id, (0,)))
-                        readers[prefix] = reader
-            read = readers[prefix]
-            documents.append(read(value, 5) if read else None)
-        return documents, shapes
+            document = None
+            if value and not value[0] and not (headers and b"__value_schema_id" in dict(headers)):
+                prefix = value[:5]
+                if prefix not in readers:
+                    readers[prefix] = self._quick_reader(topic, prefix, len(value))
+                if reader := readers[prefix]:
+                    document = reader[0](value, 5)
+                    if document is not None and (convert := reader[1].convert) is not None:
+                        columns[len(documents)] = _document(convert(json.loads(document)))
+            documents.append(document)
+        return documents, columns, [reader[1].shape for reader in readers.values() if reader]
 
-    def _text_reader_of(self, schema_id: int) -> TextReader | None:
-        parsed = self._decoder.schema(schema_id).parsed
-        return text_reader(parsed.root) if isinstance(parsed, AvroSchema) else None
+    def typed_again(self, topic: str, document: bytes, names_branches: bool) -> Typed:
+        """The schema of the value is the newest version that encodes it, and gives the same fields back."""
+        try:
+            names = _field_names(parse_json(document))
+        except (ValueError, RecursionError):
+            return Typed(None)
+        for schema_id in self._version_ids(topic):
+            for message in self._message_names(topic, schema_id):
+                try:
+                    data = self._encoder(topic).encode_text(schema_id, document, message)
+                    decoded = self._decoder.decode(data, topic=topic)
+                except Unencodable:
+                    continue
+                if decoded is not None and _field_names(decoded.value) == names:
+                    shape, columns = self.typed(topic, decoded)
+                    if columns is not None and not names_branches:
+                        columns = _document(_without_branches(json.loads(columns)))
+                    return Typed(shape, columns)
+        return Typed(None)
 
     def shapes(self, topic: str) -> list[Shape]:
-        subject = f"{topic}-value"
+        self._versions.pop(topic, None)
         try:
-            versions = self._client.versions(subject)[-VERSIONS_MAX:]
-            return [self._shape(self._client.version(subject, number).id, (0,)) for number in reversed(versions)]
-        except (RegistryError, Undecodable, LookupError):  # A record that needs the schema reports the cause.
+            return [self._resolved(topic, schema_id).projection.shape for schema_id in self._version_ids(topic)]
+        except (Undecodable, LookupError):  # A record that needs the schema reports the cause.
             return []
 
-    def _shape_of(self, schema_id: int | str, path: tuple[int, ...]) -> Shape:
-        reader = self._decoder.schema(schema_id)
-        if isinstance(reader.parsed, AvroSchema):
-            return _Walk().avro(reader.parsed.root, ())
-        if isinstance(reader.parsed, ProtoSchema):
-            return _Walk().message(reader.parsed.message_class(list(path)).DESCRIPTOR, ())
-        return _json_schema(json.loads(reader.source.text), 0)
+    def has_aliases(self, topic: str) -> bool:
+        return topic in self._aliased
+
+    def resolution(self, topic: str) -> str | None:
+        if topic not in self._versions:
+            return None
+        try:
+            versions = [self._resolved(topic, schema_id) for schema_id in self._versions[topic]]
+        except (Undecodable, LookupError):
+            return None
+        additions = sorted({addition for version in versions for addition in version.additions})
+        return sha256(json.dumps(additions).encode()).hexdigest()[:16] if additions else ""
+
+    def _version_ids(self, topic: str) -> list[int]:
+        """Raises `RegistryDown`: without the newest schema, old records would silently lack their defaults."""
+        if topic not in self._versions:
+            if len(self._versions) >= SCHEMAS_MAX:
+                self._versions.clear()
+            try:
+                subject = self._client.version(f"{topic}-value").subject or f"{topic}-value"
+                numbers = self._client.versions(subject)[-VERSIONS_MAX:]
+                self._versions[topic] = [self._client.version(subject, number).id for number in reversed(numbers)]
+            except RegistryError as error:
+                if error.status not in (403, 404):
+                    raise RegistryDown(str(error)) from None
+                self._versions[topic] = []
+        return self._versions[topic]
+
+    def _resolved(self, topic: str, schema_id: int | str, message: Positions = FIRST) -> _Columns:
+        return self._columns(topic, schema_id, message, next(iter(self._version_ids(topic)), None))
+
+    def _columns_of(self, topic: str, schema_id: int | str, message: Positions, newest_id: int | None) -> _Columns:
+        writer = self._schema(topic, schema_id)
+        if isinstance(writer.parsed, ProtoSchema):
+            proto = ProtoColumns(writer.parsed.message_class(list(message)).DESCRIPTOR, writer.parsed.pool)
+            return _Columns(Projection(proto.shape, proto.document if proto.converts else None))
+        if not isinstance(writer.parsed, AvroSchema):
+            return _Columns(Projection(_json_schema(json.loads(writer.source.text), 0)))
+        newest = None if newest_id in (None, schema_id) else self._schema(topic, newest_id or 0).parsed
+        try:
+            with Budget().active():
+                avro = AvroColumns(writer.parsed.root, newest.root if isinstance(newest, AvroSchema) else None)
+        except OverBudget as error:
+            raise Undecodable(str(error)) from None
+        if avro.has_alias:
+            self._aliased.add(topic)
+        return _Columns(avro.projection, tuple(avro.additions))
+
+    def _schema(self, topic: str, schema_id: int | str) -> Reader:
+        return self._decoder.schema(schema_id, f"{topic}-value")
+
+    def _quick_reader(self, topic: str, prefix: bytes, size: int) -> tuple[TextReader, Projection] | None:
+        """None leaves the values with this prefix to `decode`, which reports errors, and tells numbers from ids."""
+        schema_id = int.from_bytes(prefix[1:], signed=True)
+        if len(prefix) == 5 and schema_id > 0 and (size != LONG_BYTES or schema_id in self._version_ids(topic)):
+            with suppress(Undecodable):
+                if read := self._text_reader(topic, schema_id):
+                    return read, self._resolved(topic, schema_id).projection
+        return None
+
+    def _text_reader_of(self, topic: str, schema_id: int) -> TextReader | None:
+        parsed = self._schema(topic, schema_id).parsed
+        return text_reader(parsed.root, fit_columns=True) if isinstance(parsed, AvroSchema) else None
+
+    def _message_names_of(self, topic: str, schema_id: int) -> list[str | None]:
+        """The names of the types that a value of the schema can have. None is the type that the encoder selects."""
+        parsed = self._schema(topic, schema_id).parsed
+        types = MessageTypes(parsed).classes if isinstance(parsed, ProtoSchema) else {}
+        return [None, *(kind.DESCRIPTOR.full_name for positions, kind in types.items() if len(positions) > 1)]
 
 
 def record_decoder(decoder: Decoder) -> SchemaColumns:
@@ -125,62 +189,21 @@ def record_decoder(decoder: Decoder) -> SchemaColumns:
     return SchemaColumns(decoder)
 
 
-def _message_path(data: bytes, headers: Sequence[RecordHeader]) -> tuple[int, ...]:
-    data = (dict(headers).get(b"__value_schema_id") or b"") + data
-    wire = Wire(data[5 if data[0] == 0 else 17 :], None)
-    return tuple(wire.zigzag() for _ in range(wire.zigzag())) or (0,)
+def _document(value: Any) -> bytes:
+    return json_text(value, compact=True).encode()
 
 
-class _Walk:
-    """One traversal of a schema that derives its shape. It visits at most `TYPES_MAX` types, because a type that is
-    used twice on each level doubles the number of columns."""
-
-    def __init__(self) -> None:
-        self._left = TYPES_MAX
-
-    def _ends(self, declared: object, above: tuple[object, ...]) -> bool:
-        self._left -= 1
-        return self._left < 0 or len(above) > DEPTH_MAX or declared in above
-
-    def avro(self, declared: AvroType, above: tuple[object, ...]) -> Shape:
-        if self._ends(declared, above):
-            return JSON
-        above, kind, logical = (*above, declared), declared.kind, str(declared.json.get("logicalType"))
-        if kind == "record":
-            return {field.name: self.avro(field.type, above) for field in declared.fields}
-        if kind == "union":
-            return reduce(_either, [self.avro(part, above) for part in declared.parts] or [UNKNOWN])
-        if kind in ("array", "map"):
-            return (ListOf if kind == "array" else MapOf)(self.avro(declared.parts[0], above))
-        if kind in ("int", "long") and logical in AVRO_TIMES:
-            return AVRO_TIMES[logical]
-        if kind in ("bytes", "fixed") and logical in ("decimal", "uuid"):
-            precision, scale = declared.json.get("precision"), declared.json.get("scale", 0)
-            return decimal(precision, scale) if type(precision) is int and type(scale) is int else TEXT
-        return AVRO.get(kind, JSON)
-
-    def message(self, declared: Any, above: tuple[object, ...]) -> Shape:
-        if declared.full_name == "google.protobuf.Timestamp":
-            return "TIMESTAMPTZ"
-        if declared.file.name == "google/protobuf/wrappers.proto":
-            return self._single(declared.fields[0], above)
-        if self._ends(declared, above) or declared.full_name.startswith("google.protobuf."):
-            return JSON
-        return {field.name: self._field(field, (*above, declared)) for field in declared.fields}
-
-    def _field(self, field: Any, above: tuple[object, ...]) -> Shape:
-        if field.message_type is not None and field.message_type.GetOptions().map_entry:
-            return MapOf(self._single(field.message_type.fields_by_name["value"], above))
-        return ListOf(self._single(field, above)) if field.is_repeated else self._single(field, above)
-
-    def _single(self, field: Any, above: tuple[object, ...]) -> Shape:
-        if field.message_type is not None:
-            return self.message(field.message_type, above)
-        return BLOB if field.type == field.TYPE_BYTES else PROTO[field.cpp_type]
+def _field_names(value: Any) -> Any:
+    """The value without its scalars, and without the name of its Protobuf type."""
+    if isinstance(value, dict):
+        return {name: _field_names(member) for name, member in value.items() if name != "@type"}
+    return [_field_names(item) for item in value] if isinstance(value, list) else None
 
 
-def _either(one: Shape, other: Shape) -> Shape:
-    return merged(one, other, 1)
+def _without_branches(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _without_branches(member) for name, member in value.items() if name != BRANCH}
+    return [_without_branches(item) for item in value] if isinstance(value, list) else value
 
 
 def _json_schema(declared: Any, depth: int) -> Shape:

@@ -3,33 +3,38 @@
 A record names its schema by an id or a guid, either in a prefix of the data or in a header. Parsed schemas are cached,
 and failed look-ups are remembered for a short time.
 
+The prefix is a zero byte and an id, and that is also how most numbers of Java's `LongSerializer` begin. So `detect`
+asks the registry whether the topic is meant to have this schema before it trusts a prefix that may be an accident.
+
 Invariant: data that only looks like such a record costs the registry a bounded number of requests each second. The work
 for a page is in proportion to its bytes.
 """
 
-import json
-import math
 import threading
 import time
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, NamedTuple
 from uuid import UUID
 
 from avro.errors import AvroException
 from google.protobuf import json_format, message
 
+from odradek.io.tools.values.model import Decoded, Loss, Part, RegistryDown, Undecodable, parse_json
 from odradek.io.web.registry.budget import Budget, OverBudget
-from odradek.io.web.registry.client import RegistryClient
+from odradek.io.web.registry.client import NoAnswer, RegistryClient
 from odradek.io.web.registry.errors import RegistryError, brief
 from odradek.io.web.registry.formats.avro_schema import AvroSchema
 from odradek.io.web.registry.formats.avro_values import avro_value
 from odradek.io.web.registry.formats.parsing import parse
 from odradek.io.web.registry.formats.proto_schema import OWN_NAME, ProtoSchema
 from odradek.io.web.registry.formats.proto_values import proto_value
-from odradek.io.web.registry.rules.names import context_of, qualified
+from odradek.io.web.registry.formats.proto_writing import FIRST, MessageTypes
+from odradek.io.web.registry.rules.names import context_of, qualified, split
 from odradek.io.web.registry.source import JSON, Imports, Reference, Source, has_maps, imports_of
+
+__all__ = ["Decoded", "Decoder", "PageBudget", "Reader", "RegistryDown", "Undecodable"]
 
 SCHEMAS_MAX = 256
 KEPT_STEPS_MAX = 8_000_000
@@ -38,6 +43,12 @@ STEPS_PER_BYTE = 4
 MISSES_MAX = 50
 MISS_S = 5.0
 """For this long a failure is remembered, and `MISSES_MAX` of them stop all further requests."""
+SUBJECT_S = 60
+"""For at most this long it is remembered whether a subject exists, and which subjects a schema has."""
+
+LONG_BYTES = 8
+BINARY_KEY_BYTES = (LONG_BYTES, 12, 16, 20, 24)
+"""The sizes of Java's long and double, of a UUID, and of an int or a long with the times of a window."""
 
 TOO_MUCH = "it has too many values for one page"
 BAD_DATA = (ValueError, TypeError, LookupError, OverflowError, RecursionError, RegistryError)
@@ -47,12 +58,15 @@ class Reader(NamedTuple):
     """A schema, with the function that decodes its data."""
 
     kind: str
-    read: Callable[[bytes], Any]
+    read: Callable[[bytes], tuple[Any, list[Loss], tuple[int, ...]]]
+    """Returns the value of a payload, its losses, and the position of its Protobuf type."""
     steps: int
     """The work of parsing the schema, which also serves as a measure of its memory."""
     source: Source
     parsed: AvroSchema | ProtoSchema | None
     """The parsed schema, or None for JSON Schema."""
+    subject: str
+    """The subject with which it was looked up. Its context is that of the schema's references."""
 
 
 class PageBudget:
@@ -63,25 +77,38 @@ class PageBudget:
         self.steps_left = PAGE_STEPS
 
 
-class Decoded(NamedTuple):
-    """A decoded key or value."""
-
+class _SchemaKey(NamedTuple):
     id: int | str
-    """The id of the schema, or its guid as a string."""
-    kind: str
-    value: Any
-    """The data, in a form that can be written as JSON."""
+    subject: str
+    """The subject that selects the context of the id. It is empty for the default context, and for a guid."""
 
 
-class Undecodable(Exception):
-    """The record names a schema that is not available, or does not fit its schema. The text is one line."""
+class _Failures:
+    """The look-ups that have failed recently, so that they are not repeated for each record."""
 
+    def __init__(self) -> None:
+        self._misses: dict[object, tuple[type[Undecodable], str]] = {}
+        self._outage: tuple[type[Undecodable], str] | None = None
+        """While this is set, nothing is looked up, and this error is raised instead."""
+        self._forget_at = 0.0
 
-class RegistryDown(Undecodable):
-    """The registry does not respond, or rejects the request. The record itself may be valid."""
+    def check(self, wanted: object) -> None:
+        """Raise the error of the last look-up again, if it is recent."""
+        if time.monotonic() > self._forget_at:
+            self._misses, self._outage = {}, None
+        if failure := self._misses.get(wanted, self._outage):
+            raise failure[0](failure[1])
 
-
-Failure = tuple[type[Undecodable], str]
+    def add(self, wanted: object, error: RegistryError) -> Undecodable:
+        """Remember a failure, and return the error to raise."""
+        kind = Undecodable if error.status in (404, 422) else RegistryDown
+        self._misses[wanted] = kind, str(error)
+        self._forget_at = time.monotonic() + MISS_S
+        if kind is RegistryDown:
+            self._outage = kind, str(error)
+        elif len(self._misses) >= MISSES_MAX:
+            self._outage = kind, "the schema was not looked up: many records name schemas that do not exist"
+        return kind(str(error))
 
 
 class Decoder:
@@ -90,12 +117,11 @@ class Decoder:
     def __init__(self, client: RegistryClient) -> None:
         self.client = client
         self._lock, self._fetching = threading.Lock(), threading.Lock()
-        self._readers: OrderedDict[int | str, Reader] = OrderedDict()
-        self._misses: dict[int | str, Failure] = {}
-        """The schemas whose look-up has failed recently, with the error to raise again."""
-        self._outage: Failure | None = None
-        """While this is set, no schema is looked up, and this error is raised instead."""
-        self._forget_at = 0.0
+        self._readers: OrderedDict[_SchemaKey, Reader] = OrderedDict()
+        self._failures = _Failures()
+        self._doubtful_failures = _Failures()
+        """The failures for data that may be a number. They must not stop the look-ups for other data."""
+        self._names = lru_cache(4 * SCHEMAS_MAX)(self._fetched_names)
 
     def decode(
         self,
@@ -103,73 +129,122 @@ class Decoder:
         headers: Iterable[tuple[bytes, bytes | None]] = (),
         key: bool = False,
         page: PageBudget | None = None,
+        topic: str = "",
     ) -> Decoded | None:
         """Decode a record's value or, with `key`, its key. Return None if it names no schema. Raises `Undecodable`."""
         if data is None:
             return None
-        data = (dict(headers).get(b"__key_schema_id" if key else b"__value_schema_id") or b"") + data
-        schema_id: int | str
-        if len(data) >= 5 and data[0] == 0 and (number := int.from_bytes(data[1:5], "big", signed=True)) > 0:
-            schema_id, payload = number, data[5:]
-        elif len(data) >= 17 and data[0] == 1:
-            schema_id, payload = str(UUID(bytes=data[1:17])), data[17:]
-        else:
+        return self.detect(Part(topic, key, data, tuple(headers)), True, page)
+
+    def detect(self, part: Part, is_certain: bool = False, page: PageBudget | None = None) -> Decoded | None:
+        """Decode a key or value that names a schema, and return None for other data. Without `is_certain`, a prefix
+        that is probably the beginning of a binary key or number names no schema. Raises `Undecodable`."""
+        header = dict(part.headers).get(b"__key_schema_id" if part.is_key else b"__value_schema_id") or b""
+        schema_id, payload = _split_prefix(header + part.data)
+        if schema_id is None:
             return None
-        return self._decoded(schema_id, payload, page or PageBudget())
+        subject = f"{part.topic}-{part.name}" if part.topic else ""
+        schema = _SchemaKey(schema_id, subject if isinstance(schema_id, int) else "")
+        may_be_binary = len(part.data) in (BINARY_KEY_BYTES if part.is_key else (LONG_BYTES,))
+        page = page or PageBudget()
+        if is_certain or header or not (may_be_binary or part.is_key):
+            return self._decoded(schema, payload, page, self._failures)
+        is_expected = self._subjects(subject) != []
+        try:
+            decoded = self._decoded(schema, payload, page, self._failures if is_expected else self._doubtful_failures)
+        except RegistryDown:
+            raise
+        except Undecodable:
+            if is_expected or (not may_be_binary and self._known(schema) is not None):
+                raise
+            return None
+        return None if may_be_binary and self._is_accident(part, decoded) else decoded
 
-    def schema(self, schema_id: int | str) -> Reader:
-        """The schema with an id, or with a guid.  Raises `Undecodable`."""
-        return self._reader(schema_id, PageBudget())
+    def schema(self, schema_id: int | str, subject: str = "") -> Reader:
+        """The schema with a guid, or with an id in the context of `subject`.  Raises `Undecodable`."""
+        schema = _SchemaKey(schema_id, subject if isinstance(schema_id, int) else "")
+        return self._reader(schema, PageBudget(), self._failures)
 
-    def imports(self, source: Source) -> Imports:
-        """Return the schemas that `source` refers to. Raises `RegistryError`."""
-        return imports_of(source, "", self._referenced)
+    def imports(self, source: Source, subject: str = "") -> Imports:
+        """Return the schemas that `source`, a schema of `subject`, refers to. Raises `RegistryError`."""
+        return imports_of(source, subject, self._referenced)
 
-    def _decoded(self, schema_id: int | str, payload: bytes, page: PageBudget) -> Decoded:
+    def _is_accident(self, part: Part, decoded: Decoded) -> bool:
+        """Whether data with the size of a binary number fits its schema only by chance."""
+        if not isinstance(decoded.id, int) or not (part.is_key or decoded.losses):
+            return False
+        subjects = self._subjects(decoded.subject, decoded.id)
+        if subjects is None or decoded.subject in subjects:
+            return False
+        if decoded.losses or (part.counterpart or b"")[:5] == part.data[:5] or f"{part.topic}-value" in subjects:
+            return True
+        is_for_values = all(subject.endswith("-value") for subject in subjects)
+        return is_for_values and len(part.data) == LONG_BYTES and not isinstance(decoded.value, str)
+
+    def _subjects(self, subject: str, schema_id: int | None = None) -> list[str] | None:
+        """The names of the subjects of a schema or, without `schema_id`, a list of `subject` if that exists. None: the
+        registry does not tell. Raises `RegistryDown`."""
+        return self._names(subject, schema_id, int(time.monotonic() // SUBJECT_S)) if subject else None
+
+    def _fetched_names(self, subject: str, schema_id: int | None, _period: int) -> list[str] | None:
+        try:
+            self._failures.check(subject)
+            if schema_id is None:
+                self.client.version(subject)
+                return [subject]
+            return [split(name)[1] for name in self.client.subjects_of(schema_id, subject)]
+        except NoAnswer as error:
+            raise self._failures.add(subject, error) from None
+        except RegistryError as error:
+            return [] if error.status == 404 and schema_id is None else None
+        except RegistryDown:
+            raise
+        except Undecodable:
+            return None
+
+    def _decoded(self, schema: _SchemaKey, payload: bytes, page: PageBudget, failures: _Failures) -> Decoded:
         page.steps_left = min(PAGE_STEPS, page.steps_left + STEPS_PER_BYTE * (len(payload) + 5))
         if page.steps_left <= 0:
             raise Undecodable(TOO_MUCH)
-        kind, read, *_ = self._reader(schema_id, page)
+        kind, read, *_ = self._reader(schema, page, failures)
         budget = Budget(page.steps_left)
         try:
             with budget.active():
-                return Decoded(schema_id, kind, read(payload))
+                value, losses, message_type = read(payload)
+            return Decoded(schema.id, kind, value, tuple(losses), schema.subject, message_type)
         except OverBudget:
             raise Undecodable(TOO_MUCH) from None
         except (*BAD_DATA, AvroException, message.Error, json_format.Error) as error:
-            raise Undecodable(f"the data does not fit the {kind} schema {schema_id}: {brief(error, 200)}") from None
+            raise Undecodable(f"the data does not fit the {kind} schema {schema.id}: {brief(error, 200)}") from None
         finally:
             page.steps_left -= min(budget.spent, budget.steps_max)
 
-    def _reader(self, schema_id: int | str, page: PageBudget) -> Reader:
+    def _reader(self, schema: _SchemaKey, page: PageBudget, failures: _Failures) -> Reader:
         """Return the reader of a schema, and fetch the schema if necessary. A cached schema does not wait for the fetch
         of another."""
-        if (reader := self._known(schema_id)) is None:
+        if (reader := self._known(schema)) is None:
             with self._fetching:
-                reader = self._known(schema_id) or self._learned(schema_id, page)
+                reader = self._known(schema) or self._learned(schema, page, failures)
         return reader
 
-    def _known(self, schema_id: int | str) -> Reader | None:
+    def _known(self, schema: _SchemaKey) -> Reader | None:
         with self._lock:
-            if schema_id in self._readers:
-                self._readers.move_to_end(schema_id)
-            return self._readers.get(schema_id)
+            if schema in self._readers:
+                self._readers.move_to_end(schema)
+            return self._readers.get(schema)
 
-    def _learned(self, schema_id: int | str, page: PageBudget) -> Reader:
-        if time.monotonic() > self._forget_at:
-            self._misses, self._outage = {}, None
-        if failure := self._misses.get(schema_id, self._outage):
-            raise failure[0](failure[1])
+    def _learned(self, schema: _SchemaKey, page: PageBudget, failures: _Failures) -> Reader:
+        failures.check(schema)
         budget = Budget()
         try:
             with budget.active():
-                reader = self._fetched(schema_id)._replace(steps=budget.spent)
+                reader = self._fetched(schema)._replace(steps=budget.spent)
         except RegistryError as error:
-            raise self._missed(schema_id, error) from None
+            raise failures.add(schema, error) from None
         finally:
             page.steps_left -= budget.spent
         with self._lock:
-            self._readers[schema_id] = reader
+            self._readers[schema] = reader
             while (
                 len(self._readers) > SCHEMAS_MAX
                 or sum(cached.steps for cached in self._readers.values()) > KEPT_STEPS_MAX
@@ -177,33 +252,29 @@ class Decoder:
                 self._readers.popitem(last=False)
         return reader
 
-    def _missed(self, schema_id: int | str, error: RegistryError) -> Undecodable:
-        kind = Undecodable if error.status in (404, 422) else RegistryDown
-        self._misses[schema_id] = kind, str(error)
-        self._forget_at = time.monotonic() + MISS_S
-        if kind is RegistryDown:
-            self._outage = kind, str(error)
-        elif len(self._misses) >= MISSES_MAX:
-            self._outage = kind, "the schema was not looked up: many records name schemas that do not exist"
-        return kind(str(error))
-
-    def _fetched(self, schema_id: int | str) -> Reader:
-        source = self.client.source(schema_id)
+    def _fetched(self, schema: _SchemaKey) -> Reader:
+        subject, source = self.client.located(schema.id, subject=schema.subject)
         if source.kind == JSON:
-            return Reader(JSON, partial(json.loads, parse_constant=str, parse_float=_finite), 0, source, None)
+            return Reader(JSON, lambda payload: (parse_json(payload), [], FIRST), 0, source, None, subject)
         if has_maps(source):  # Only the registry knows where the entries stand.
-            source = self.client.source(schema_id, serialized=True)
-        parsed = parse(source.kind, source.text, self.imports(source))
+            source = self.client.source(schema.id, serialized=True, subject=schema.subject)
+        parsed = parse(source.kind, source.text, self.imports(source, subject))
         if isinstance(parsed, AvroSchema):
-            return Reader(source.kind, partial(avro_value, parsed.root), 0, source, parsed)
+            root = parsed.root
+            return Reader(source.kind, lambda data: (avro_value(root, data), [], FIRST), 0, source, parsed, subject)
         assert isinstance(parsed, ProtoSchema)
         parsed.pool.FindFileByName(OWN_NAME)
-        return Reader(source.kind, partial(proto_value, parsed), 0, source, parsed)
+        return Reader(source.kind, partial(proto_value, parsed, MessageTypes(parsed)), 0, source, parsed, subject)
 
     def _referenced(self, reference: Reference, holder: str) -> tuple[str, Source]:
         version = self.client.version(qualified(reference.subject, context_of(holder)), reference.version, deleted=True)
         return version.subject, version.source
 
 
-def _finite(text: str) -> float | str:
-    return float(text) if math.isfinite(float(text)) else text
+def _split_prefix(data: bytes) -> tuple[int | str | None, bytes]:
+    """The id or guid with which data begins, or None, and the bytes after it."""
+    if len(data) >= 5 and data[0] == 0 and (number := int.from_bytes(data[1:5], "big", signed=True)) > 0:
+        return number, data[5:]
+    if len(data) >= 17 and data[0] == 1:
+        return str(UUID(bytes=data[1:17])), data[17:]
+    return None, data

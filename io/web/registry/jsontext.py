@@ -2,6 +2,7 @@
 bounded, and the types of fields are checked."""
 
 import json
+from decimal import Decimal
 from json.encoder import encode_basestring
 from typing import Any, NoReturn, TypeVar
 
@@ -23,6 +24,16 @@ class Digits(float):
         self.text = text
 
 
+def is_number(value: Any) -> bool:
+    """Whether a value of JSON is a number."""
+    return isinstance(value, int | float | Decimal) and not isinstance(value, bool)
+
+
+def exact_number(value: float | str | Decimal) -> Decimal:
+    """A number, or the text of one, with the digits that were written. Raises ArithmeticError for other text."""
+    return Decimal(value.text if isinstance(value, Digits) else str(value))
+
+
 def read_json(text: str) -> Any:
     """Parse the JSON text of a schema. Raises `InvalidSchema`."""
     spend(len(text) // 50 + text.count("{") + text.count("[") + text.count("."))
@@ -40,7 +51,7 @@ def write_json(value: Any, *, sort: bool = False, indent: str = "", depth: int =
     """The text of a value: without blanks, or on many lines with `indent`.  Raises `InvalidSchema`."""
     if isinstance(value, str):
         return encode_basestring(value)
-    if type(value) is int:
+    if type(value) is int or isinstance(value, Decimal):
         return str(value)
     if not value or not isinstance(value, dict | list):
         return value.text if isinstance(value, Digits) else json.dumps(value)

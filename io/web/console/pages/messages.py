@@ -5,7 +5,6 @@ This module turns the query of a URL into a search; `console/search.py` reads th
 Invariant: the query holds all the state of a search, so its link can be shared. No reader joins a consumer group.
 """
 
-import json
 import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
@@ -14,19 +13,18 @@ from typing import NamedTuple
 from starlette.responses import Response, StreamingResponse
 
 from odradek.core.records.batch import Header
-from odradek.core.records.read import RecordHeader
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
-from odradek.io.web.console.contents import VIEWS, Decoded, Lens, Message
+from odradek.io.tools.values.decoders import Decoders
+from odradek.io.web.console.contents import VIEWS, Lens, Message
+from odradek.io.web.console.decoding import DECODERS, page_decoder
 from odradek.io.web.console.downloads import CSV_HEAD, csv_lines, json_lines
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.filters import compiled
 from odradek.io.web.console.outcomes import Outcomes
-from odradek.io.web.console.pages.schemas import KINDS
 from odradek.io.web.console.pages.topics import topic_of
 from odradek.io.web.console.search import Found, Ranges, Search, Windows, find, windows
 from odradek.io.web.console.visit import FAILURES, INT32_MAX, INT64_MAX, Visit
-from odradek.io.web.registry.decoding import Decoder, PageBudget, Undecodable
 
 ORIGINS = {"newest": "Newest first", "oldest": "Oldest first", "offset": "From offset", "time": "From time"}
 ISOLATIONS = {"all": "All messages", "committed": "Committed only"}
@@ -53,7 +51,9 @@ class Plan(NamedTuple):
 
 def browse(visit: Visit) -> Response:
     topic = topic_of(visit)
-    page = partial(visit.render, "messages", topic=topic, origins=ORIGINS, views=VIEWS, isolations=ISOLATIONS)
+    page = partial(
+        visit.render, "messages", topic=topic, origins=ORIGINS, views=VIEWS, decoders=DECODERS, isolations=ISOLATIONS
+    )
     try:
         plan = _plan(visit, topic)
         found = _marked(visit, topic, plan, plan.ahead)
@@ -111,14 +111,14 @@ def download(visit: Visit) -> Response:
 
 def single(visit: Visit) -> Response:
     topic = topic_of(visit)
-    message, log = message_of(visit, topic, _lens(visit))
-    return visit.render("message", topic=topic, message=message, log=log, views=VIEWS)
+    message, log = message_of(visit, topic, _lens(visit, topic))
+    return visit.render("message", topic=topic, message=message, log=log, views=VIEWS, decoders=DECODERS)
 
 
 def raw(visit: Visit) -> Response:
     topic = topic_of(visit)
     part = visit.choice("part", ("value", "key"))
-    message, _ = message_of(visit, topic, _lens(visit))
+    message, _ = message_of(visit, topic, _lens(visit, topic))
     content = message.key if part == "key" else message.value
     suffix = "json" if content.structured else "txt" if content.kind == "text" else "bin"
     name = f"{topic.name}-{message.partition}-{message.offset}-{part}.{suffix}"
@@ -162,7 +162,7 @@ def _plan(visit: Visit, topic: Topic) -> Plan:
     limit = visit.number("limit", 1, LIMIT_MAX, LIMIT, label="Page size")
     summary = visit.backend.watch.latest.topics.get(topic.name)
     record_bytes = summary.size // summary.records if summary and summary.size and summary.records else INT32_MAX
-    search = Search(_lens(visit), origin == "newest", limit, compiled(visit.text("q")), record_bytes)
+    search = Search(_lens(visit, topic), origin == "newest", limit, compiled(visit.text("q")), record_bytes)
     chosen = [partition for partition in topic.partitions if only in (-1, partition.number)]
     partitions = [TopicPartition(topic.name, partition.number) for partition in chosen if partition.leader >= 0]
 
@@ -220,20 +220,11 @@ def _positions(visit: Visit, name: str = "cursor") -> dict[int, int]:
     return {int(position[1]): int(position[2]) for position in matches if position}
 
 
-def _lens(visit: Visit) -> Lens:
-    decoder = visit.backend.decoder
-    decode = partial(_decoded, decoder, PageBudget()) if decoder else None
+def _lens(visit: Visit, topic: Topic) -> Lens:
+    """With masks, no decoder can be chosen: one such as hex would show what the masks hide."""
+    names = [visit.choice(f"{part}_decoder", DECODERS) for part in ("key", "value")]
+    decode = page_decoder(visit.backend.decoder, topic.name, Decoders() if visit.options.masks else Decoders(*names))
     return Lens(visit.options.masks, visit.choice("view", VIEWS), decode)
-
-
-def _decoded(
-    decoder: Decoder, page: PageBudget, data: bytes, headers: tuple[RecordHeader, ...], key: bool
-) -> Decoded | None:
-    try:
-        decoded = decoder.decode(data, headers, key=key, page=page)
-    except Undecodable as error:
-        return Decoded(note=f"The data seems to name a schema, but was not decoded: {error}.")
-    return decoded and Decoded(json.dumps(decoded.value, ensure_ascii=False), KINDS[decoded.kind], decoded.id)
 
 
 def _saved_as(name: str) -> dict[str, str]:

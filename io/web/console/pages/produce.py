@@ -7,6 +7,7 @@ the topic, data without a schema is written only if the visitor says so.
 import json
 import re
 from base64 import b64decode, b64encode
+from contextlib import suppress
 from time import time
 
 from starlette.responses import Response
@@ -14,6 +15,8 @@ from starlette.responses import Response
 from odradek.core.records.read import Record, RecordHeader
 from odradek.io.client import Topic
 from odradek.io.client.producer import Delivery, Producer
+from odradek.io.tools.jsonlines import SPELT_OUT
+from odradek.io.tools.values.model import Decoded, Loss, Part, Undecodable
 from odradek.io.web.console.contents import Content, Lens
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.messages import message_of
@@ -32,19 +35,20 @@ COPY_BYTES_MAX = 1024 * 1024
 
 def produce(visit: Visit) -> Response:
     topic = topic_of(visit)
-    if visit.text("offset") and not visit.posted:
-        visit.given |= _copy(visit, topic)
     schemas, unknown = _schemas(visit, topic)
+    if visit.text("offset") and not visit.posted:
+        visit.given |= _copy(visit, topic, schemas)
+    losses: list[Loss] = []
     encodings = {part: ({"schema": "JSON, by the schema"} if part in schemas else {}) | ENCODINGS for part in PARTS}
 
-    def data(part: str) -> bytes | None:
+    def data(part: str, headers: list[RecordHeader]) -> bytes | None:
         if unknown and visit.text(f"{part}_as") == "schema":
             raise Rejected(f"Nothing was produced. {unknown}", 502)
         encoding = visit.choice(f"{part}_as", encodings[part])
         if part == "key" and not visit.text(part) and encoding in ("text", "schema"):
             return None
         if encoding == "schema":
-            return _encoded(visit, part, schemas[part])
+            return _encoded(visit, topic, part, schemas[part], headers, losses)
         found = _bytes(visit.text(part), part, encoding)
         framed = encoding in ("hex", "base64") and found and len(found) >= 5 and found[0] == 0
         if found is None or framed or visit.text("plain") or not (unknown or part in schemas):
@@ -54,7 +58,9 @@ def produce(visit: Visit) -> Response:
 
     def act() -> Response:
         partition = visit.number("partition", 0, len(topic.partitions) - 1, -1)
-        record = Record(0, int(time() * 1000), data("key"), data("value"), _headers(visit.text("headers")))
+        headers = list(_headers(visit.text("headers")))
+        key, value = data("key", headers), data("value", headers)
+        record = Record(0, int(time() * 1000), key, value, tuple(headers))
         written: list[Delivery] = []
         with visit.client() as client:
             producer = Producer(client, told=written.append)
@@ -62,7 +68,8 @@ def produce(visit: Visit) -> Response:
             producer.flush()
         number, offset = written[0].place.partition, written[0].base_offset
         target = url("message", topic=topic.name, partition=number, offset=offset)
-        return visit.done(f"Produced a message to {topic.name}, partition {number}, offset {offset}.", target)
+        inexact = f" It is not exact: {'; '.join(map(str, losses[:3]))}." if losses else ""
+        return visit.done(f"Produced a message to {topic.name}, partition {number}, offset {offset}.{inexact}", target)
 
     return visit.form("produce", act, topic=topic, encodings=encodings, schemas=schemas, unknown=unknown, kinds=KINDS)
 
@@ -80,12 +87,35 @@ def _schemas(visit: Visit, topic: Topic) -> tuple[dict[str, Version], str]:
     return found, ""
 
 
-def _encoded(visit: Visit, part: str, schema: Version) -> bytes:
+def _encoded(
+    visit: Visit, topic: Topic, part: str, schema: Version, headers: list[RecordHeader], losses: list[Loss]
+) -> bytes:
+    """Encode the JSON of the form. A copy that was not edited keeps its bytes, and so its version of the schema. For
+    any other, a header that names a schema is removed from `headers`: readers would prefer it to the new prefix."""
     assert visit.backend.decoder is not None
+    if original := _bytes(visit.text(f"{part}_original"), part, "base64"):
+        decoded = _decoded(visit, Part(topic.name, part == "key", original, headers))
+        if decoded is not None and _form_text(decoded) == visit.text(part):
+            return original
+    headers[:] = [header for header in headers if header[0] != f"__{part}_schema_id".encode()]
     try:
-        return Encoder(visit.backend.decoder).encode_text(schema.id, visit.text(part).encode())
+        encoder = Encoder(visit.backend.decoder, f"{topic.name}-{part}")
+        return encoder.encode_text(schema.id, visit.text(part).encode(), losses=losses)
     except Unencodable as error:
         raise Rejected(f"The {part} was not encoded: {error}.") from None
+
+
+def _decoded(visit: Visit, part: Part) -> Decoded | None:
+    """None if the data names no schema, or if its JSON does not show all of it."""
+    with suppress(Undecodable):
+        decoded = visit.backend.decoder.detect(part) if visit.backend.decoder else None
+        if decoded is not None and all(loss.shows_bytes for loss in decoded.losses):
+            return decoded
+    return None
+
+
+def _form_text(decoded: Decoded) -> str:
+    return decoded.text().translate(SPELT_OUT).encode(errors="backslashreplace").decode()
 
 
 def _bytes(text: str, name: str, encoding: str) -> bytes | None:
@@ -118,7 +148,7 @@ def _headers(text: str) -> tuple[RecordHeader, ...]:
     return tuple(found)
 
 
-def _copy(visit: Visit, topic: Topic) -> dict[str, str]:
+def _copy(visit: Visit, topic: Topic, schemas: dict[str, Version]) -> dict[str, str]:
     if visit.options.masks:
         raise Rejected("This console masks fields, so it cannot copy a message.", 403)
     message, _ = message_of(visit, topic, Lens())
@@ -133,6 +163,10 @@ def _copy(visit: Visit, topic: Topic) -> dict[str, str]:
     fields = {"headers": "\n".join(lines)}
     fields["key_as"], fields["key"] = _editable(message.key, "\r\n")
     fields["value_as"], fields["value"] = _editable(message.value, "\r")
+    headers = [(name.data or b"", value.data) for name, value in message.headers]
+    for part, data in (("key", message.key.data), ("value", message.value.data)):
+        if data and part in schemas and (decoded := _decoded(visit, Part(topic.name, part == "key", data, headers))):
+            fields |= {f"{part}_as": "schema", part: _form_text(decoded), f"{part}_original": b64encode(data).decode()}
     return fields
 
 

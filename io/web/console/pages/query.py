@@ -4,7 +4,6 @@ Invariant: if masks are configured, the SQL engine gets a record only through `L
 masked value.
 """
 
-import json
 from functools import partial
 from importlib.util import find_spec
 from threading import BoundedSemaphore
@@ -13,6 +12,7 @@ from typing import TYPE_CHECKING
 from starlette.responses import Response
 
 from odradek.core.records.read import Record
+from odradek.io.tools.values.model import json_text
 from odradek.io.web.console.contents import Lens
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.visit import FAILURES, Visit
@@ -69,5 +69,5 @@ def _masked(lens: Lens, _topic: str, record: Record) -> Record:
 
 
 def _cell(value: object) -> str:
-    text = json.dumps(value, ensure_ascii=False, default=str) if isinstance(value, dict | list | bool) else str(value)
+    text = json_text(value) if isinstance(value, dict | list | bool) else str(value)
     return text[:CELL_CHARS_MAX] + " …" * (len(text) > CELL_CHARS_MAX)

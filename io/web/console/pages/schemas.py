@@ -36,7 +36,7 @@ def single(visit: Visit) -> Response:
     registry = registry_of(visit)
     if visit.text("id"):
         number = visit.text("id") if GUID.fullmatch(visit.text("id")) else visit.number("id", 0, INT32_MAX)
-        source = registry.source(number)
+        source = registry.source(number, subject=visit.text("used_by") if isinstance(number, int) else "")
         return visit.render("schema", shown=None, id=number, source=source, text=pretty(source), kinds=KINDS)
     subject = visit.required("subject")
     versions = registry.versions(subject)

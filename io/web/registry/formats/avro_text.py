@@ -14,8 +14,11 @@ from json.encoder import encode_basestring
 from struct import Struct
 from struct import error as struct_error
 
+from odradek.io.tools.values.floats import shortest_float32
+from odradek.io.tools.values.model import json_text
+from odradek.io.web.registry.formats.avro_logical import logical_type, readable
 from odradek.io.web.registry.formats.avro_types import AvroType
-from odradek.io.web.registry.formats.avro_values import readable
+from odradek.io.web.registry.formats.avro_unions import may_be_named, shown
 
 TYPES_MAX = 1000
 DEPTH_MAX = 30
@@ -37,16 +40,17 @@ class _Unusual(ValueError):
     """The schema or the data is left to `avro_values`."""
 
 
-def text_reader(declared: AvroType) -> TextReader | None:
+def text_reader(declared: AvroType, fit_columns: bool = False) -> TextReader | None:
     """Compile a function that returns the JSON of the value from a position to the end of the data, or None for bad or
     unusual data.
 
-    No function is returned for a schema that is recursive, very large, or just `bytes`.
+    With `fit_columns`, data is also unusual if a time is too far away to be text, or a decimal has more digits than its
+    type declares. No function is returned for a schema that is recursive, very large, or just `bytes`.
     """
     if declared.kind == "bytes":  # Serializers write these without a length.
         return None
     try:
-        read = _Compiler().reader(declared, 0)
+        read = _Compiler(fit_columns).reader(declared, 0)
     except _Unusual:
         return None
 
@@ -63,7 +67,8 @@ def text_reader(declared: AvroType) -> TextReader | None:
 
 
 class _Compiler:
-    def __init__(self) -> None:
+    def __init__(self, fit_columns: bool) -> None:
+        self._fit_columns = fit_columns
         self._left = TYPES_MAX
 
     def reader(self, declared: AvroType, depth: int) -> Read:
@@ -74,7 +79,7 @@ class _Compiler:
         if kind == "record":
             return _record([(_name(field.name), self.reader(field.type, depth + 1)) for field in declared.fields])
         if kind == "union":
-            return _union([self.reader(part, depth + 1) for part in declared.parts])
+            return _union([self._branch(declared, index, depth) for index in range(len(declared.parts))])
         if kind == "enum":
             return _union([_constant(_name(symbol)) for symbol in declared.json["symbols"]])
         if kind == "array":
@@ -83,11 +88,22 @@ class _Compiler:
             return _blocks(_entry(self.reader(declared.parts[0], depth + 1)), "{%s}")
         if kind in FLOATS:
             return _float(FLOATS[kind])
-        if kind in ("bytes", "fixed") or (kind in ("int", "long") and "logicalType" in declared.json):
-            return _converted(declared)
-        return {"null": _constant("null"), "boolean": _boolean, "int": _digits, "long": _digits, "string": _string}[
-            kind
-        ]
+        if kind in ("bytes", "fixed") or (kind in ("int", "long") and logical_type(declared)):
+            return _converted(declared, self._fit_columns)
+        return {"null": _constant("null"), "boolean": _boolean, "int": _int, "long": _digits, "string": _string}[kind]
+
+    def _branch(self, union: AvroType, index: int, depth: int) -> Read:
+        read = self.reader(union.parts[index], depth + 1)
+        if not may_be_named(union, index):
+            return read
+
+        def named(data: bytes, at: int) -> tuple[str, int]:
+            text, at = read(data, at)
+            value = json.loads(text)
+            form = shown(union, index, value)
+            return text if form is value else json_text(form, compact=True), at
+
+        return named
 
 
 def _name(name: str) -> str:
@@ -161,12 +177,17 @@ def _float(layout: Struct) -> Read:
 
     def number(data: bytes, at: int) -> tuple[str, int]:
         (value,) = unpack(data, at)
+        if size == 4:
+            value = shortest_float32(value)
         return repr(value) if finite(value) else f'"{value}"', at + size
 
     return number
 
 
-def _converted(declared: AvroType) -> Read:
+def _converted(declared: AvroType, fit_columns: bool) -> Read:
+    is_decimal, precision = logical_type(declared) == "decimal", declared.json.get("precision")
+    digits_max = precision if type(precision) is int else 0
+
     def converted(data: bytes, at: int) -> tuple[str, int]:
         value: int | bytes
         if declared.kind in ("int", "long"):
@@ -174,8 +195,12 @@ def _converted(declared: AvroType) -> Read:
         else:
             size, at = (declared.json["size"], at) if declared.kind == "fixed" else _size(data, at)
             value, at = data[at : at + size], at + size
-        shown = readable(declared, value)
-        return f'"{shown}"' if isinstance(shown, str) else json.dumps(shown), at
+        text = readable(declared, value)
+        if fit_columns and (
+            not isinstance(text, str) or (is_decimal and len(text.replace(".", "").lstrip("-0")) > digits_max)
+        ):
+            raise _Unusual
+        return f'"{text}"' if isinstance(text, str) else str(text), at
 
     return converted
 
@@ -193,6 +218,13 @@ def _string(data: bytes, at: int) -> tuple[str, int]:
         at += 1
         end = at + (size >> 1)
     return encode_basestring(data[at:end].decode()), end
+
+
+def _int(data: bytes, at: int) -> tuple[str, int]:
+    value, at = _long(data, at)
+    if not -0x80000000 <= value <= 0x7FFFFFFF:
+        raise _Unusual
+    return str(value), at
 
 
 def _digits(data: bytes, at: int) -> tuple[str, int]:

@@ -1,43 +1,77 @@
 """This module encodes values that JSON can hold as Avro data, with logical types and defaults. It is the inverse of
 `avro_values`.
 
-Invariant: no field is dropped, and no decimal, time or integer is rounded to fit its type.
+Invariant: no field is dropped, and no decimal, time or integer is rounded to fit its type. A number that a
+float or a double rounds is reported as a `Loss`.
 """
 
 import math
-from base64 import b64decode
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import UTC, date, datetime, time, timedelta
-from decimal import Context, Decimal, Inexact, InvalidOperation
 from io import BytesIO
 from typing import Any
 from uuid import UUID
 
 from avro.io import BinaryEncoder
 
+from odradek.io.tools.values.floats import NOT_FINITE, is_rounded_as
+from odradek.io.tools.values.model import Loss
 from odradek.io.web.registry.budget import spend
 from odradek.io.web.registry.errors import brief
-from odradek.io.web.registry.formats.avro_schema import BITS
+from odradek.io.web.registry.formats.avro_logical import stored_bytes, stored_integer
 from odradek.io.web.registry.formats.avro_types import AvroType
-from odradek.io.web.registry.formats.avro_values import DECIMAL_BYTES_MAX, DEPTH_MAX, EPOCH, MICROSECONDS
 from odradek.io.web.registry.formats.misfit import Misfit, Path, quoted
-from odradek.io.web.registry.jsontext import Digits
+from odradek.io.web.registry.jsontext import exact_number, is_number
 
-NOT_FINITE = ("nan", "inf", "-inf", "NaN", "Infinity", "-Infinity")
+DEPTH_MAX = 100
+FORCED = "@"
+"""In {"@long": 1}, this prefix selects the branch of a union even if another branch would take the whole object."""
 LAST_CHOICES = {"double": 1, "float": 2, "bytes": 3, "fixed": 3}
 """The branches of a union that are tried last, with their rank. They also accept the values of other branches, which
 they would round or read as base64."""
 
 
-def avro_data(declared: AvroType, value: Any) -> bytes:
-    """Encode a value as the Avro type `declared`. Raises `Misfit` if it does not fit."""
+def avro_data(declared: AvroType, value: Any, losses: list[Loss]) -> bytes:
+    """Encode a value as the Avro type `declared`, and add what is rounded to `losses`. Raises `Misfit`."""
     writer = ValueWriter()
     if declared.kind == "bytes" and "logicalType" not in declared.json:  # Serializers write these without a length.
         with _fitting(declared, value, ()):
-            return _blob(declared, value)
+            return stored_bytes(declared, value)
     writer.write(declared, value, ())
+    losses += writer.losses
     return writer.stream.getvalue()
+
+
+def fits(declared: AvroType, value: Any) -> bool:
+    """Whether the value can be encoded as the type."""
+    try:
+        ValueWriter().write(declared, value, ())
+    except Misfit:
+        return False
+    return True
+
+
+def branch_name(branch: AvroType) -> str:
+    """The name of a branch of a union, as in Avro's JSON encoding."""
+    return branch.name or branch.kind
+
+
+def attempts(union: AvroType, value: Any, default: bool = False) -> list[tuple[int, Any]]:
+    """The branches that are tried for a value, in order: the index of each, and the value that it must fit.
+
+    The bare value comes first. Then comes the branch that the value names, as in {"string": "a"}. For the default of a
+    field, the specification prescribes the order of the declaration."""
+    spend(len(union.parts))
+    branches = list(enumerate(union.parts))
+    if not default:
+        branches.sort(key=lambda branch: LAST_CHOICES.get(branch[1].kind, 0))
+    bare = [(index, value) for index, part in branches if (part.kind == "null") == (value is None)]
+    if not isinstance(value, dict) or len(value) != 1:
+        return bare
+    ((name, inner),) = value.items()
+    named = [(index, inner) for index, part in branches if branch_name(part) == name.removeprefix(FORCED)]
+    is_optional = len(bare) == 1 and len(branches) == 2  # A decoder never names its branch.
+    return named + bare if name.startswith(FORCED) and not is_optional else bare + named
 
 
 class ValueWriter:
@@ -49,6 +83,7 @@ class ValueWriter:
 
     def __init__(self) -> None:
         self.stream = BytesIO()
+        self.losses: list[Loss] = []
         self._out = BinaryEncoder(self.stream)
 
     def write(self, declared: AvroType, value: Any, path: Path, default: bool = False) -> None:
@@ -70,7 +105,7 @@ class ValueWriter:
                 self._out.write_long(0)
             case _:
                 with _fitting(declared, value, path):
-                    self._simple(declared, value, default)
+                    self._simple(declared, value, path, default)
 
     def _record(self, declared: AvroType, value: dict[str, Any], path: Path, default: bool) -> None:
         spend(len(declared.fields))
@@ -87,27 +122,23 @@ class ValueWriter:
                 raise Misfit((*path, field.name), "it is missing, and has no default")
 
     def _union(self, declared: AvroType, value: Any, path: Path, default: bool) -> None:
-        """Write the first branch that fits the value. If none fits, write the branch that the value names as in Avro's
-        JSON encoding: {"string": "a"}."""
-        spend(len(declared.parts))
-        branches = sorted(enumerate(declared.parts), key=lambda branch: LAST_CHOICES.get(branch[1].kind, 0))
-        attempts = [(index, part, value) for index, part in branches if (part.kind == "null") == (value is None)]
-        if isinstance(value, dict) and len(value) == 1:
-            attempts += [(i, part, value[name]) for i, part in branches if (name := part.name or part.kind) in value]
-        start, misfits = self.stream.tell(), []
-        for index, part, inner in attempts:
+        """Write the first of the `attempts` that fits."""
+        start, losses_before = self.stream.tell(), len(self.losses)
+        misfits = []
+        for index, inner in attempts(declared, value, default):
             try:
                 self._out.write_long(index)
-                return self.write(part, inner, path, default)
+                return self.write(declared.parts[index], inner, path, default)
             except Misfit as misfit:
                 misfits.append(misfit)
                 self.stream.truncate(self.stream.seek(start))
+                del self.losses[losses_before:]
         deepest = max(misfits, key=lambda misfit: len(misfit.path), default=None)
         if deepest is not None and (len(misfits) == 1 or len(deepest.path) > len(path)):
             raise deepest
         raise Misfit(path, f"{quoted(value)} fits no branch of {declared}")
 
-    def _simple(self, declared: AvroType, value: Any, default: bool) -> None:
+    def _simple(self, declared: AvroType, value: Any, path: Path, default: bool) -> None:
         match declared.kind, value:
             case "null", None:
                 pass
@@ -123,18 +154,28 @@ class ValueWriter:
                     raise ValueError(f"use one of {brief(', '.join(declared.json['symbols'][:40]))}")
                 self._out.write_long(declared.json["symbols"].index(value))
             case "int" | "long", _:
-                self._out.write_long(_integer(declared, value))
-            case "float" | "double", _ if value in NOT_FINITE or _is_number(value):
-                if isinstance(value, Digits) and math.isinf(value):
-                    raise ValueError("it is out of range")
-                getattr(self._out, f"write_{declared.kind}")(float(value))
+                self._out.write_long(stored_integer(declared, value))
+            case "float" | "double", _ if value in NOT_FINITE or is_number(value):
+                self._floating(declared.kind, value, path)
             case "bytes" | "fixed", _:
-                blob = value.encode("latin-1") if default and isinstance(value, str) else _blob(declared, value)
+                is_latin = default and isinstance(value, str)
+                blob = value.encode("latin-1") if is_latin else stored_bytes(declared, value)
                 if declared.kind == "fixed" and len(blob) != declared.json["size"]:
                     raise ValueError(f"it has {len(blob)} bytes, not {declared.json['size']}")
                 (self._out.write if declared.kind == "fixed" else self._out.write_bytes)(blob)
             case _:
                 raise TypeError
+
+    def _floating(self, kind: str, value: Any, path: Path) -> None:
+        written = exact_number(value)
+        if written.is_finite():
+            if math.isinf(float(written)):
+                raise ValueError("it is out of range")
+            if is_rounded_as(written, 32 if kind == "float" else 64):
+                self.losses.append(
+                    Loss(tuple(step for step in path if isinstance(step, str)), f"is rounded to a {kind}")
+                )
+        getattr(self._out, f"write_{kind}")(float(written))
 
 
 @contextmanager
@@ -146,64 +187,3 @@ def _fitting(declared: AvroType, value: Any, path: Path) -> Iterator[None]:
         why = "" if isinstance(error, TypeError) else f": {brief(error)}"
         kind = brief(declared.json.get("logicalType", declared))
         raise Misfit(path, f"{quoted(value)} is not of the type {kind}{why}") from None
-
-
-def _is_number(value: Any) -> bool:
-    return isinstance(value, int | float) and not isinstance(value, bool)
-
-
-def _integer(declared: AvroType, value: Any) -> int:
-    number = _ticks(str(declared.json.get("logicalType")), value) if isinstance(value, str) else value
-    if type(number) is not int:
-        raise TypeError
-    if not -(2 ** BITS[declared.kind]) <= number < 2 ** BITS[declared.kind]:
-        raise ValueError("it is out of range")
-    return number
-
-
-def _ticks(logical: str, text: str) -> int:
-    if logical == "date":
-        return (date.fromisoformat(text) - EPOCH.date()).days
-    kind, _, unit = logical.rpartition("-")
-    if unit not in MICROSECONDS or kind not in ("time", "timestamp", "local-timestamp"):
-        raise TypeError
-    moment = datetime.combine(EPOCH, time.fromisoformat(text)) if kind == "time" else datetime.fromisoformat(text)
-    if (moment.tzinfo is None) == (kind == "timestamp"):
-        raise ValueError("it needs a time zone, such as Z" if kind == "timestamp" else "it cannot have a time zone")
-    ticks, rest = divmod(
-        moment.replace(tzinfo=moment.tzinfo or UTC) - EPOCH, timedelta(microseconds=MICROSECONDS[unit])
-    )
-    if rest:
-        raise ValueError("it is finer than a millisecond")
-    return ticks
-
-
-def _blob(declared: AvroType, value: Any) -> bytes:
-    logical, scale = declared.json.get("logicalType"), declared.json.get("scale", 0)
-    if logical == "decimal" and type(scale) is int and 0 <= scale < 1000:
-        return _decimal(declared, value, scale)
-    if not isinstance(value, str):
-        raise TypeError
-    if logical == "uuid" and declared.json.get("size") == 16:
-        return UUID(value).bytes
-    try:
-        return b64decode(value, validate=True)
-    except ValueError:
-        raise ValueError("it is not base64") from None
-
-
-def _decimal(declared: AvroType, value: Any, scale: int) -> bytes:
-    if not isinstance(value, str) and not _is_number(value):
-        raise TypeError
-    precision, size = declared.json.get("precision"), declared.json.get("size")
-    digits = precision if type(precision) is int and 0 < precision < 2 * DECIMAL_BYTES_MAX else 2 * DECIMAL_BYTES_MAX
-    exact = Context(prec=digits, traps=[Inexact, InvalidOperation])
-    try:
-        number = Decimal(value.text if isinstance(value, Digits) else str(value))
-        unscaled = int(exact.scaleb(exact.quantize(number, Decimal(f"1e-{scale}")), scale))
-    except (ArithmeticError, ValueError):
-        raise ValueError(f"use a number of at most {digits} digits, {scale} of them after the point") from None
-    if declared.kind == "bytes":
-        size = (~unscaled if unscaled < 0 else unscaled).bit_length() // 8 + 1
-    spend(int(size or 0) // 10)
-    return unscaled.to_bytes(size or 0, "big", signed=True)

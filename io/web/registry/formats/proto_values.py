@@ -1,6 +1,7 @@
 """This module decodes Protobuf data into values that JSON can hold, for people to read.
 
-The Protobuf runtime does the decoding. Before that, this module scans the wire format to estimate the cost.
+The Protobuf runtime does the decoding. Before that, this module scans the wire format to estimate the cost, and to
+find what the runtime would drop: fields that the schema does not have, and an `Any` of a type that it does not have.
 
 Invariant: the budget is charged before the runtime reads the data, because two bytes can stand for a message with
 thousands of fields.
@@ -11,31 +12,48 @@ from typing import Any
 
 from google.protobuf import json_format
 
+from odradek.io.tools.values.model import Loss
 from odradek.io.web.registry.budget import spend
+from odradek.io.web.registry.formats.proto_any import ANY, STAND_IN, StandInPool, packed_type, wrap_unknown
+from odradek.io.web.registry.formats.proto_json import JsonWalk
 from odradek.io.web.registry.formats.proto_parser import NESTING_MAX
 from odradek.io.web.registry.formats.proto_schema import ProtoSchema
+from odradek.io.web.registry.formats.proto_writing import MessageTypes
 
 DEPTH_MAX = 100
 VARINT, FIXED64, SIZED, GROUP, GROUP_END, FIXED32 = range(6)
-ANY = "google.protobuf.Any"
+LOSSES_MAX = 20
 
 
-def proto_value(schema: ProtoSchema, payload: bytes) -> Any:
-    """Decode a payload that begins with the positions of its message type. Raises ValueError, LookupError and the
-    errors of the Protobuf runtime."""
+def proto_value(schema: ProtoSchema, types: MessageTypes, payload: bytes) -> tuple[Any, list[Loss], tuple[int, ...]]:
+    """Decode a payload that begins with the positions of its message type. Return the value, what it does not show, and
+    those positions. Raises ValueError, LookupError and the errors of the Protobuf runtime."""
     wire = Wire(payload, schema.pool)
     count = wire.zigzag()
-    path = [wire.zigzag() for _ in range(min(count, NESTING_MAX))] or [0]
-    if not 0 <= count <= NESTING_MAX or min(path) < 0:
+    positions = [wire.zigzag() for _ in range(min(count, NESTING_MAX))] or [0]
+    if not 0 <= count <= NESTING_MAX or min(positions) < 0:
         raise ValueError("it names no message type")
-    kind, start = schema.message_class(path), wire.at
-    wire.charge(kind.DESCRIPTOR, len(payload), 0)
-    return json_format.MessageToDict(
-        kind.FromString(payload[start:]),
-        always_print_fields_with_no_presence=True,
-        preserving_proto_field_name=True,
-        descriptor_pool=schema.pool,
+    kind, start = schema.message_class(positions), wire.at
+    wire.charge(kind.DESCRIPTOR, len(payload), ())
+    message = kind.FromString(payload[start:])
+    size = len(message.SerializePartialToString())
+    message.DiscardUnknownFields()
+    if len(message.SerializePartialToString()) != size and not wire.has_unknown_field:
+        wire.losses.append(Loss((), "has a field with another type or symbol than in the schema, which is not read"))
+    if wire.has_unknown_any:
+        wrap_unknown(message, schema.pool)
+    pool: Any = StandInPool(schema.pool)
+    value = json_format.MessageToDict(
+        message, always_print_fields_with_no_presence=True, preserving_proto_field_name=True, descriptor_pool=pool
     )
+    if wire.has_unknown_any or wire.has_map:
+        value = _Shown(schema.pool).message(kind.DESCRIPTOR, value, ())
+    return types.shown(tuple(positions), value), wire.losses, tuple(positions)
+
+
+class _Shown(JsonWalk):
+    def unknown_any(self, value: dict[str, Any]) -> Any:
+        return {**value, "@type": value["@type"].removesuffix(STAND_IN)}
 
 
 class Wire:
@@ -44,6 +62,10 @@ class Wire:
     def __init__(self, data: bytes, pool: Any) -> None:
         self.at = 0
         """The index of the next byte."""
+        self.losses: list[Loss] = []
+        self.has_unknown_field = False
+        self.has_unknown_any = False
+        self.has_map = False
         self._data = data
         self._pool = pool
         self._costs: dict[Any, int] = {}
@@ -52,9 +74,10 @@ class Wire:
         number = self._varint()
         return (number >> 1) ^ -(number & 1)
 
-    def charge(self, message: Any, end: int, depth: int) -> None:
-        """Spend what the message that begins here will cost.  `message` is None for an unknown group."""
-        if depth > DEPTH_MAX:
+    def charge(self, message: Any, end: int, path: tuple[str, ...]) -> None:
+        """Spend what the message that begins here will cost. `message` is None for an unknown group, and `path` has the
+        names of the fields that lead to it."""
+        if len(path) > DEPTH_MAX:
             raise ValueError("its messages are nested too deeply")
         spend(self._cost(message))
         sized: dict[int, tuple[int, int]] = {}
@@ -66,13 +89,16 @@ class Wire:
             spend(steps)
             if wire_type == GROUP_END:
                 break
+            if field is None and message is not None:
+                self.has_unknown_field = True
+                self._lose(Loss(path, f"has the field number {number}, which is not in the schema and is not read"))
             if wire_type == GROUP:
-                self.charge(inner, end, depth + 1)
+                self.charge(inner, end, (*path, field.name if field else str(number)))
             elif wire_type == SIZED:
                 size = self._varint()
                 sized[number] = _, stop = self.at, min(end, self.at + size)
                 if inner is not None:
-                    self.charge(inner, stop, depth + 1)
+                    self.charge(inner, stop, (*path, field.name))
                 elif field is not None and field.cpp_type != field.CPPTYPE_STRING:
                     spend((stop - self.at) * steps // 2)
                 self.at = stop
@@ -80,16 +106,26 @@ class Wire:
                 self._varint()
             else:
                 self.at += 8 if wire_type == FIXED64 else 4
-        if message is not None and message.full_name == ANY and 1 in sized:
-            self._charge_packed(sized[1], sized.get(2, (0, 0)), depth)
+        if message is not None and message.full_name == ANY and sized:
+            self._charge_packed(sized.get(1, (0, 0)), sized.get(2, (0, 0)), path)
 
-    def _charge_packed(self, url: tuple[int, int], value: tuple[int, int], depth: int) -> None:
+    def _charge_packed(self, url: tuple[int, int], value: tuple[int, int], path: tuple[str, ...]) -> None:
         """An `Any` is read once more, as the type that it names."""
-        name = self._data[slice(*url)].decode().rpartition("/")[2]
+        text = self._data[slice(*url)].decode()
         spend((value[1] - value[0]) // 100)
+        if (packed := packed_type(self._pool, text)) is None:
+            self.has_unknown_any = True
+            name = text.rpartition("/")[2][:100]
+            self._lose(Loss(path, f"is an Any of the type {name}, which is not in the schema: it stays base64", True))
+            return
         after, self.at = self.at, value[0]
-        self.charge(self._pool.FindMessageTypeByName(name), value[1], depth + 1)
+        self.charge(packed, value[1], (*path, "value"))
         self.at = after
+
+    def _lose(self, loss: Loss) -> None:
+        is_first_with_bytes = loss.shows_bytes and not any(known.shows_bytes for known in self.losses)
+        if loss not in self.losses and (len(self.losses) < LOSSES_MAX or is_first_with_bytes):
+            self.losses.append(loss)
 
     def _field(self, message: Any, number: int) -> Any:
         if message is None or not 0 < number < 2**29:
@@ -105,6 +141,7 @@ class Wire:
             return 0
         if declared not in self._costs:
             if hasattr(declared, "fields"):
+                self.has_map |= declared.GetOptions().map_entry
                 shown = sum(len(member.name) + len(str(member.default_value)) for member in declared.fields)
                 cost = 2 + len(declared.fields) // 2 + shown // 100
                 cost += sum(self._cost(member.enum_type) for member in declared.fields)

@@ -165,7 +165,7 @@ def test_a_download_of_decoded_data_is_produced_with_its_bytes_unless_masks_appl
     record = Record(0, 1, b"\0key", b"\0value")
 
     def line(masks):
-        lens = Lens(masks, decode=lambda data, headers, key: Decoded('{"n": 1}', "Avro", 7))
+        lens = Lens(masks, decode=lambda *_: Decoded('{"n": 1}', "Avro", 7))
         return json_lines("t", [lens.message(0, record)])
 
     assert json.loads(line(()))["value"] == '{"n": 1}'

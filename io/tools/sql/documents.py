@@ -1,0 +1,245 @@
+"""This module turns the keys and values of records into the documents from which SQL reads its columns.
+
+A record has up to two documents. `_value` shows the first: the value as every command prints it. The columns come from
+the second, if a schema says that they differ: it has the defaults and names of the newest schema, bare values of
+unions, and the text of Protobuf's decimals. Without a second document, the columns come from the first.
+
+Invariant: SQL sees both documents only as the mask returns them.
+"""
+
+from collections.abc import Callable, Container, Iterable, Sequence
+from copy import copy
+from enum import Enum, auto
+from typing import NamedTuple, Protocol
+
+from odradek.core.records.read import Record
+from odradek.io.base.errors import Failed
+from odradek.io.client import TopicPartition
+from odradek.io.client.columns import RecordColumns
+from odradek.io.tools.sql.database import QueryError
+from odradek.io.tools.sql.shapes import Shape
+from odradek.io.tools.values.decoders import INTERNAL_TOPICS, Decoders
+from odradek.io.tools.values.losses import EXAMPLES_MAX, Losses, location
+from odradek.io.tools.values.model import Decoded, Loss, Part, RegistryDown, Undecodable
+from odradek.io.tools.values.names import AUTO, SCHEMA, window_parts
+
+Mask = Callable[[str, Record], Record]
+
+TYPED_DECODERS = {"short": "SMALLINT", "int": "INTEGER", "long": "BIGINT", "float": "FLOAT", "double": "DOUBLE"}
+TYPED_DECODERS |= {"boolean": "BOOLEAN"}
+"""The SQL type of `_key` or `_value` with each of these decoders."""
+NOT_TEXT = b"\xff"
+"""This byte is put before data that its decoder has rejected, so that no cast takes the data for a number."""
+
+
+class Typed(NamedTuple):
+    """What a schema says about the columns of one value."""
+
+    shape: "Shape | None"
+    """None if the shape must be inferred from the document."""
+    columns: bytes | None = None
+    """The document of the columns, if it differs from that of `_value`."""
+
+
+class RecordDecoder(Protocol):
+    """What the engine needs of a schema registry. Each method raises `Failed` or `RegistryDown` in an outage."""
+
+    def decode(self, part: Part, is_certain: bool) -> Decoded | None:
+        """A `decoders.SchemaDecode`."""
+
+    def typed(self, topic: str, decoded: Decoded) -> Typed:
+        """The columns of a result of `decode`. Raises `Undecodable`."""
+
+    def decode_quickly(
+        self, topic: str, records: RecordColumns
+    ) -> tuple[list[bytes | None], dict[int, bytes], list[Shape]]:
+        """Decode the ordinary values: return the document of each, or None where `decode` is needed; the documents of
+        their columns, by index, where those differ; and their shapes."""
+
+    def typed_again(self, topic: str, document: bytes, names_branches: bool) -> Typed:
+        """The columns for a `_value` that an export has stored. Without `names_branches`, it is from release 0.3.0,
+        which did not name the branch of a union."""
+
+    def shapes(self, topic: str) -> list[Shape]:
+        """Look up the schemas of a topic's values again, and return their shapes. An outage gives none."""
+
+    def has_aliases(self, topic: str) -> bool:
+        """Whether a value that was decoded so far has a field that the newest schema has renamed."""
+
+    def resolution(self, topic: str) -> str | None:
+        """A digest of the defaults and aliases that old records get from the newest schema. It is empty if there are
+        none, and None if that is not known."""
+
+
+class Problems(Losses):
+    """The inexact records of one scan. `columns` are those that the statement uses, in lower case, or None for all. A
+    loss in another column does not change the result, and is not counted."""
+
+    def __init__(self, strict: bool = False, columns: Container[str] | None = None) -> None:
+        super().__init__(strict, QueryError)
+        self._columns = columns
+
+    def uses(self, field: str) -> bool:
+        """Whether the statement uses a field. If another field has taken its name, its column has a number."""
+        names = [field.lower(), *(f"{field.lower()}_{number}" for number in (1, 2, 3))]
+        return self._columns is None or any(name in self._columns for name in names)
+
+    def undecoded(self, reason: str, partition: TopicPartition, offsets: Sequence[int]) -> None:
+        self.add_undecoded(reason, locations(partition, offsets), len(offsets))
+
+    def lost(self, losses: Iterable[Loss], partition: TopicPartition, offset: int, in_value: bool = False) -> None:
+        """Count the losses in one value. `in_value` says that they concern `_value` too, and not only a column."""
+        for_all = in_value and self.uses("_value")
+        used = [loss for loss in losses if for_all or not loss.path or self.uses(loss.path[0])]
+        self.add("value", used, location(partition.topic, partition.partition, offset))
+
+
+def locations(partition: TopicPartition, offsets: Sequence[int]) -> list[str]:
+    """The locations of the first records among `offsets`, for a warning."""
+    return [location(partition.topic, partition.partition, offset) for offset in offsets[:EXAMPLES_MAX]]
+
+
+class Origin(Enum):
+    """Where the shape of a value comes from."""
+
+    INFERRED = auto()
+    """It has no schema that gives all its types."""
+    SCHEMA = auto()
+    """A schema gives it, but the value may be one that its column cannot hold."""
+    SCHEMA_AND_ORDINARY = auto()
+    """A schema gives it, and the types of that schema hold the value."""
+    NONE = auto()
+    """It has no fields, or did not decode."""
+
+
+class Documents(NamedTuple):
+    """Records of one partition, with text or JSON in place of each key and value that was decoded."""
+
+    records: RecordColumns
+    columns: dict[int, bytes]
+    """The documents of the columns, by the index of the record, where they differ from its value."""
+    origins: list[Origin]
+    shapes: list[Shape]
+    """The shapes that the schemas of the values give."""
+
+    def add(self, index: int, typed: Typed) -> None:
+        """Keep what the schema of one value says about its columns."""
+        if typed.shape is not None and not any(typed.shape is shape for shape in self.shapes):
+            self.shapes.append(typed.shape)
+        if typed.columns is not None:
+            self.columns[index] = typed.columns
+
+
+class DocumentReader:
+    """This class decodes and masks the records of one topic. `schemas` is None if there is no registry."""
+
+    def __init__(self, topic: str, schemas: RecordDecoder | None, decoders: Decoders, mask: Mask | None) -> None:
+        self.decoders = decoders
+        self.value_schemas = schemas if decoders.value in (AUTO, SCHEMA) and topic not in INTERNAL_TOPICS else None
+        """The registry, if the values may have schemas."""
+        self._topic = topic
+        self._by_schema = None if schemas is None else schemas.decode
+        self._mask = mask
+
+    def is_needed(self, may_have_schema: Callable[[], bool]) -> bool:
+        """False if `read` would return the records unchanged."""
+        if self._mask is not None or self.decoders != Decoders() or self._topic in INTERNAL_TOPICS:
+            return True
+        return self._by_schema is not None and may_have_schema()
+
+    def read(self, partition: TopicPartition, records: RecordColumns, problems: Problems) -> Documents:
+        """Decode and mask records. Raises `Failed` if the registry does not answer."""
+        try:
+            documents = self._values(partition, records, problems)
+            if records.keys.count(None) < len(records.keys):
+                documents.records.keys = [self._key(partition, records, at, problems) for at in range(len(records))]
+        except RegistryDown as error:  # An export would keep sound records without their fields.
+            raise Failed(str(error)) from None
+        return documents if self._mask is None else self._masked(self._mask, partition, documents, problems)
+
+    def _values(self, partition: TopicPartition, records: RecordColumns, problems: Problems) -> Documents:
+        result = copy(records)
+        result.values = [None] * len(records)
+        columns: dict[int, bytes] = {}
+        shapes: list[Shape] = []
+        if self.value_schemas is not None:
+            result.values, columns, shapes = self.value_schemas.decode_quickly(self._topic, records)
+        origins = [Origin.NONE if value is None else Origin.SCHEMA_AND_ORDINARY for value in result.values]
+        documents = Documents(result, columns, origins, shapes)
+        for index in [index for index, value in enumerate(result.values) if value is None]:
+            if (data := records.values[index]) is None:
+                continue
+            try:
+                part = Part(self._topic, False, data, records.headers[index], records.keys[index])
+                losses = self._value(part, documents, index)
+            except RegistryDown:
+                raise
+            except Undecodable as error:
+                reason = "its schema does not read it" if self._mask else str(error)
+                problems.undecoded(reason, partition, [records.offsets[index]])
+                result.values[index] = self._rejected(data, self.decoders.value)
+                columns[index] = b""
+                continue
+            if losses:
+                problems.lost(losses, partition, records.offsets[index], in_value=True)
+        return documents
+
+    def _value(self, part: Part, documents: Documents, index: int) -> tuple[Loss, ...]:
+        """Decode one value into `documents`, and return its losses. Raises `Undecodable`."""
+        decoded = self._decoded(part)
+        documents.records.values[index] = part.data if decoded is None else _encoded(decoded.text(compact=True))
+        if decoded is None or decoded.id is None or self.value_schemas is None:
+            may_have_fields = decoded is None or decoded.kind == "string" or isinstance(decoded.value, dict)
+            documents.origins[index] = Origin.INFERRED if may_have_fields else Origin.NONE
+            return () if decoded is None else decoded.losses
+        typed = self.value_schemas.typed(self._topic, decoded)
+        documents.origins[index] = Origin.INFERRED if typed.shape is None else Origin.SCHEMA
+        documents.add(index, typed)
+        return decoded.losses
+
+    def _key(self, partition: TopicPartition, records: RecordColumns, index: int, problems: Problems) -> bytes | None:
+        data, headers = records.keys[index], records.headers[index]
+        if data is None or (data[:1] > b"\1" and not headers and self.decoders.key == AUTO):  # Text, as most keys are.
+            return data
+        where = locations(partition, [records.offsets[index]])
+        try:
+            decoded = self._decoded(Part(self._topic, True, data, headers, records.values[index]))
+        except RegistryDown:
+            raise
+        except Undecodable as error:
+            if problems.uses("_key"):
+                problems.add_undecoded(f"the key: {'its schema does not read it' if self._mask else error}", where)
+            return self._rejected(data, self.decoders.key)
+        if decoded is None:
+            return data
+        if decoded.losses and problems.uses("_key"):
+            problems.add("key", decoded.losses, where[0])
+        return _encoded(decoded.value if isinstance(decoded.value, str) else decoded.text(compact=True))
+
+    def _decoded(self, part: Part) -> Decoded | None:
+        decoded = self.decoders.decode(part, self._by_schema)
+        if self._mask is not None and decoded is not None and any(loss.shows_bytes for loss in decoded.losses):
+            raise Undecodable("a mask cannot find fields in undecoded bytes")
+        return decoded
+
+    def _rejected(self, data: bytes, decoder: str) -> bytes:
+        if self._mask is not None:
+            return b""  # A mask cannot find fields in raw bytes.
+        return NOT_TEXT + data if decoder in TYPED_DECODERS or window_parts(decoder) else data
+
+    def _masked(self, mask: Mask, partition: TopicPartition, documents: Documents, problems: Problems) -> Documents:
+        records = RecordColumns([mask(self._topic, record) for record in documents.records])
+        columns = {}
+        for index, document in documents.columns.items():
+            is_changed = records.values[index] != documents.records.values[index]
+            if is_changed and self.value_schemas is not None and self.value_schemas.has_aliases(self._topic):
+                # An alias could show a masked field under another name.
+                loss = Loss((), "has a masked field, so it is read without the defaults and aliases of later schemas")
+                problems.lost([loss], partition, records.offsets[index])
+            else:
+                columns[index] = mask(self._topic, Record(0, 0, None, document)).value or b""
+        return documents._replace(records=records, columns=columns)
+
+
+def _encoded(text: str) -> bytes:
+    return text.encode(errors="backslashreplace")

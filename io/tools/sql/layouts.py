@@ -1,0 +1,126 @@
+"""This module describes the columns of the Parquet files of an export, and decides which files must be written again.
+
+DuckDB reads a directory with `union_by_name`. That gives the topic's answers if the files differ only in which columns
+they have, or in the width of a number. It rounds, compares numbers as text, or fails if a field has changed its kind.
+
+Invariant: a file's layout is in its own metadata, so it is still right after a kill at any moment.
+"""
+
+import json
+import re
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import duckdb
+from duckdb.sqltypes import DuckDBPyType
+
+from odradek.io.tools.sql.cells import children
+from odradek.io.tools.sql.shapes import (
+    LONG,
+    META,
+    SHORT_INTEGER,
+    UNKNOWN,
+    ListOf,
+    MapOf,
+    Shape,
+    is_struct,
+    sql_type,
+)
+from odradek.io.tools.values.decoders import Decoders
+
+METADATA_KEY = "odradek.layout"
+NUMBERED = re.compile(r"(.*)_[0-9]+", re.DOTALL)
+LOSSLESS = {("INTEGER", "BIGINT"), ("INTEGER", "DOUBLE")}
+"""The pairs of SQL types in which the second holds every value of the first, and is what DuckDB reads both as."""
+
+
+class Layout(NamedTuple):
+    """What the columns of one file mean."""
+
+    fields: dict[str, Shape]
+    """The shapes of the fields. Their order decides which of `id` and `ID` has the column `id`."""
+    decoders: Decoders = Decoders()
+    resolution: str = ""
+    """The digest of the defaults and aliases that its records have got from the newest schema."""
+    is_recorded: bool = True
+    """False for a file of release 0.3.0. It has no layout in its metadata, so `fields` only follow from its types."""
+    names_branches: bool = True
+    """False if its `_value` is from release 0.3.0, which left out the branch of an Avro union."""
+
+    def text(self) -> str:
+        """The text for the metadata of a file."""
+        return json.dumps(self._asdict() | {"fields": _plain(self.fields)})
+
+
+def layouts(database: duckdb.DuckDBPyConnection, paths: Iterable[Path]) -> Iterator[tuple[Path, Layout]]:
+    """Read the layout of each file. Raises `duckdb.Error`."""
+    for path in paths:
+        query = "select decode(value) from parquet_kv_metadata($1) where decode(key) = $2"
+        if rows := database.execute(query, [file_pattern(path), METADATA_KEY]).fetchall():
+            saved = json.loads(rows[0][0])
+            fields = {name: _shape(plain) for name, plain in saved["fields"]["struct"].items()}
+            decoders = Decoders(*saved["decoders"])
+            yield path, Layout(fields, decoders, saved["resolution"], names_branches=saved["names_branches"])
+        else:
+            relation = database.read_parquet(file_pattern(path), hive_partitioning=False)
+            yield path, Layout(_fields(relation.columns, relation.types), is_recorded=False, names_branches=False)
+
+
+def file_pattern(path: Path) -> str:
+    """DuckDB takes each path for a pattern. This one matches only the file."""
+    return re.sub(r"([*?\[])", r"[\1]", str(path.absolute()))
+
+
+def is_readable_as(old: Shape, new: Shape) -> bool:
+    """Whether a column of the shape `old` keeps its values when it is read together with one of the shape `new`."""
+    if UNKNOWN in (old, new):
+        return True
+    if isinstance(old, dict) and isinstance(new, dict) and is_struct(old) and is_struct(new):
+        return conflicts(old, new) == []
+    if isinstance(old, ListOf | MapOf) and isinstance(new, ListOf | MapOf) and type(old) is type(new):
+        return is_readable_as(old[0], new[0])
+    types = sql_type(old), sql_type(new)
+    return types[0] == types[1] or types in LOSSLESS or (old, types[1]) == (SHORT_INTEGER, "DOUBLE")
+
+
+def conflicts(old: dict[str, Shape], new: dict[str, Shape]) -> list[str]:
+    """The fields whose columns in a file with the shapes `old` cannot be read together with those of `new`."""
+    return [name for name, shape in old.items() if not is_readable_as(shape, new.get(name, UNKNOWN))]
+
+
+def _plain(shape: Shape) -> Any:
+    if isinstance(shape, dict):
+        return {"struct": {name: _plain(member) for name, member in shape.items()}}
+    if isinstance(shape, ListOf | MapOf):
+        return {"list" if isinstance(shape, ListOf) else "map": _plain(shape[0])}
+    return shape
+
+
+def _shape(plain: Any) -> Shape:
+    if isinstance(plain, str):
+        return plain
+    if "struct" in plain:
+        return {name: _shape(member) for name, member in plain["struct"].items()}
+    return ListOf(_shape(plain["list"])) if "list" in plain else MapOf(_shape(plain["map"]))
+
+
+def _fields(names: list[str], types: list[DuckDBPyType]) -> dict[str, Shape]:
+    """The fields of a file of release 0.3.0. A column `ID_1` after `id` is that of the field `ID`."""
+    fields: dict[str, Shape] = {}
+    for name, kind in zip(names, types, strict=True):
+        if name not in META:
+            stem = numbered[1] if (numbered := NUMBERED.fullmatch(name)) else None
+            is_renamed = (
+                stem is not None and stem not in fields and stem.lower() in ("", *META, *map(str.lower, fields))
+            )
+            fields[stem if stem is not None and is_renamed else name] = _shape_of_type(kind)
+    return fields
+
+
+def _shape_of_type(kind: DuckDBPyType) -> Shape:
+    if kind.id == "struct":
+        return {name: _shape_of_type(member) for name, member in children(kind)}
+    if kind.id in ("list", "map"):
+        return (ListOf if kind.id == "list" else MapOf)(_shape_of_type(children(kind)[-1][1]))
+    return {"BIGINT": LONG, "TIMESTAMP WITH TIME ZONE": "TIMESTAMPTZ"}.get(str(kind), str(kind))

@@ -1,0 +1,61 @@
+"""This module reads a topic in pieces of bounded size, for an export to write: each piece becomes one file.
+
+Invariant: the pieces of a span cover its offsets without a gap, and all records of a piece were checked against the
+types that the table has when the piece is returned.
+"""
+
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from arro3.core import RecordBatch
+
+from odradek.io.client import Client, TopicPartition
+from odradek.io.tools.sql.scan import chunks
+from odradek.io.tools.sql.table import Problems, TopicTable
+
+
+class Piece(NamedTuple):
+    """Consecutive records of one partition. `TopicTable.select` gives the query for the columns of its batches."""
+
+    partition: TopicPartition
+    offsets: range
+    """The offsets that it covers. Some have no record, after compaction or as the marker of a transaction."""
+    batches: list[RecordBatch]
+    problems: Problems
+
+    @property
+    def records(self) -> int:
+        return sum(batch.num_rows for batch in self.batches)
+
+
+def pieces(
+    client: Client,
+    table: TopicTable,
+    partition: TopicPartition,
+    span: range,
+    *,
+    bytes_max: int,
+    strict: bool,
+    warn: Callable[[str], None],
+) -> Iterator[Piece]:
+    """Read a span. A piece has at least one record, and ends when its records take `bytes_max` of memory. `warn` is
+    called for records that were deleted before they were read. With `strict`, an inexact record raises `QueryError`."""
+    while span:
+        watched = table.watched
+        piece = Piece(partition, span, [], Problems(strict))
+        size = 0
+        for _, records in chunks(client, {partition: span}, warn):
+            if size >= bytes_max:  # The last piece must not be empty: it has the end of the span.
+                if table.watched != watched:
+                    break
+                yield piece._replace(offsets=range(span.start, int(records.offsets[0])))
+                span = range(int(records.offsets[0]), span.stop)
+                watched = table.watched
+                piece = Piece(partition, span, [], Problems(strict))
+                size = 0
+            piece.batches.append(table.batch(partition, records, piece.problems))
+            size += piece.batches[-1].nbytes
+        if table.watched == watched:  # Otherwise a late record has changed a type, and the piece is read again.
+            if piece.batches:
+                yield piece
+            return

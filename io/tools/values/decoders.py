@@ -1,0 +1,67 @@
+"""This module decodes the key or the value of a record with the decoder that the user chose for it.
+
+Invariant: `auto` decodes only what says what it is: data that names a schema and fits it, and the records of Kafka's
+internal topics. Bytes that could be a number or a window are decoded only if the user says so.
+"""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from odradek.core.quorum.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
+from odradek.io.tools.values.model import Decoded, Part, Undecodable
+from odradek.io.tools.values.names import AUTO, INTERNAL, RAW, SCHEMA, window_parts
+from odradek.io.tools.values.scalars import scalar_value
+from odradek.io.tools.values.windows import split_window
+
+INTERNAL_TOPICS = (OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC)
+
+SchemaDecode = Callable[[Part, bool], Decoded | None]
+"""Decodes a part with the schema that it names, and returns None if it names none. The flag says that the user chose
+`schema`; without it, data that only looks as if it named a schema gives None too. Raises `Undecodable`."""
+
+
+class Decoders(NamedTuple):
+    """The choice of a decoder for keys and of one for values. Each is a name that `names.checked_name` accepts."""
+
+    key: str = AUTO
+    value: str = AUTO
+
+    def decode(self, part: Part, by_schema: SchemaDecode | None) -> Decoded | None:
+        """Decode a key or a value. None means that its bytes stay as they are. `by_schema` is None if there is no
+        registry. Raises `Undecodable`."""
+        return _decode(self.key if part.is_key else self.value, part, by_schema)
+
+
+def _decode(name: str, part: Part, by_schema: SchemaDecode | None) -> Decoded | None:
+    if name == INTERNAL or (name == AUTO and part.topic in INTERNAL_TOPICS):
+        return _internal(part)
+    if name == AUTO:
+        return by_schema(part, False) if by_schema else None
+    if name == RAW:
+        return None
+    if name == SCHEMA:
+        if by_schema is None:
+            raise Undecodable("no registry is named")
+        if (decoded := by_schema(part, True)) is None:
+            raise Undecodable("it does not begin with the id of a schema")
+        return decoded
+    if window := window_parts(name):
+        data, members = split_window(window[0], part.data)
+        key = _decode(window[1], part._replace(data=data), by_schema)
+        assert key is not None
+        return Decoded(None, window[0], {"key": key.value, **members}, key.losses)
+    return Decoded(None, name, scalar_value(name, part.data))
+
+
+def _internal(part: Part) -> Decoded:
+    """Decode a record of an internal topic. A copy of such a topic is taken for one of `__consumer_offsets`."""
+    from odradek.io.tools.offline.decoding import internal_content  # noqa: PLC0415 - start-up time
+
+    topic = part.topic if part.topic in INTERNAL_TOPICS else OFFSETS_TOPIC
+    key, value = (part.data, None) if part.is_key else (part.counterpart, part.data)
+    content = internal_content(topic, key, value)
+    if content is None:
+        raise Undecodable(f"it is not a record of {topic} of a known kind and version")
+    return Decoded(
+        None, content["type"], {"type": content["type"], **content["key"]} if part.is_key else content["value"]
+    )

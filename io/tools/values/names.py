@@ -1,0 +1,35 @@
+"""This module has the names of the decoders that a user can choose for keys and for values.
+
+It imports nothing else, so that commands can check their options at no cost in start-up time.
+"""
+
+AUTO, SCHEMA, RAW, INTERNAL = "auto", "schema", "raw", "internal"
+NUMBERS = ("short", "int", "long", "float", "double")
+SCALARS = ("string", *NUMBERS, "boolean", "uuid", "uuid-bytes", "hex", "base64")
+"""The formats that `scalars.py` reads and writes."""
+WINDOWS = ("time-window", "session-window", "window-store")
+"""The formats that `windows.py` reads and writes. `time-window:long` also names the format of the key inside."""
+
+DECODERS = (AUTO, SCHEMA, RAW, *SCALARS, *WINDOWS, INTERNAL)
+ENCODERS = (SCHEMA, RAW, *SCALARS, *WINDOWS)
+
+
+def checked_name(name: str, choices: tuple[str, ...] = DECODERS) -> str:
+    """Return the name unchanged if it names a decoder, or one of `choices`. Raises ValueError."""
+    outer, colon, inner = name.partition(":")
+    if outer not in choices or (colon and (outer not in WINDOWS or inner not in (SCHEMA, *SCALARS))):
+        raise ValueError(
+            f"{name[:40]!r} is not one of {', '.join(choices)}; a window may name its key, as in time-window:long"
+        )
+    return name
+
+
+def window_parts(name: str) -> tuple[str, str] | None:
+    """The kind of window and the format of the key inside it, or None if the name is not that of a window."""
+    outer, _, inner = name.partition(":")
+    return (outer, inner or "string") if outer in WINDOWS else None
+
+
+def needs_schema(name: str) -> bool:
+    """Whether the decoder or encoder cannot work without a registry."""
+    return name.rpartition(":")[2] == SCHEMA

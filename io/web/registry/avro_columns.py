@@ -1,0 +1,171 @@
+"""This module derives the SQL columns of Avro data from its schema, and from the newest schema of its topic.
+
+The columns are those of all versions together, so an old record keeps each of its fields. In addition it gets what a
+consumer with the newest schema sees, by Avro's schema resolution: the default of a field that it lacks, and the new
+name of a field that has an alias.
+
+Invariant: `Projection.shape` describes the results of `Projection.convert`. A type that is recursive or very wide is
+JSON, and is not resolved.
+"""
+
+from base64 import b64decode, b64encode
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from odradek.io.tools.sql.shapes import (
+    BLOB,
+    BRANCH,
+    DEPTH_MAX,
+    JSON,
+    LONG,
+    TEXT,
+    UNKNOWN,
+    ListOf,
+    MapOf,
+    Shape,
+    decimal,
+    exact,
+    merged,
+    merged_all,
+)
+from odradek.io.tools.values.model import json_text
+from odradek.io.web.registry.formats.avro_logical import logical_type
+from odradek.io.web.registry.formats.avro_types import AvroField, AvroType
+from odradek.io.web.registry.formats.avro_unions import branch_of, may_be_named
+from odradek.io.web.registry.formats.avro_values import avro_value
+from odradek.io.web.registry.formats.avro_writing import avro_data, branch_name
+from odradek.io.web.registry.formats.misfit import Misfit
+
+TYPES_MAX = 5000
+"""The most types that one schema's columns may use. A type that is used twice on each level doubles their number."""
+PRIMITIVES = {"null": UNKNOWN, "boolean": "BOOLEAN", "int": "INTEGER", "long": LONG, "float": "FLOAT"}
+PRIMITIVES |= {"double": "DOUBLE", "bytes": BLOB, "fixed": BLOB, "string": TEXT, "enum": TEXT}
+LOGICAL = {"date": "DATE", "time-millis": "TIME", "time-micros": "TIME", "uuid": TEXT, "big-decimal": exact(1, 0)}
+LOGICAL |= {f"timestamp-{unit}": "TIMESTAMPTZ" for unit in ("millis", "micros")}
+LOGICAL |= {f"local-timestamp-{unit}": "TIMESTAMP" for unit in ("millis", "micros")}
+LOGICAL |= {"timestamp-nanos": "TIMESTAMPTZ_NS", "local-timestamp-nanos": "TIMESTAMP_NS"}
+
+Convert = Callable[[Any], Any]
+
+
+class Projection(NamedTuple):
+    """The columns of the values of one type."""
+
+    shape: Shape
+    convert: Convert | None = None
+    """Turns a decoded value into the document of its columns. It is None if the two are the same."""
+
+    def apply(self, value: Any) -> Any:
+        return value if self.convert is None else self.convert(value)
+
+
+class AvroColumns:
+    """The columns of data that was written with the type `writer`, in a topic whose newest type is `reader`."""
+
+    def __init__(self, writer: AvroType, reader: AvroType | None) -> None:
+        self.additions: list[str] = []
+        """A description of each default, alias and promotion that the records get from `reader`."""
+        self.has_alias = False
+        self._types_left = TYPES_MAX
+        self.projection = self._of(writer, reader, ())
+
+    def _of(self, writer: AvroType, reader: AvroType | None, above: tuple[AvroType, ...]) -> Projection:
+        self._types_left -= 1
+        if self._types_left < 0 or len(above) > DEPTH_MAX or writer in above:
+            return Projection(JSON)
+        above = (*above, writer)
+        if writer.kind == "union":
+            return self._union(writer, reader, above)
+        reader = _counterpart(writer, reader)
+        if writer.kind == "record":
+            return self._record(writer, reader, above)
+        if writer.kind in ("array", "map"):
+            return _container(writer.kind, self._of(writer.parts[0], reader and reader.parts[0], above))
+        if reader is not None and reader.kind != writer.kind:
+            self.additions.append(f"{writer.kind} as {reader.kind}")
+            if reader.kind == "bytes":
+                return Projection(BLOB, lambda text: b64encode(text.encode()).decode())
+            return Projection(TEXT, lambda text: b64decode(text).decode(errors="backslashreplace"))
+        logical = logical_type(writer)
+        if logical == "decimal":
+            precision = writer.json.get("precision")
+            return Projection(decimal(precision, writer.json.get("scale", 0)) if type(precision) is int else TEXT)
+        return Projection(LOGICAL.get(logical) or PRIMITIVES.get(writer.kind, JSON))
+
+    def _record(self, writer: AvroType, reader: AvroType | None, above: tuple[AvroType, ...]) -> Projection:
+        own_names = {field.name for field in writer.fields}
+        newest = {field.name: field for field in (reader.fields if reader else ())}
+        added = {name: field for name, field in newest.items() if name not in own_names}
+        renamed = {alias: field for field in added.values() for alias in field.aliases if alias not in newest}
+        shape: dict[str, Shape] = {}
+        sources: dict[str, tuple[str, Projection]] = {}
+        for field in writer.fields:
+            target = newest.get(field.name) or renamed.get(field.name)
+            projection = self._of(field.type, target.type if target else None, above)
+            shape[field.name] = projection.shape
+            if projection.convert is not None:
+                sources[field.name] = field.name, projection
+            if target is not None and target.name in added:
+                del added[target.name]
+                self.has_alias = True
+                self.additions.append(f"{writer.name}.{field.name} as {target.name}")
+                shape[target.name] = projection.shape
+                sources[target.name] = field.name, projection
+        defaults = {}
+        for field in added.values():
+            if (default := _default(field)) is not None:
+                self.additions.append(f"{writer.name}.{field.name} = {json_text(default)}")
+                projection = self._of(field.type, None, above)
+                shape[field.name] = projection.shape
+                defaults[field.name] = projection.apply(default)
+
+        def convert(value: dict[str, Any]) -> dict[str, Any]:
+            return value | {name: inner.apply(value[source]) for name, (source, inner) in sources.items()} | defaults
+
+        return Projection(shape, convert if sources or defaults else None)
+
+    def _union(self, writer: AvroType, reader: AvroType | None, above: tuple[AvroType, ...]) -> Projection:
+        """A union whose branches have a common type has bare values. Any other union is JSON, as `_value` has it."""
+        branches = [self._of(part, reader, above) for part in writer.parts]
+        shape = merged_all([branch.shape for branch in branches], 1, in_union=True)
+        is_named = shape != JSON and any(may_be_named(writer, index) for index in range(len(branches)))
+        if shape == JSON or not (is_named or any(branch.convert for branch in branches)):
+            return Projection(shape)
+        shows_branch = is_named and isinstance(shape, dict) and BRANCH not in shape
+
+        def convert(form: Any) -> Any:
+            index, value = branch_of(writer, form)
+            value = branches[index].apply(value)
+            return value | {BRANCH: branch_name(writer.parts[index])} if shows_branch and value is not None else value
+
+        return Projection(merged(shape, {BRANCH: TEXT}) if shows_branch else shape, convert)
+
+
+def _container(kind: str, element: Projection) -> Projection:
+    convert = element.convert
+    if kind == "array":
+        return Projection(ListOf(element.shape), convert and (lambda items: [convert(item) for item in items]))
+    return Projection(MapOf(element.shape), convert and (lambda items: {key: convert(items[key]) for key in items}))
+
+
+def _counterpart(writer: AvroType, reader: AvroType | None) -> AvroType | None:
+    """The type, or the branch of a union, with which a consumer reads `writer`, as far as that changes its columns."""
+    candidates = [] if reader is None else reader.parts if reader.kind == "union" else [reader]
+    same_kind = [candidate for candidate in candidates if candidate.kind == writer.kind]
+    same_kind.sort(key=lambda candidate: candidate.name != writer.name)
+    for candidate in same_kind:
+        if candidate.short_name == writer.short_name or writer.name in candidate.aliases:
+            return candidate
+    for candidate in candidates:
+        if {candidate.kind, writer.kind} == {"string", "bytes"} and not logical_type(candidate) + logical_type(writer):
+            return candidate
+    return None
+
+
+def _default(field: AvroField) -> Any:
+    """The default of a field as a decoded value, or None if it has no valid one."""
+    holder = AvroType("record", fields=[field])
+    try:
+        return avro_value(holder, avro_data(holder, {}, []))[field.name]
+    except (Misfit, ValueError):
+        return None
