@@ -61,7 +61,7 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     },
     "core/features/tiering/state_report.py": "tests/core/requests/test_node_state.py",
     "core/metadata/raft_settings.py": "tests/core/kernel/test_machine_settings.py",
-    "core/replica/topic.py": "tests/core/kernel/test_broker.py",
+    "core/replica/topic.py": "tests/core/requests/test_produce.py",
     "core/log/tier.py": "tests/core/features/tiering/test_service.py",
     "core/quorum/tier_records.py": "tests/core/quorum/test_records.py",
     "core/features/tiering/controller.py": "tests/core/features/tiering/test_upload.py",
