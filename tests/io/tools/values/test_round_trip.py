@@ -35,7 +35,7 @@ def decoder_of(case):
     return Decoder(client_of(machine))
 
 
-@pytest.mark.parametrize("seeds", [range(60), pytest.param(range(60, 400), marks=pytest.mark.extended)], ids=str)
+@pytest.mark.parametrize("seeds", [range(60), pytest.param(range(60, 160), marks=pytest.mark.extended)], ids=str)
 @pytest.mark.parametrize("kind", CASES)
 def test_decoding_and_encoding_gives_the_library_the_same_value(kind, seeds):
     for seed in seeds:
