@@ -35,15 +35,21 @@ class App:
 
 
 @pytest.fixture
-def app(tmp_path):
-    """`app(program, *arguments)` starts it in a new directory, and returns an `App`."""
+def frameworks_python():
+    """The path of the interpreter that has the frameworks."""
     python = os.environ.get("FRAMEWORKS_PYTHON")
     if not python:
         (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"see {HERE / 'requirements.txt'}")
+    return os.path.abspath(python)
+
+
+@pytest.fixture
+def app(tmp_path, frameworks_python):
+    """`app(program, *arguments)` starts it in a new directory, and returns an `App`."""
     started = []
 
     def start(program: str, *arguments: str) -> App:
-        command = [os.path.abspath(python), str(HERE / "apps" / program), *arguments]
+        command = [frameworks_python, str(HERE / "apps" / program), *arguments]
         started.append(App(command, tmp_path / f"app-{len(started)}"))
         return started[-1]
 

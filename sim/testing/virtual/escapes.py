@@ -66,7 +66,8 @@ class Escapes:
     def watch(self, thread: SimulatedThread, held_s: float) -> None:
         """Look at a thread that has not blocked for so many real seconds."""
         frame = sys._current_frames().get(thread.ident)
-        self.check_threads(frame)
+        if not thread.trusted:
+            self.check_threads(frame)
         if held_s >= HELD_S_MAX:
             what = f"ran for {held_s:g} real seconds without waiting for simulated time: it spins, or blocks in C"
             raise self.escaped(what, frame)

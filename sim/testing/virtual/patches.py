@@ -22,7 +22,17 @@ from typing import Any
 
 from odradek.core.types import MS
 from odradek.sim.testing.librdkafka import loading as librdkafka
-from odradek.sim.testing.virtual import clocks, files, imports, preloading, process_globals, randomness, signals, tls
+from odradek.sim.testing.virtual import (
+    clocks,
+    files,
+    imports,
+    preloading,
+    process_globals,
+    randomness,
+    rocksdb,
+    signals,
+    tls,
+)
 from odradek.sim.testing.virtual.loops import SimulatedLoop
 from odradek.sim.testing.virtual.network import Network, getaddrinfo
 from odradek.sim.testing.virtual.polling import SimulatedPoll, SimulatedSelector, simulated_select
@@ -50,6 +60,7 @@ def before_imports() -> None:
     imports.when_imported(librdkafka.EXTENSION, librdkafka.adapt)
     imports.when_imported("kafka.net.selector", _patch_kafka_python)
     imports.when_imported("prometheus_client.registry", _patch_prometheus_client)
+    imports.when_imported("rocksdict", rocksdb.install)
     imports.when_imported("sqlite3", _patch_sqlite)
     imports.when_imported("urllib3.connection", partial(_replace, RECENT_DATE=datetime.date.min))  # It checks the year.
     imports.when_imported("uvloop", partial(_replace, Loop=SimulatedLoop))
