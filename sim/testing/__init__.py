@@ -4,6 +4,9 @@
 """
 
 from odradek.sim.testing.client import Message
+from odradek.sim.testing.databases.database import QueryError
+from odradek.sim.testing.databases.postgres import Postgres
+from odradek.sim.testing.databases.redis import Redis
 from odradek.sim.testing.http_stand_in import HttpRequest, HttpStandIn
 from odradek.sim.testing.ledger import Ledger
 from odradek.sim.testing.runs import Run
@@ -16,7 +19,10 @@ __all__ = [
     "HttpStandIn",
     "Ledger",
     "Message",
+    "Postgres",
     "PromiseBroken",
+    "QueryError",
+    "Redis",
     "Run",
     "ScenarioFailed",
     "Service",

@@ -34,8 +34,20 @@ OF_NODES: Final = {
     "node-slow": Kind(1, (500, 5000), "had a slow disk for {s} s"),
     "node-power": Kind(1, (500, 4000), "lost power for {s} s"),
 }
-KINDS: Final = OF_SERVICES | OF_NODES
-SETS: Final = {"all": tuple(KINDS), "services": tuple(OF_SERVICES), "nodes": tuple(OF_NODES), "none": ()}
+OF_DATABASES: Final = {
+    "db-restart": Kind(1, (500, 4000), "crashed, and was down for {s} s"),
+    "db-cut": Kind(1, (1000, 10_000), "was cut off from {node} for {s} s"),
+    "db-lost-reply": Kind(3, (3000, 3000), "lost its connection to {node} after a commit, before the reply"),
+}
+"""These strike only in a scenario that has a database. `db-lost-reply` waits for a commit as long as it lasts."""
+KINDS: Final = OF_SERVICES | OF_NODES | OF_DATABASES
+SETS: Final = {
+    "all": tuple(KINDS),
+    "services": tuple(OF_SERVICES),
+    "nodes": tuple(OF_NODES),
+    "databases": tuple(OF_DATABASES),
+    "none": (),
+}
 
 TRIGGERS: Final = ("", "delivery", "commit", "ack")
 """A fault of a service may wait for its next event of such a kind: the moments after these are the dangerous ones."""
@@ -70,7 +82,7 @@ def draw(seed: int, kinds: tuple[str, ...], seconds: float) -> tuple[Fault, ...]
     faults = []
     for name in kinds:
         rng, kind = stream(str(seed), "scenario", name), KINDS[name]
-        if len(kinds) > 1 and rng.random() < (0.3 if name in OF_SERVICES else 0.6):
+        if len(kinds) > 1 and rng.random() < (0.6 if name in OF_NODES else 0.3):
             continue
         for _ in range(between(rng, 1, max(1, round(kind.often * seconds / 15)))):
             at_ms, ms = between(rng, 0, int(seconds * 1000)), between(rng, *kind.ms)

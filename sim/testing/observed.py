@@ -19,6 +19,11 @@ COMMIT: Final = "commit"
 REFUSED: Final = "refused"
 ACK: Final = "ack"
 TRANSACTION: Final = "transaction"
+STATEMENT: Final = "statement"
+"""A database has run a statement, has refused it, or lets it wait."""
+DATABASE_COMMIT: Final = "database commit"
+"""A database has committed changes, even if the service never reads the reply."""
+DATABASE_ROLLBACK: Final = "database rollback"
 DEFECT: Final = "defect"
 """A fault of a client library, not of the service."""
 
@@ -38,7 +43,7 @@ class Event(NamedTuple):
     """For each partition concerned, the range of records that were delivered or acknowledged. A committed offset is an
     empty range."""
     detail: str
-    """The kind of the fault, or the name of the group."""
+    """The kind of the fault, or the name of the group or the database."""
 
 
 class Observed:

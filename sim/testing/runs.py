@@ -13,7 +13,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from odradek.sim.testing.faults import Fault
+from odradek.sim.testing.faults import OF_DATABASES, Fault
 from odradek.sim.testing.observed import Event, Partition
 from odradek.sim.testing.stage import Launch
 from odradek.sim.testing.virtual import patches
@@ -95,8 +95,9 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
     elif process.error is not None:
         run = failed(run, process.error)
     return run._replace(
+        faults=tuple(fault for fault in run.faults if world.databases or fault.kind not in OF_DATABASES),
         events=tuple(stage.observed.events),
         digest=stage.digest,
         warnings=(*escapes.warnings, *world.warnings),
-        processor_s=time.process_time() - began,
+        processor_s=time.process_time() - began + os.times().children_user + os.times().children_system,
     )

@@ -12,7 +12,10 @@ from odradek.sim.testing.observed import Event
 
 WIDTH, LABELS, LANE = 1100, 150, 26
 ROWS_MAX: Final = 5000
-ROUTINE: Final = (observed.ACK, observed.DELIVERY, observed.COMMIT_SENT, observed.COMMIT, observed.TRANSACTION)
+ROUTINE: Final = (
+    *(observed.ACK, observed.DELIVERY, observed.COMMIT_SENT, observed.COMMIT, observed.TRANSACTION),
+    *(observed.STATEMENT, observed.DATABASE_COMMIT),
+)
 COLOURS: Final = {
     observed.FAULT: "#c62828",
     observed.CRASH: "#6a1b9a",
@@ -23,6 +26,9 @@ COLOURS: Final = {
     observed.COMMIT_SENT: "#81c784",
     observed.COMMIT: "#2e7d32",
     observed.TRANSACTION: "#9e9d24",
+    observed.DATABASE_ROLLBACK: "#ad1457",
+    observed.DATABASE_COMMIT: "#00695c",
+    observed.STATEMENT: "#80cbc4",
     observed.DELIVERY: "#90a4ae",
     observed.ACK: "#bcaaa4",
 }

@@ -17,7 +17,10 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.sim.testing.client import Message, ScenarioClient
-from odradek.sim.testing.faults import KINDS, OF_SERVICES, Fault
+from odradek.sim.testing.databases.database import Database
+from odradek.sim.testing.databases.postgres import Postgres
+from odradek.sim.testing.databases.redis import Redis
+from odradek.sim.testing.faults import KINDS, OF_DATABASES, OF_SERVICES, Fault
 from odradek.sim.testing.http_stand_in import Handler, HttpStandIn, address_of
 from odradek.sim.testing.ledger import Ledger
 from odradek.sim.testing.observed import ACK, ASSIGNED, DELIVERY, FAULT, Partition, named, spans
@@ -60,6 +63,7 @@ class World:
         """A directory for the files of the services."""
         self.bootstrap_servers = stage.bootstrap_servers
         self.services: list[Service] = []
+        self.databases: list[Database] = []
         self.warnings: list[str] = []
         """What `simulate` warns of after this run."""
         self._stage = stage
@@ -143,7 +147,10 @@ class World:
         program = program_of(code, arguments, launch.directory)
         if not self.services:
             for fault in self._faults:
-                self._in_background(self._strike(fault))
+                if fault.kind not in OF_DATABASES:
+                    self._in_background(self._strike(fault))
+            if self.databases:
+                self._begin_database_faults()
         stem = name or name_of(code)
         number = 1 + sum(service.name.rpartition("-")[0] == stem for service in self.services)
         self.services.append(Service(self._stage, f"{stem}-{number}", program, launch))
@@ -178,6 +185,32 @@ class World:
         an address that the scenario does not know fails the run."""
         for address in addresses:
             self._stage.refuse_connections(address)
+
+    def postgres(self, url: str = "postgresql://postgres@postgres:5432/postgres") -> Postgres:
+        """Start the installed PostgreSQL server at `url`, and at `localhost`, with an empty database."""
+        database = Postgres(url, self.home, self._stage.observed)
+        self._add_database(database)
+        return database
+
+    def redis(self, url: str = "redis://redis:6379/0") -> Redis:
+        """Start the installed Redis server at `url`, and at `localhost`, without any key."""
+        database = Redis(url, self.home, self._stage.observed)
+        self._add_database(database)
+        return database
+
+    def _add_database(self, database: Database) -> None:
+        self.databases.append(database)
+        if self.services and len(self.databases) == 1:
+            self._begin_database_faults()
+
+    def _begin_database_faults(self) -> None:
+        async def strike(fault: Fault) -> None:
+            await asyncio.sleep(fault.at_ms / 1000)
+            await self.databases[fault.other % len(self.databases)].strike(fault, self.services)
+
+        for fault in self._faults:
+            if fault.kind in OF_DATABASES:
+                self._in_background(strike(fault))
 
     def ledger(self) -> Ledger:
         """A new list that stands for a database."""

@@ -21,6 +21,7 @@ from functools import partial
 from typing import Any
 
 from odradek.core.types import MS
+from odradek.sim.testing.databases import drivers
 from odradek.sim.testing.librdkafka import loading as librdkafka
 from odradek.sim.testing.virtual import (
     clocks,
@@ -56,6 +57,7 @@ def before_imports() -> None:
             _replace(vars(asyncio.unix_events)[policy], _loop_factory=SimulatedLoop)
     for part in (randomness, signals, files, tls, process_globals, imports):
         part.install()
+    drivers.install()
     imports.when_imported("aiokafka", _patch_aiokafka)
     imports.when_imported(librdkafka.EXTENSION, librdkafka.adapt)
     imports.when_imported("kafka.net.selector", _patch_kafka_python)
@@ -76,6 +78,7 @@ def before_run(seed: str, home: str) -> None:
     """Replace the rest, in the process of one run. `home` is the directory for its files."""
     randomness.begin_run(seed)
     librdkafka.before_run()
+    drivers.before_run()
     _replace(tempfile, tempdir=home)
     _replace(os, getpid=lambda: signals.PID)
     _replace(socket, socket=SimulatedSocket, socketpair=SimulatedSocket.pair, getaddrinfo=getaddrinfo)

@@ -190,6 +190,11 @@ class SimulatedThread:
         if self._interrupts and not self.defers_interrupts:
             self.handle_interrupts()
 
+    @property
+    def has_interrupts(self) -> bool:
+        """Whether a signal handler is due."""
+        return bool(self._interrupts)
+
     def handle_interrupts(self) -> None:
         """Run the signal handlers that are due. Only the thread itself calls this."""
         while self._interrupts:

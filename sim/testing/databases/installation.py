@@ -1,0 +1,116 @@
+"""This module finds the installed servers, and gives each server of a run a private directory.
+
+Invariant: every file lies in the directory of the run or in that of the search, which are removed even after a kill.
+"""
+
+import fcntl
+import glob
+import os
+import pwd
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final
+
+UNPRIVILEGED_USER: Final = "nobody"
+"""The user as whom a server runs if the simulation runs as root, which PostgreSQL refuses."""
+POSTGRES_DIRECTORIES: Final = ("/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin", "/usr/local/pgsql/bin")
+LOG_CHARS_MAX: Final = 1500
+
+
+class ServerError(RuntimeError):
+    """A database server is not installed, or does not work."""
+
+
+def find_postgres() -> Path:
+    """Return the directory of PostgreSQL's programs: from PATH, or else of the newest installed version."""
+    installed = [directory for pattern in POSTGRES_DIRECTORIES for directory in glob.glob(pattern)]
+    installed.sort(key=lambda directory: [int(number) for number in re.findall(r"\d+", directory)], reverse=True)
+    advice = "install it (`apt install postgresql`), or add the directory of `postgres` and `initdb` to PATH"
+    return _find(["postgres"], "the server of PostgreSQL", advice, installed).resolve().parent
+
+
+def find_redis() -> Path:
+    """Return the path of the server of Redis or Valkey."""
+    advice = "install it (`apt install redis-server`), or add the directory of `redis-server` to PATH"
+    return _find(["redis-server", "valkey-server"], "the server of Redis", advice, [])
+
+
+def _find(names: list[str], what: str, advice: str, more_directories: list[str]) -> Path:
+    if sys.platform != "linux":
+        raise ServerError(f"a database on simulated time needs Linux, and this is {sys.platform}: use a container")
+    for name in names:
+        if found := shutil.which(name, path=os.pathsep.join([*os.get_exec_path(), *more_directories])):
+            return Path(found).absolute()
+    raise ServerError(f"{what} was not found: {advice}")
+
+
+def made_once(run_home: str, name: str, make: Callable[[Path], object]) -> Path:
+    """Return the path of something that all runs of this search share. The first run creates it with `make(path)`."""
+    path = Path(run_home).with_name(name)
+    with open(f"{path}.lock", "a") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not path.exists():
+            unfinished = Path(run_home, f"unfinished-{name}")  # The search may kill this run at any moment.
+            make(unfinished)
+            unfinished.rename(path)
+    return path
+
+
+def _compile_lockstep_library(target: Path) -> None:
+    advice = "it is needed to put the server on simulated time. Install one (`apt install gcc libc6-dev`)"
+    compiler = _find(["cc", "gcc", "clang"], "a C compiler", advice, [])
+    command = [compiler, "-shared", "-fPIC", "-o", target, Path(__file__).with_name("lockstep.c"), "-ldl"]
+    log = target.with_suffix(".log")
+    with log.open("wb") as output:
+        environment = {**os.environ, "TMPDIR": str(target.parent)}
+        if subprocess.call(command, stdout=output, stderr=output, env=environment):
+            raise ServerError(f"{compiler} could not compile lockstep.c:\n{log.read_text()[-LOG_CHARS_MAX:]}")
+
+
+class ServerDirectory:
+    """This directory holds the data, the socket and the log of one server. No other user can enter it."""
+
+    def __init__(self, path: Path) -> None:
+        path.mkdir(0o700)
+        self._descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+        self.path = Path(f"/proc/self/fd/{self._descriptor}")
+        """The path for this process and for the server, which inherits the descriptor. It is short enough for a Unix
+        socket, and the server needs no right to enter the directories above it."""
+        self.lockstep_library = str(self.path / "lockstep.so")
+        self._user = pwd.getpwnam(UNPRIVILEGED_USER) if os.geteuid() == 0 else None
+        self.hand_over(path)
+
+    def add_lockstep_library(self, run_home: str) -> None:
+        """Provide the file `lockstep_library`. Raises ServerError."""
+        shutil.copy(made_once(run_home, "lockstep.so", _compile_lockstep_library), self.lockstep_library)
+        self.hand_over(self.lockstep_library)
+
+    def hand_over(self, path: str | Path) -> None:
+        """Let the server's user own a file or directory."""
+        if self._user is not None:
+            os.chown(path, self._user.pw_uid, self._user.pw_gid)
+
+    def start(self, command: list[str], environment: dict[str, str], *descriptors: int) -> "subprocess.Popen[bytes]":
+        """Start a program as the server's user, with its output in the log. It inherits no variable."""
+        identity: dict[str, Any] = {}
+        if self._user is not None:
+            identity = {"user": self._user.pw_uid, "group": self._user.pw_gid, "extra_groups": []}
+        with open(self.path / "log", "ab") as log:
+            return subprocess.Popen(
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                cwd="/",
+                env={"PATH": os.defpath, "TZ": "UTC", **environment},
+                pass_fds=(self._descriptor, *descriptors),
+                **identity,
+            )
+
+    def end_of_log(self) -> str:
+        """Return the last output of the server."""
+        return (self.path / "log").read_text(errors="replace")[-LOG_CHARS_MAX:]
