@@ -10,17 +10,12 @@ from typing import Any, Final
 
 from odradek.core.types import MS
 from odradek.sim.testing.virtual.builtin_types import set_builtin_attribute
-from odradek.sim.testing.virtual.threads import SECOND, Scheduler, calling_thread, current
+from odradek.sim.testing.virtual.threads import GLANCES_PER_TURN_MAX, SECOND, Scheduler, current
 from odradek.sim.world.host import EPOCH_WALL_MS
 
 BOOT_NS: Final = 1000 * SECOND
 WALL_NS: Final = EPOCH_WALL_MS * MS + SECOND
 """The wall clock of the nodes when the world begins."""
-READS_PER_INSTANT_MAX: Final = 50_000
-"""A thread that reads a clock this often at one instant is taken to wait for the clock in a loop."""
-BUSY_WAIT_READS: Final = 100
-BUSY_WAIT_S: Final = 0.01
-"""The time that passes for each `BUSY_WAIT_READS` reads of such a thread."""
 
 
 class Clock:
@@ -28,22 +23,14 @@ class Clock:
 
     def __init__(self, start_ns: int) -> None:
         self._start_ns = start_ns
-        self._instant = 0
-        self._reads = 0
-        """How often it has been read at `_instant`."""
 
     def nanoseconds(self) -> int:
         scheduler = Scheduler.active
         if scheduler is None:
             return self._start_ns
-        if scheduler.world.now != self._instant:
-            self._instant = scheduler.world.now
-            self._reads = 0
-        self._reads += 1
-        if self._reads > READS_PER_INSTANT_MAX and (thread := calling_thread()) is not None and not thread.trusted:
-            thread.block(BUSY_WAIT_S)
-            self._instant = scheduler.world.now
-            self._reads = READS_PER_INSTANT_MAX - BUSY_WAIT_READS
+        scheduler.glances += 1
+        if scheduler.glances > GLANCES_PER_TURN_MAX:
+            scheduler.end_busy_wait()
         return self._start_ns + scheduler.world.now
 
     def seconds(self) -> float:

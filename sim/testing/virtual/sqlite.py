@@ -14,8 +14,9 @@ from datetime import UTC, datetime
 from functools import cache, cached_property, partial
 from typing import Any, Final, TypeVar
 
+from odradek.sim.testing.virtual.clocks import WALL_NS
 from odradek.sim.testing.virtual.files import check_written
-from odradek.sim.testing.virtual.threads import calling_thread
+from odradek.sim.testing.virtual.threads import SECOND, calling_thread, scheduler
 
 T = TypeVar("T")
 
@@ -169,5 +170,6 @@ def _at_simulated_time(name: str, *arguments: Any) -> Any:
     values = list(arguments)
     position = TIME_FUNCTIONS[name]
     if len(values) == position or str(values[position]).lower() == "now":
-        values[position : position + 1] = [datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S.%f")[:-3]]
+        now = datetime.fromtimestamp((WALL_NS + scheduler().world.now) / SECOND, UTC)  # A clock could switch threads.
+        values[position : position + 1] = [now.replace(tzinfo=None).isoformat(" ", "milliseconds")]
     return _calculator().execute(f"SELECT {name}({', '.join('?' * len(values))})", values).fetchone()[0]

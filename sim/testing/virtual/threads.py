@@ -31,6 +31,11 @@ SPIN_POLLS: Final = 2000
 SPIN_POLLS_PER_TURN: Final = 20
 SPIN_DELAY_S_MAX: Final = 0.02
 """The pause between the turns of a spinning thread doubles up to this time. Its sockets still wake it at once."""
+GLANCES_PER_TURN_MAX: Final = 100_000
+"""A thread that reads a clock or takes a lock this often in one turn is taken to wait for something in a loop."""
+BUSY_WAIT_GLANCES: Final = 100
+BUSY_WAIT_S: Final = 0.01
+"""The time that passes for each further `BUSY_WAIT_GLANCES` of such a thread."""
 
 real_lock: Final = _thread.allocate_lock
 start_real_thread: Final = _thread.start_new_thread
@@ -52,7 +57,17 @@ class Scheduler:
         self.native_ids: set[int] = {_thread.get_native_id()}
         self.baton = real_lock()
         self.baton.acquire()
+        self.glances = 0
+        """How often a clock was read or a lock was taken since the latest turn began."""
         self._numbers = 0
+
+    def end_busy_wait(self) -> None:
+        """Let time pass for a thread beyond `GLANCES_PER_TURN_MAX`, unless it is inside an import or C code."""
+        thread = calling_thread()
+        self.glances = 0
+        if thread is not None and not thread.trusted and not thread.defers_interrupts:
+            thread.block(BUSY_WAIT_S)
+            self.glances = GLANCES_PER_TURN_MAX - BUSY_WAIT_GLANCES
 
     def number(self) -> int:
         """A new number, for objects that would otherwise be ordered by their addresses."""
@@ -221,6 +236,7 @@ class SimulatedThread:
         if ticket == 0:
             start_real_thread(self._run, ())
         scheduler.before_turn(self)
+        scheduler.glances = 0
         scheduler.current = self
         self._baton.release()
         held_s = 0.0
@@ -260,6 +276,11 @@ class SimulatedLock:
         self._waiting: list[SimulatedThread] = []
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
+        active = Scheduler.active
+        if active is not None:
+            active.glances += 1
+            if active.glances > GLANCES_PER_TURN_MAX and blocking:
+                active.end_busy_wait()
         if self._held and self.locked():
             if not blocking:
                 return False
@@ -271,7 +292,7 @@ class SimulatedLock:
             finally:
                 self._waiting.remove(thread)
         self._held = True
-        running = Scheduler.active and Scheduler.active.current
+        running = active and active.current
         self._holder = running.process if running else None
         return True
 

@@ -5,8 +5,9 @@ import ctypes
 import os
 import socket
 import subprocess
+import time
 from _socket import socket as real_socket
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 
 import pytest
@@ -26,8 +27,22 @@ def connects():
         socket.create_connection(("127.0.0.1", 1))
 
 
-async def connects_with_asyncio():
-    await asyncio.open_connection("127.0.0.1", 1)
+def opens_a_socket_in_c():
+    with closing(real_socket()):
+        time.sleep(0.1)
+
+
+def runs_trio():
+    import trio  # noqa: PLC0415 - it starts a process when it is imported, which is no escape
+
+    trio.run(trio.sleep, 1)
+
+
+async def logs_in():
+    from aiokafka import AIOKafkaProducer  # noqa: PLC0415 - the other cases need not load it
+
+    login = {"sasl_plain_username": "me", "sasl_plain_password": "secret"}
+    await AIOKafkaProducer(security_protocol="SASL_PLAINTEXT", **login).start()
 
 
 def binds_a_real_socket():
@@ -49,7 +64,9 @@ def starts_threads_in_c():
     ("service", "text"),
     [
         (connects, "connected to localhost:1, which is no node"),
-        (connects_with_asyncio, "connected to localhost:1, which is no node"),
+        (opens_a_socket_in_c, "opened a real socket through a library in C"),
+        (runs_trio, "started an event loop that is not asyncio's"),
+        (logs_in, "uses SASL"),
         (binds_a_real_socket, "bound a real socket"),
         (starts_a_process, "started a process"),
         (starts_threads_in_c, "uses a library with threads in C"),

@@ -1,13 +1,18 @@
 """What a scenario can do to its services, and the promises that it gets."""
 
 import asyncio
+import queue
+import select
+import socket
+import threading
 import time
+from contextlib import suppress
 from functools import partial
 
 import pytest
-from aiokafka import AIOKafkaConsumer, TopicPartition
+from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 
-from odradek.sim.testing import ScenarioFailed, simulate
+from odradek.sim.testing import PromiseBroken, ScenarioFailed, simulate
 
 QUIET = {"seeds": [0], "faults": "none", "nodes": 1, "seconds": 1}
 
@@ -67,6 +72,64 @@ def test_a_backlog_is_written_once_and_in_order():
     assert len(simulate(backlog, **QUIET)) == 1
 
 
+def spinning(how, ended):
+    """Each of these loops would never end if it took no simulated time."""
+    inbox, (reader, writer) = queue.Queue(), socket.socketpair()
+    reader.setblocking(False)
+    threading.Timer(4, lambda: (inbox.put(1), writer.send(b"x"))).start()
+    deadline = time.monotonic() + 4
+    attempts = {
+        "clock": lambda: time.monotonic() > deadline,
+        "queue": inbox.get_nowait,
+        "select": lambda: select.select([reader], [], [], 0)[0],
+        "recv": lambda: reader.recv(1),
+        "sleep": lambda: time.sleep(0) or inbox.queue,
+    }
+    while how not in ended:
+        with suppress(queue.Empty, BlockingIOError):
+            if attempts[how]():
+                ended.add(how)
+
+
+async def spinners(world):
+    await world.create_topic("t")
+    await world.produce("t", "x", seconds=0)
+    loops, ended = {"clock", "queue", "select", "recv", "sleep"}, set()
+    for how in sorted(loops):
+        world.spawn(spinning, how, ended)
+    await asyncio.sleep(3)
+    assert not ended
+    await asyncio.sleep(2)
+    assert ended == loops
+
+
+def test_a_service_that_spins_lets_time_pass():
+    assert len(simulate(spinners, **QUIET)) == 1
+
+
+async def behind_an_open_transaction(world):
+    await world.create_topic("t")
+    producer = AIOKafkaProducer(transactional_id="abandoned", transaction_timeout_ms=30_000)
+    await producer.start()
+    await producer.begin_transaction()
+    await producer.send_and_wait("t", b"open")
+    began = time.monotonic()
+    assert await world.read("t") == []
+    assert time.monotonic() - began < 1
+
+    await world.produce("t", "aa", seconds=0)
+    with pytest.raises(PromiseBroken, match=r"cannot read t-0 0\.\.2: a transaction is still open after 5 s"):
+        await world.read("t", stall_s=5)
+    await world.nothing_twice("t")
+
+
+async def unawaited_producer(world):
+    await world.create_topic("t", config={"max.message.bytes": "1000"})
+    await world.produce("t", ["x"], seconds=0)
+    world.produce("t", [bytes(2000)], seconds=0)
+    await asyncio.sleep(1)
+
+
 async def skipping(servers):
     async with AIOKafkaConsumer(bootstrap_servers=servers, group_id="g", auto_commit_interval_ms=100) as consumer:
         consumer.assign([TopicPartition("t", 0)])
@@ -106,8 +169,10 @@ async def idle(world):
             r"nothing twice in the output: 1 records of t are duplicates; \(None, b'a'\) is in t-0 at 0 and t-0 at 4",
         ),
         (idle, "no record was acknowledged"),
+        (behind_an_open_transaction, "nothing twice in the output: 1 records of t are duplicates"),
+        (unawaited_producer, "writing to t: MESSAGE_TOO_LARGE"),
     ],
-    ids=["skipped", "stalled", "twice", "idle"],
+    ids=["skipped", "stalled", "twice", "idle", "hidden", "unwritten"],
 )
 def test_a_promise_needs_no_assertion(scenario, text):
     with pytest.raises(ScenarioFailed, match=text) as failure:
