@@ -15,7 +15,7 @@ from tests.released.contents_2 import records
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("core", "io", "sim", "specs")
-SHIPPED = (".py", ".typed", ".tla", ".cfg", ".html", ".css", ".js", ".svg")
+SHIPPED = (".py", ".pyi", ".typed", ".tla", ".cfg", ".html", ".css", ".js", ".svg")
 TIMEOUT_S = 300
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+import odradek.io
 from odradek.io.moved import present_name
 
 HERE = Path(__file__).parent
@@ -38,6 +39,14 @@ def test_every_listed_name_exists(module):
     found = import_module(module)
 
     assert [name for name in PUBLIC[module] if not hasattr(found, name)] == []
+
+
+@pytest.mark.parametrize("module", [module for module in PUBLIC if present_name(module)])
+def test_a_public_path_that_has_moved_has_a_stub_for_type_checkers(module):
+    stub = Path(odradek.io.__file__).parent.joinpath(*module.split(".")[2:]).with_suffix(".pyi")
+
+    expected = [f"from {present_name(module)} import {name} as {name}" for name in PUBLIC[module]]
+    assert stub.read_text("utf-8").splitlines() == expected
 
 
 def test_a_released_name_gives_the_present_module_and_no_copy():

@@ -1,0 +1,1 @@
+from odradek.io.web.registry.service import SchemaRegistry as SchemaRegistry

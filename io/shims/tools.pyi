@@ -1,0 +1,1 @@
+from odradek.io.cli.shims.tools import main as main
