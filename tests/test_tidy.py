@@ -59,7 +59,7 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
         str(path.relative_to(ROOT)): "tests/core/kernel/test_features.py"
         for path in ROOT.glob("core/features/**/feature.py")
     },
-    "core/features/tiering/state_report.py": "tests/core/requests/test_node_state.py",
+    "core/features/tiering/state_report.py": "tests/core/features/tiering/test_bucket_health.py",
     "core/metadata/raft_settings.py": "tests/core/kernel/test_machine_settings.py",
     "core/replica/topic.py": "tests/core/requests/test_produce.py",
     "core/log/tier.py": "tests/core/features/tiering/test_service.py",
