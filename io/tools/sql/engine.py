@@ -297,9 +297,7 @@ class Session:
         if not self._streams:
             self._awaited(self.database.execute, text)
             return
-        self._find_columns(
-            lambda: self.database.execute(text if text.lstrip()[:7].lower() == "explain" else f"explain {text}")
-        )
+        self._find_columns(lambda: self.database.execute(f"explain {text}").fetchall())
         if not self._has_used_transactions and not SEVERAL_FILES.search(text):  # A failure would end the transaction.
             for stream in self._streams.values():
                 stream.ends_when_stale = True

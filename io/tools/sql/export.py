@@ -27,7 +27,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.columns import RecordColumns
 from odradek.io.tools.sql.database import connect, interruptible
 from odradek.io.tools.sql.documents import Documents, Origin, RecordDecoder, Typed
-from odradek.io.tools.sql.layouts import METADATA_KEY, Layout, conflicts, file_pattern, layouts
+from odradek.io.tools.sql.layouts import METADATA_KEY, Layout, conflicts, file_pattern, has_declared_types, layouts
 from odradek.io.tools.sql.pieces import Piece, pieces
 from odradek.io.tools.sql.scan import Spans, open_transaction_warning, spans_of
 from odradek.io.tools.sql.shapes import META, UNKNOWN, Shape, column_names, literal, merged, merged_all
@@ -41,6 +41,8 @@ SOURCE, UNFINISHED = "_topic.json", "_unfinished.tmp"
 """Spark and Hive skip names that begin with `_`."""
 
 FILE_BYTES = 64 * 1024 * 1024
+UNREADABLE_MAX = 20
+"""How many files that cannot be read are named."""
 NO_TYPE = '"NULL"'
 """The type of a field that has only been null. It is read as the type that the field has in other files."""
 
@@ -133,14 +135,21 @@ class Export:
         self._notes.append(warning)
 
     def _files(self, database: duckdb.DuckDBPyConnection) -> Iterator[tuple[Path, Layout]]:
-        try:
-            yield from layouts(database, sorted(path for path in self._home.iterdir() if FILE.fullmatch(path.name)))
-        except duckdb.Error as error:
-            raise Failed(f"a file of {self._home} cannot be read: {error}") from None
+        """The files with their layouts. One that cannot be read is reported, and still says where to continue."""
+        for path, layout in layouts(
+            database, sorted(path for path in self._home.iterdir() if FILE.fullmatch(path.name))
+        ):
+            if layout is not None:
+                yield path, layout
+            elif (warning := f"{path} cannot be read as Parquet") not in self._notes and len(
+                self._notes
+            ) < UNREADABLE_MAX:
+                self._notes.append(warning)
 
     def _known_fields(self, database: duckdb.DuckDBPyConnection) -> dict[str, Shape]:
         """Read the layouts of the files, and return their fields. A file of release 0.3.0 only gives their names."""
-        self._layouts = {layout.text(): layout for _, layout in self._files(database)}
+        distinct = {id(layout): layout for _, layout in self._files(database)}
+        self._layouts = {layout.text(): layout for layout in distinct.values()}
         fields: Shape = {}
         for layout in sorted(self._layouts.values(), key=lambda layout: (not layout.is_recorded, -len(layout.fields))):
             if layout.decoders != self._decoders:
@@ -290,11 +299,14 @@ def _read_again(
     rows = database.execute(query, [file_pattern(path)]).fetchall()
     documents = Documents(RecordColumns([Record(offset, 0, None, value) for offset, value in rows]), {}, [], [])
     schemas = table.reader.value_schemas
+    # If the schema of a value is not found, the types of its file are better than those that its JSON suggests.
+    unknown = Typed(layout.fields if has_declared_types(layout.fields, layout.is_recorded) else None)
     for index, (_, value) in enumerate(rows):
         try:
             typed = schemas.typed_again(table.topic, value, layout.names_branches) if schemas and value else Typed(None)
         except Undecodable as error:
             raise Failed(f"{path} cannot be written again: {error}") from None
+        typed = unknown if typed.shape is None else typed
         documents.origins.append(Origin.INFERRED if typed.shape is None else Origin.SCHEMA)
         documents.add(index, typed)
     return table.batch_of(TopicPartition(table.topic, int(path.name.partition("-")[0])), documents, problems)

@@ -8,7 +8,7 @@ Invariant: a file's layout is in its own metadata, so it is still right after a 
 
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -17,10 +17,14 @@ from duckdb.sqltypes import DuckDBPyType
 
 from odradek.io.tools.sql.cells import children
 from odradek.io.tools.sql.shapes import (
+    BLOB,
+    DECIMAL,
     LONG,
     META,
     SHORT_INTEGER,
+    TIMES,
     UNKNOWN,
+    WIDE_DECIMAL,
     ListOf,
     MapOf,
     Shape,
@@ -30,6 +34,11 @@ from odradek.io.tools.sql.shapes import (
 from odradek.io.tools.values.decoders import Decoders
 
 METADATA_KEY = "odradek.layout"
+FILES_AT_ONCE = 1000
+RECORDED = "select parse_filename(file_name), decode(value) from parquet_kv_metadata($1) where decode(key) = $2"
+TYPES = """
+select parse_filename(file_name), list((name, type, logical_type, num_children, scale) order by column_id)::varchar
+from parquet_schema($1) group by 1"""
 NUMBERED = re.compile(r"(.*)_[0-9]+", re.DOTALL)
 LOSSLESS = {("INTEGER", "BIGINT"), ("INTEGER", "DOUBLE")}
 """The pairs of SQL types in which the second holds every value of the first, and is what DuckDB reads both as."""
@@ -53,18 +62,48 @@ class Layout(NamedTuple):
         return json.dumps(self._asdict() | {"fields": _plain(self.fields)})
 
 
-def layouts(database: duckdb.DuckDBPyConnection, paths: Iterable[Path]) -> Iterator[tuple[Path, Layout]]:
-    """Read the layout of each file. Raises `duckdb.Error`."""
-    for path in paths:
-        query = "select decode(value) from parquet_kv_metadata($1) where decode(key) = $2"
-        if rows := database.execute(query, [file_pattern(path), METADATA_KEY]).fetchall():
-            saved = json.loads(rows[0][0])
-            fields = {name: _shape(plain) for name, plain in saved["fields"]["struct"].items()}
-            decoders = Decoders(*saved["decoders"])
-            yield path, Layout(fields, decoders, saved["resolution"], names_branches=saved["names_branches"])
-        else:
-            relation = database.read_parquet(file_pattern(path), hive_partitioning=False)
-            yield path, Layout(_fields(relation.columns, relation.types), is_recorded=False, names_branches=False)
+def layouts(database: duckdb.DuckDBPyConnection, paths: Sequence[Path]) -> Iterator[tuple[Path, Layout | None]]:
+    """Read the layout of each file. It is None if the file cannot be read. Files with one layout share the object."""
+    known: dict[str, Layout] = {}
+    for start in range(0, len(paths), FILES_AT_ONCE):
+        some = paths[start : start + FILES_AT_ONCE]
+        descriptions = _descriptions(database, some)
+        for path in some:
+            if (description := descriptions.get(path.name)) is not None and description not in known:
+                known[description] = _layout(database, path, description)
+            yield path, None if description is None else known[description]
+
+
+def _descriptions(database: duckdb.DuckDBPyConnection, paths: Sequence[Path]) -> dict[str, str]:
+    """For the name of each readable file: the text of its layout or, if it has none, a text that stands for its
+    types."""
+    try:
+        described = dict(database.execute(RECORDED, [list(map(file_pattern, paths)), METADATA_KEY]).fetchall())
+        if others := [file_pattern(path) for path in paths if path.name not in described]:
+            described |= dict(database.execute(TYPES, [others]).fetchall())
+    except duckdb.Error:
+        singles = [_descriptions(database, [path]) for path in paths] if len(paths) > 1 else []
+        return {name: text for single in singles for name, text in single.items()}
+    return described
+
+
+def _layout(database: duckdb.DuckDBPyConnection, path: Path, description: str) -> Layout:
+    if not description.startswith("{"):
+        relation = database.read_parquet(file_pattern(path), hive_partitioning=False)
+        return Layout(_fields(relation.columns, relation.types), is_recorded=False, names_branches=False)
+    saved = json.loads(description)
+    fields = {name: _shape(plain) for name, plain in saved["fields"]["struct"].items()}
+    return Layout(fields, Decoders(*saved["decoders"]), saved["resolution"], names_branches=saved["names_branches"])
+
+
+def has_declared_types(shape: Shape, is_recorded: bool) -> bool:
+    """Whether a layout has a type that only a schema gives, and that the JSON of its values would not give again."""
+    if isinstance(shape, dict):
+        return any(has_declared_types(member, is_recorded) for member in shape.values())
+    if isinstance(shape, ListOf | MapOf):
+        return isinstance(shape, MapOf) or has_declared_types(shape.item, is_recorded)
+    is_long = is_recorded and shape == LONG  # A file without a layout has this shape for every BIGINT.
+    return is_long or shape in (BLOB, "UBIGINT", WIDE_DECIMAL, *TIMES) or DECIMAL.fullmatch(shape) is not None
 
 
 def file_pattern(path: Path) -> str:

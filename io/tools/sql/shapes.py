@@ -29,8 +29,10 @@ MIXED_SCALARS = "MIXED_SCALARS"
 """Text, numbers or booleans in one field. The column has their text."""
 MIXED_KINDS = "MIXED_KINDS"
 """Objects or arrays in one field with values of another kind. The column has their JSON."""
+WIDE_DECIMAL = "WIDE_DECIMAL"
+"""The decimals of a schema that no decimal type holds. The column has their text."""
 SQL_TYPES = {LONG: "BIGINT", LONG_INTEGER: "BIGINT", DOUBLE_OR_LONG: "DOUBLE", ROUNDED: "DOUBLE"}
-SQL_TYPES |= {MIXED_SCALARS: TEXT, MIXED_KINDS: JSON, UNKNOWN: TEXT}
+SQL_TYPES |= {MIXED_SCALARS: TEXT, MIXED_KINDS: JSON, WIDE_DECIMAL: TEXT, UNKNOWN: TEXT}
 
 INTEGERS = ("INTEGER", SHORT_INTEGER, LONG, LONG_INTEGER)
 """From the narrowest to the widest."""
@@ -98,7 +100,7 @@ def merged(first: Shape, second: Shape, depth: int = 0, in_union: bool = False) 
         return JSON
     if not isinstance(first, str) or not isinstance(second, str) or MIXED_KINDS in (first, second):
         return JSON if in_union else MIXED_KINDS
-    return _common_scalar(first, second) or (JSON if in_union else _as_text(first, second))
+    return _common_scalar(first, second) or (JSON if in_union else MIXED_SCALARS)
 
 
 def merged_all(shapes: Iterable[Shape], depth: int = 0, in_union: bool = False) -> Shape:
@@ -119,6 +121,8 @@ def _common_scalar(first: str, second: str) -> str | None:
     if (left := DECIMAL.fullmatch(first)) and (right := DECIMAL.fullmatch(second)):
         scale = max(int(left[2]), int(right[2]))
         return decimal(scale + max(int(match[1]) - int(match[2]) for match in (left, right)), scale)
+    if WIDE_DECIMAL in (first, second) and (DECIMAL.fullmatch(first) or DECIMAL.fullmatch(second)):
+        return WIDE_DECIMAL
     return None
 
 
@@ -134,20 +138,14 @@ def _common_number(shapes: set[str]) -> str:
     return DOUBLE_OR_LONG if shapes & {LONG, DOUBLE_OR_LONG} else "DOUBLE"
 
 
-def _as_text(first: str, second: str) -> str:
-    """The common shape of two scalars that have no common type. In a document, times and decimals are text anyway."""
-    are_text = all(shape in (TEXT, BLOB, *TIMES) or DECIMAL.fullmatch(shape) for shape in (first, second))
-    return TEXT if are_text else MIXED_SCALARS
-
-
 def is_numeric(shape: str) -> bool:
     """Whether the values of a shape are numbers that may share a column with other numbers."""
     return shape in NUMBERS or shape.startswith("EXACT")
 
 
 def decimal(precision: int, scale: int) -> str:
-    """The shape of a decimal that a schema declares. It is text if SQL has no decimal type that is so wide."""
-    return f"DECIMAL({precision},{scale})" if 0 <= scale <= precision <= PRECISION_MAX and precision else TEXT
+    """The shape of a decimal that a schema declares."""
+    return f"DECIMAL({precision},{scale})" if 0 <= scale <= precision <= PRECISION_MAX and precision else WIDE_DECIMAL
 
 
 def exact(digits: int, scale: int) -> str:

@@ -59,6 +59,7 @@ RAW = {"p": NUMBER, "o": NUMBER, "t": NUMBER, "k": BYTES, "v": BYTES, "h": DataT
 that is not the value."""
 SCHEMA = Schema([Field(name, kind) for name, kind in RAW.items()])
 DOCUMENT = "decode(coalesce(d, v))"
+BLOCK_RECORDS = 256
 FRAME_BYTE_MAX = 1
 """A key or a value names its schema in a header, or begins with 0 or 1."""
 NO_REGISTRY = "the value begins with the id of a schema, and no registry is named"
@@ -180,6 +181,7 @@ class TopicTable:
     def _infer(self, partition: TopicPartition, documents: Documents, indexes: list[int], problems: Problems) -> None:
         """Learn the fields of the values at `indexes`, and count those that are not JSON objects."""
         values = {index: value for index in indexes if (value := documents.records.values[index]) is not None}
+        values = self._without_known(values)
         if not values or self._learned_at_once(list(values.values())):
             return
         for index, value in values.items():
@@ -201,6 +203,15 @@ class TopicTable:
                 problems.undecoded(NO_REGISTRY, partition, offsets)
             elif self.fields:
                 problems.undecoded(NO_OBJECT, partition, offsets)
+
+    def _without_known(self, values: dict[int, bytes]) -> dict[int, bytes]:
+        """Leave out the blocks of values that have nothing new, so that one odd record does not slow down a batch."""
+        if len(values) <= BLOCK_RECORDS:
+            return values
+        items = list(values.items())
+        blocks = [dict(items[start : start + BLOCK_RECORDS]) for start in range(0, len(items), BLOCK_RECORDS)]
+        unknown = [block for block in blocks if not self._is_known(Blobs.of(list(block.values())).as_arrow())]
+        return {index: value for block in unknown for index, value in block.items()}
 
     def _infer_group(
         self,

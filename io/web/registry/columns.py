@@ -8,6 +8,7 @@ Invariant: all values of a topic are resolved against the same newest schema, un
 """
 
 import json
+from collections import deque
 from contextlib import suppress
 from functools import lru_cache
 from hashlib import sha256
@@ -49,6 +50,8 @@ class SchemaColumns:
         self._client = decoder.client
         self._versions: dict[str, list[int]] = {}
         """For each topic, the ids of the versions of its values' subject, newest first."""
+        self._seen: deque[tuple[str, int]] = deque(maxlen=SCHEMAS_MAX)
+        """The topics and ids of the schemas that records have named. They need not be of the subject TOPIC-value."""
         self._aliased: set[str] = set()
         """The topics in which a field of an old schema has another name in the newest."""
         self._columns = lru_cache(SCHEMAS_MAX)(self._columns_of)
@@ -92,7 +95,8 @@ class SchemaColumns:
             names = _field_names(parse_json(document))
         except (ValueError, RecursionError):
             return Typed(None)
-        for schema_id in self._version_ids(topic):
+        seen = [schema_id for known, schema_id in self._seen if known == topic]
+        for schema_id in dict.fromkeys([*self._version_ids(topic), *seen]):
             for message in self._message_names(topic, schema_id):
                 try:
                     data = self._encoder(topic).encode_text(schema_id, document, message)
@@ -146,6 +150,8 @@ class SchemaColumns:
 
     def _columns_of(self, topic: str, schema_id: int | str, message: Positions, newest_id: int | None) -> _Columns:
         writer = self._schema(topic, schema_id)
+        if isinstance(schema_id, int):
+            self._seen.append((topic, schema_id))
         if isinstance(writer.parsed, ProtoSchema):
             proto = ProtoColumns(writer.parsed.message_class(list(message)).DESCRIPTOR, writer.parsed.pool)
             return _Columns(Projection(proto.shape, proto.document if proto.converts else None))

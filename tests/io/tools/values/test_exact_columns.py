@@ -250,3 +250,29 @@ def test_csv_for_a_spreadsheet_has_no_formula_and_a_copy_with_one_is_reported(sc
     assert result.out == 'a,b\n\'=1+1,-2.5\n"x,""y""",\n"",\n'
     assert "1 cell begins like a formula" in result.err
     assert "1 line has text that a spreadsheet" in odradek.ok("sql", f"copy ({query}) to '{tmp_path}/a.csv'").err
+
+
+def test_a_file_that_is_written_again_keeps_the_types_of_a_schema_that_is_not_found(scene, odradek, tmp_path):
+    day = field("day", {"type": "int", "logicalType": "date"})
+    for kind, data in (("boolean", b"\1"), ("int", b"\4")):
+        scene.write(scene.register(record(day, field("x", kind)), subject=f"{scene.topic}.{kind}") + b"\2" + data)
+        odradek.ok("export", scene.topic, tmp_path / "lake")
+
+    rows = scene.rows(f"select day + 1, x from {FILES.format(tmp_path / 'lake')} order by _offset")
+
+    assert rows == [("1970-01-03", "true"), ("1970-01-03", "2")]
+
+
+def test_a_damaged_file_is_reported_and_does_not_stop_an_export(scene, odradek, tmp_path):
+    for number in range(3):
+        scene.write(x(number))
+        result = odradek.ok("export", scene.topic, tmp_path / "[lake]")
+        min((tmp_path / "[lake]").glob("*.parquet")).write_bytes(b"")
+
+    assert (result.out.endswith("2.parquet: 1 record\n"), result.err.count("cannot be read")) == (True, 1)
+
+
+def test_one_odd_record_among_many_is_found(scene):
+    scene.write(*[x(BIG + number) if number != 700 else b"{" for number in range(1000)])
+
+    assert f"1 record did not decode ({scene.topic}:0@700)" in scene.sql("select max(x) from TOPIC", "--sample", 2).err
