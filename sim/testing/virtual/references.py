@@ -146,7 +146,7 @@ def references(code: CodeType, package: str) -> list[Reference]:
             if "." in node.value and all(part.isidentifier() for part in node.value.split(".")):
                 found.append(Reference(tuple(node.value.split(".")), absolute=True))
         elif isinstance(node, ast.Name | ast.Attribute) and node not in inner:
-            first, *rest = _dotted(node)
+            first, *rest = dotted_name(node)
             names = imported.get(first) or [first if first not in local_names or first == "world" else ""]
             assigned = bool(rest) and not isinstance(node.ctx, ast.Load)
             found.append(Reference((*names, *rest), node in called, assigned, first in imported))
@@ -192,7 +192,8 @@ def _imported_names(nodes: list[ast.AST], package: str) -> Iterator[tuple[str, l
                     yield alias.asname or alias.name, [*module.split("."), alias.name]
 
 
-def _dotted(node: ast.expr) -> list[str]:
+def dotted_name(node: ast.expr) -> list[str]:
+    """Return the parts of a name such as `a.b.c`. The first is empty if it begins with another expression."""
     if isinstance(node, ast.Attribute):
-        return [*_dotted(node.value), node.attr]
+        return [*dotted_name(node.value), node.attr]
     return [node.id if isinstance(node, ast.Name) else ""]

@@ -17,6 +17,7 @@ from types import FunctionType, MethodType, ModuleType
 from typing import Any, Final
 
 from odradek.sim.testing.virtual import imports, process_globals
+from odradek.sim.testing.virtual.import_effects import changes_shared_objects
 from odradek.sim.testing.virtual.process_globals import ProcessGlobals
 from odradek.sim.testing.virtual.references import CONTAINERS, IMMUTABLE, ITEMS_MAX, Usage, names_outside
 
@@ -44,6 +45,8 @@ class SharedGlobals:
         """The functions of which each life imports its own copy."""
         self._outdated = False
         """Whether a life was added since the scenario was last examined. It is examined before that life runs."""
+        self._run_once: dict[str, ModuleType] = {}
+        """The modules whose import changes shared objects. A life copies their globals instead of running them."""
         self._names: set[Global] = set()
         """The globals whose assignments are passed on."""
         self._values: dict[Global, object] = {}
@@ -72,6 +75,7 @@ class SharedGlobals:
         usage = Usage(modules, self.scenario_module)
         usage.follow(*self._arguments, *(vars(modules[module]).get(name) for module, name in assigned))
         usage.follow(*self._roots, excluded=tuple(self._services))
+        self._share_whole_modules(usage, modules)
         self._names |= {key for key in usage.names | usage.assigned if key[0] != self.scenario_module}
         for module_name, module in modules.items():
             for name, value in vars(module).items():
@@ -83,20 +87,34 @@ class SharedGlobals:
                 if key in self._names:
                     self._seen.setdefault((process_globals.SCENARIO, key), value)
 
+    def _share_whole_modules(self, usage: Usage, modules: dict[str, ModuleType]) -> None:
+        """Find the modules that must not run again. All that they hold is shared, which may add further modules."""
+        found = True
+        while found:
+            found = False
+            for name, module in modules.items():
+                if name not in self._run_once and changes_shared_objects(module, usage.values, modules):
+                    self._run_once[name] = module
+                    usage.follow(*_globals_of(module).values())
+                    usage.names |= {(name, variable) for variable in _globals_of(module)}
+                    found = True
+
     def switch(self, incoming: ProcessGlobals) -> None:
         """Pass the assignments of the active process on, and activate another process."""
         if self._outdated:
             self._share_what_is_used()
-        outgoing = process_globals.active()
-        for key in self._names:
-            if (module := outgoing.module(key[0])) is not None:
-                value = vars(module).get(key[1], MISSING)
-                if self._seen.get((outgoing, key), value) is not value and value is not MISSING:
-                    self._values[key] = self._seen[outgoing, key] = value
+        # The functions of shared objects use the scenario's copy of their module, in whichever process they run.
+        for process in (process_globals.SCENARIO, process_globals.active()):
+            for key in self._names:
+                if (module := process.module(key[0])) is not None:
+                    value = vars(module).get(key[1], MISSING)
+                    if self._seen.get((process, key), value) is not value and value is not MISSING:
+                        self._values[key] = self._seen[process, key] = value
         process_globals.switch_to(incoming)
-        for key, value in self._values.items():
-            if (module := incoming.module(key[0])) is not None:
-                vars(module)[key[1]] = self._seen[incoming, key] = value
+        for process in (process_globals.SCENARIO, incoming):
+            for key, value in self._values.items():
+                if (module := process.module(key[0])) is not None:
+                    vars(module)[key[1]] = self._seen[process, key] = value
 
     def _execute(self, loader: SourceFileLoader, module: ModuleType) -> None:
         """Stands for `exec_module`. The shared values are in place while the module runs, because it may keep them."""
@@ -109,11 +127,17 @@ class SharedGlobals:
         parent, _, child = self.scenario_module.rpartition(".")
         if parent == module_name:
             shared[child] = sys.modules[self.scenario_module]
-        if shared:
+        if module_name in self._run_once:
+            namespace.update(_globals_of(self._run_once[module_name]) | shared)
+        elif shared:
             exec(loader.get_code(module_name) or "", namespace, _Namespace(namespace, shared))
             namespace.update(shared)
         else:
             _real_exec_module(loader, module)
+        if self._values and module_name not in process_globals.SCENARIO.modules:
+            addresses = {id(value) for value in self._values.values() if type(value) not in IMMUTABLE}
+            if module_name not in self._run_once and changes_shared_objects(module, addresses, process.modules):
+                self._run_once[module_name] = module
         for key in self._names:
             if key[0] == module_name:
                 value = self._seen[process, key] = namespace.get(key[1], MISSING)
@@ -125,7 +149,7 @@ class SharedGlobals:
 
     def fingerprints(self, code: object) -> dict[str, object]:
         """Summarise the state that outlasts a life of this code, by name, to see later whether it has changed."""
-        modules = imports.scenario_modules()
+        modules = imports.scenario_modules() | self._run_once
         state = {(module, name): value for module in modules for name, value in vars(modules[module]).items()}
         state |= self._values
         state |= self._state_in_scenario_module()
@@ -171,6 +195,10 @@ class _Namespace(MutableMapping[str, object]):
 
     def __len__(self) -> int:
         return len(self._namespace)
+
+
+def _globals_of(module: ModuleType) -> dict[str, object]:
+    return {name: value for name, value in vars(module).items() if not name.startswith("__") or name == "__all__"}
 
 
 def _file(module: ModuleType) -> str:

@@ -20,6 +20,10 @@ def simulation(page):
     page.run()
 
 
+def simulation_services(page):
+    page.run()
+
+
 def faults(page):
     page.run("In Python")
     page.step()

@@ -20,7 +20,7 @@ import pydantic
 import pytest
 
 from odradek.sim.testing import simulate
-from tests.sim.testing.application import archive
+from tests.sim.testing.application import archive, database
 
 QUIET = {"seeds": [0], "faults": "none", "nodes": 1}
 APPLICATION = Path(archive.__file__).parent
@@ -48,6 +48,7 @@ async def fresh_and_shared(world):
     assert seen == [("EUR", 1, True), ("north", 1), ("EUR", 1, True)]
     assert archive.WRITTEN == [1, 1]
     assert archive.starts == 2
+    assert database.rows() == [1, 1]
     assert archive.REGION == "nowhere"
 
 
@@ -55,7 +56,11 @@ def test_each_life_has_fresh_modules_but_for_what_the_scenario_uses():
     with pytest.warns(UserWarning, match="survives the end of a service") as warnings:
         simulate(fresh_and_shared, **QUIET)
 
-    assert [str(warning.message).split()[0].rpartition(".")[2] for warning in warnings] == ["WRITTEN", "starts"]
+    assert {str(warning.message).split()[0].rpartition(".")[2] for warning in warnings} == {
+        "WRITTEN",
+        "starts",
+        "TABLES",
+    }
 
 
 PENDING = []

@@ -4,6 +4,8 @@ import asyncio
 import os
 from typing import NamedTuple
 
+from tests.sim.testing.application import database
+
 REGION = os.environ.get("REGION", "nowhere")
 BUFFER = []
 WRITTEN = []
@@ -23,6 +25,7 @@ async def collect(seen, order):
     starts += 1
     BUFFER.append(order)
     WRITTEN.append(order.number)
+    database.TABLES["orders"].append(order.number)
     seen.append((currency(), len(BUFFER), isinstance(order, Order)))
     await asyncio.sleep(1000)
 
